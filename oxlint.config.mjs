@@ -12,7 +12,7 @@ const wrapped = {
 /** Directories that may import some of the wrapped modules directly. The last matching pattern applies. */
 const mayUse = {
   'src/**': [],
-  'src/base/tls/**': ['node:net', 'node:fs', 'node:fs/promises'],
+  'src/common/tls/**': ['node:net', 'node:fs', 'node:fs/promises'],
   'src/server/**': ['node:fs', 'node:fs/promises'],
   'src/server/{service,listeners,protocols,embedded,library}/**': [],
 };
@@ -27,7 +27,7 @@ function wrappedImports([pattern, allowed]) {
 const wrappers = {
   imports: [
     'src/base/direct-socket.ts',
-    'src/base/input/files.ts',
+    'src/common/input/files.ts',
     'src/base/listening-port.ts',
     'src/replication/wal/node-vfs.ts',
     'src/replication/wal/*-lock.ts',
@@ -46,8 +46,8 @@ const wrappers = {
     'src/server/listeners/tls-acceptor.ts',
     'src/server/protocols/*/*-listener.ts',
     'src/verification/tester/tcp-connection.ts',
-    'src/server/config.ts',
-    'src/server/config-fields.ts',
+    'src/server/config/config.ts',
+    'src/server/config/fields.ts',
   ],
   time: [
     'src/web/ui/**',

@@ -4,7 +4,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { isAbsolute, join, relative, sep } from 'node:path';
 import { build } from 'rolldown';
-import { precompile } from '../dist/cli/code-cache.js';
+import { precompile } from '../dist/cli/serve/code-cache.js';
 import { licensesOf } from './licenses.mjs';
 
 const root = join(import.meta.dirname, '..');

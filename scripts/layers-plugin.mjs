@@ -8,29 +8,36 @@ const verification = (...names) => names.map((name) => `verification/${name}`);
 const serving = server('service', 'listeners', 'protocols');
 
 /**
- * What each directory can import besides itself and `base/`; parentheses allow only types. A file belongs to the
+ * What each directory can import besides itself, `base/` and `common/`; parentheses allow only types. A file belongs to the
  * longest name that contains it, as an importer and when it is imported. Files in no listed directory can import anything.
  */
 const uses = {
   base: [],
-  'base/tls': [],
+  common: [],
+  'common/tls': [],
   api: [],
-  client: ['base/tls', 'api'],
+  client: ['common/tls', 'api'],
   'client/adapters': ['api', 'client'],
   'replication/raft': [],
   'replication/primary-backup': ['replication/raft', '(replication/store)'],
   'replication/wal': replication('raft'),
   'replication/store': replication('raft', 'wal'),
-  'replication/net': ['base/tls', ...replication('raft', 'primary-backup')],
+  'replication/net': ['common/tls', ...replication('raft', 'primary-backup')],
   'replication/replica': replication('raft', 'primary-backup', 'wal', 'store', 'net'),
   state: ['api', '(replication/store)'],
   'server/service': ['api', 'state', 'replication/replica'],
-  'server/listeners': ['base/tls', 'api', 'state', 'server/service'],
-  'server/protocols': ['base/tls', 'api', 'state', ...serving],
-  server: ['base/tls', 'api', 'state', ...replication('raft', 'wal', 'store', 'net', 'replica'), ...serving],
+  'server/listeners': ['common/tls', 'api', 'state', 'server/service'],
+  'server/protocols': ['common/tls', 'api', 'state', ...serving],
+  server: [
+    'common/tls',
+    'api',
+    'state',
+    ...replication('raft', 'wal', 'store', 'net', 'replica'),
+    ...serving,
+  ],
   'server/embedded': ['api', 'client', 'server', ...serving],
   'server/library': [
-    'base/tls',
+    'common/tls',
     'client',
     'server',
     ...replication('raft', 'wal', 'store', 'net', 'replica'),
@@ -38,7 +45,7 @@ const uses = {
   'verification/invariants': replication('raft', 'primary-backup'),
   'verification/linearizability': [],
   'verification/generators': ['api', 'state'],
-  'verification/tester': ['base/tls', 'api', 'server/protocols/text/wire/', 'verification/linearizability'],
+  'verification/tester': ['common/tls', 'api', 'server/protocols/text/wire/', 'verification/linearizability'],
   'verification/sim': [
     ...['api', 'client', 'state', ...serving],
     ...replication('raft', 'primary-backup', 'wal', 'store', 'net', 'replica'),
@@ -46,7 +53,7 @@ const uses = {
   ],
   'verification/testing': ['api', 'client', 'state', ...serving, ...verification('sim', 'linearizability')],
   'web/ui': [],
-  'web/console': ['web/ui', '(api)'],
+  'web/console': ['web/ui', '(api)', 'api/collections/', 'api/export/'],
   'web/lab': ['api', 'state', ...replication('raft', 'net', 'replica'), 'verification/sim'],
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual/'],
 };
@@ -84,7 +91,7 @@ const codecsOf = (path) => /^server\/protocols\/[^/]+\/wire\//.exec(path)?.[0];
 /** Returns why the import is refused, or undefined if it is allowed. */
 function refusal(importer, target, isType) {
   const [from, to] = [directoryOf(importer), directoryOf(target)];
-  if (from === undefined || to === 'base') return undefined;
+  if (from === undefined || to === 'base' || to === 'common') return undefined;
   if (from === 'replication/primary-backup' && RAFT_INTERNALS.test(target))
     return 'primary/backup shares only the log and its replication with Raft';
   if (BELOW_REDIS.test(importer) && target.startsWith('state/redis/') && !isType)

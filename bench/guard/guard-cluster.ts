@@ -1,8 +1,8 @@
 import { createPrng } from '#dist/base/prng.js';
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import { defaultKvOptions } from '#dist/state/options.js';
 import { Admission } from '#dist/server/listeners/admission.js';
-import { KvraftError } from '#dist/base/errors.js';
+import { KvraftError } from '#dist/common/errors.js';
 import { rangeOf } from '#dist/state/access/permissions.js';
 import { readChanges } from '#dist/server/service/watch/pages.js';
 import type { KvService } from '#dist/server/service/kv-service.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { limits } from '../base/limits.ts';
+import { limits } from '../common/limits.ts';
 import { decodeAccessChange, encodeAccessChange, type AccessChange } from './access-change.ts';
 
 const text = (value: string): Uint8Array => Buffer.from(value, 'latin1');

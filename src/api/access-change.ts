@@ -3,9 +3,9 @@
  * so that no two decoders can disagree. Keys have one byte per character.
  */
 import { assert } from '../base/assert.ts';
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
-import type { PasswordHash } from '../base/password-hash.ts';
+import { KvraftError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import type { PasswordHash } from '../common/password-hash.ts';
 import { isSettingChanges, type SettingChanges } from './settings.ts';
 
 /** The key prefixes on which a role grants each permission. An empty prefix matches all keys. */

@@ -1,7 +1,7 @@
 /** The field types of commands: validators for decoded values, and the log encoding of operation fields. */
 import { bufferOf } from '../base/buffer-of.ts';
-import { isClientName } from '../base/client-name.ts';
-import { limits } from '../base/limits.ts';
+import { isClientName } from '../common/client-name.ts';
+import { limits } from '../common/limits.ts';
 
 /** An integer from 0 to 2^53 − 1. */
 export const isUint = (field: unknown): field is number =>

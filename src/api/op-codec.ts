@@ -3,9 +3,9 @@
  * operations without one. Trailing fields with their default value are omitted.
  */
 import { bufferOf } from '../base/buffer-of.ts';
-import { limits } from '../base/limits.ts';
-import { checkPlain } from '../base/msgpack.ts';
-import { decoded } from '../base/errors.ts';
+import { limits } from '../common/limits.ts';
+import { checkPlain } from '../common/msgpack.ts';
+import { decoded } from '../common/errors.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
 import { rowOf, table, type AnyRow, type NamedField } from './operations.ts';
 import { isKeyOp, type Op } from './ops.ts';

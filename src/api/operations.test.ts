@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE } from '../base/releases.ts';
+import { RELEASE } from '../common/releases.ts';
 import { bytes, checkSaved, Client, open, run, set, textOf } from '#test/support/state/kv.js';
 import { table, tooNew } from './operations.ts';
 import type { Op } from './ops.ts';

@@ -2,8 +2,8 @@
  * The table of operations: the encoding and traits of each. The state machine, protocols, client, simulator and fuzzers
  * all read it, so a new operation starts with a row here.
  */
-import { KvraftError } from '../base/errors.ts';
-import { releaseOf, versionFor } from '../base/releases.ts';
+import { KvraftError } from '../common/errors.ts';
+import { releaseOf, versionFor } from '../common/releases.ts';
 import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access-change.ts';
 import {
   boolean,

@@ -2,7 +2,7 @@
  * The replicated settings: numbers that are part of the replicated state, and that an administrator can change while the cluster runs.
  * To add one, add a row here and to the table in docs/configuration.md. Defaults and bounds are replicated behavior.
  */
-import { limits } from '../base/limits.ts';
+import { limits } from '../common/limits.ts';
 
 const MIB = 1024 * 1024;
 

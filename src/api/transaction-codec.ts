@@ -4,7 +4,7 @@
  */
 import { createPacker } from '../base/packer.ts';
 import { textOf } from '../base/byte-strings.ts';
-import { limits } from '../base/limits.ts';
+import { limits } from '../common/limits.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
 import type { Op } from './ops.ts';
 import type { OpResult } from './replies.ts';

@@ -1,5 +1,5 @@
 /** The bits of a key's marks that give the type of a Redis collection, in records and in RPC replies. */
-import { collectionTypes, type CollectionType } from '../base/collections/commands.ts';
+import { collectionTypes, type CollectionType } from './collections/commands.ts';
 
 const TYPE_SHIFT = 2;
 export const TYPE_BITS = 7 << TYPE_SHIFT;

@@ -1,5 +1,5 @@
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
+import { KvraftError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 
 /**
  * The gap between a backup's versions and those of the restored cluster, which must cover everything written

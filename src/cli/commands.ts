@@ -6,7 +6,7 @@ import {
   ofClient,
 } from './client/client-commands.ts';
 import { dataCommands } from './client/data-commands.ts';
-import { commandsOf, type LoadCommands } from './load-commands.ts';
+import { commandsOf, type LoadCommands } from './program/load-commands.ts';
 
 /** All commands of the full package. */
 export const loadCommands: LoadCommands = commandsOf({
@@ -16,37 +16,38 @@ export const loadCommands: LoadCommands = commandsOf({
     recover: async (program) => (await import('./recover/recover-command.ts')).registerRecover(program),
   },
   'Cluster:': {
-    dev: async (program) => (await import('./dev-command.ts')).registerDev(program),
-    init: async (program) => (await import('./init-command.ts')).registerInit(program),
+    dev: async (program) => (await import('./serve/dev-command.ts')).registerDev(program),
+    init: async (program) => (await import('./init/init-command.ts')).registerInit(program),
     cert: async (program) => (await import('./secure/cert-command.ts')).registerCert(program),
-    cluster: async (program) => (await import('./cluster-command.ts')).registerCluster(program),
-    server: async (program) => (await import('./server-command.ts')).registerServer(program),
-    pod: async (program) => (await import('./pod-command.ts')).registerPod(program),
-    upgrade: async (program) => (await import('./upgrade-command.ts')).registerUpgrade(program),
-    member: async (program) => (await import('./member-command.ts')).registerMember(program),
-    leader: async (program) => (await import('./member-command.ts')).registerLeader(program),
-    remove: async (program) => (await import('./member-command.ts')).registerRemove(program),
-    transfer: async (program) => (await import('./member-command.ts')).registerTransfer(program),
-    monitor: async (program) => (await import('./monitor-command.ts')).registerMonitor(program),
+    cluster: async (program) => (await import('./serve/cluster-command.ts')).registerCluster(program),
+    server: async (program) => (await import('./serve/server-command.ts')).registerServer(program),
+    pod: async (program) => (await import('./serve/pod-command.ts')).registerPod(program),
+    upgrade: async (program) => (await import('./admin/upgrade-command.ts')).registerUpgrade(program),
+    member: async (program) => (await import('./admin/member-command.ts')).registerMember(program),
+    leader: async (program) => (await import('./admin/member-command.ts')).registerLeader(program),
+    remove: async (program) => (await import('./admin/member-command.ts')).registerRemove(program),
+    transfer: async (program) => (await import('./admin/member-command.ts')).registerTransfer(program),
+    monitor: async (program) => (await import('./serve/monitor-command.ts')).registerMonitor(program),
   },
   'Diagnosis:': {
-    status: async (program) => (await import('./status-command.ts')).registerStatus(program),
+    status: async (program) => (await import('./diagnosis/status-command.ts')).registerStatus(program),
     'slow-requests': async (program) =>
-      (await import('./slow-requests-command.ts')).registerSlowRequests(program),
-    top: async (program) => (await import('./top-command.ts')).registerTop(program),
+      (await import('./diagnosis/slow-requests-command.ts')).registerSlowRequests(program),
+    top: async (program) => (await import('./diagnosis/top-command.ts')).registerTop(program),
     du: async (program) => (await import('./space/du-command.ts')).registerDu(program),
     compact: async (program) => (await import('./space/compact-command.ts')).registerCompact(program),
-    probe: async (program) => (await import('./probe-command.ts')).registerProbe(program),
-    'check-store': async (program) => (await import('./check-store-command.ts')).registerCheckStore(program),
+    probe: async (program) => (await import('./diagnosis/probe-command.ts')).registerProbe(program),
+    'check-store': async (program) =>
+      (await import('./diagnosis/check-store-command.ts')).registerCheckStore(program),
   },
   'Access control:': accessCommands,
   'Tools:': {
-    wal: async (program) => (await import('./wal-command.ts')).registerWal(program),
-    check: async (program) => (await import('./check-command.ts')).registerCheck(program),
+    wal: async (program) => (await import('./diagnosis/wal-command.ts')).registerWal(program),
+    check: async (program) => (await import('./verify/check-command.ts')).registerCheck(program),
     'put-hash': ofClient(dataCommands['put-hash']),
-    tester: async (program) => (await import('./tester-command.ts')).registerTester(program),
-    lab: async (program) => (await import('./lab-command.ts')).registerLab(program),
-    sim: async (program) => (await import('./sim-command.ts')).registerSim(program),
+    tester: async (program) => (await import('./verify/tester-command.ts')).registerTester(program),
+    lab: async (program) => (await import('./verify/lab-command.ts')).registerLab(program),
+    sim: async (program) => (await import('./verify/sim-command.ts')).registerSim(program),
     soak: async (program) => (await import('./soak/soak-command.ts')).registerSoak(program),
   },
 });

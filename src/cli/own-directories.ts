@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { accessSync, constants, openSync, statSync, unlinkSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 
 /** Returns the path of a file in the user's home directory, or null if the user has no home directory that it can enter. */

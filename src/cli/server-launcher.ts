@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module';
-import { loadWithCodeCache } from './code-cache.ts';
+import { loadWithCodeCache } from './serve/code-cache.ts';
 import { reexecServer } from './memory/allocator.ts';
 import type * as ServerMain from './server-main.ts';
 

@@ -1,6 +1,6 @@
-import { KvraftError } from '../base/errors.ts';
-import { hashPassword } from '../base/password-hash.ts';
-import { makeToken } from '../base/token.ts';
+import { KvraftError } from '../common/errors.ts';
+import { hashPassword } from '../common/password-hash.ts';
+import { makeToken } from '../common/token.ts';
 import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';
 import { excessOf, tooNew, type UserChange, type AccessChange } from '../api/rpc/rpc-requests.ts';
 import {

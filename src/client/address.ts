@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 
 /** The host and port on which a server accepts clients. */
 export interface ServerAddress {

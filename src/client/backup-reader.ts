@@ -1,6 +1,6 @@
 import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import type { Fields } from '../base/fields.ts';
+import { KvraftError } from '../common/errors.ts';
+import type { Fields } from '../common/fields.ts';
 import { feature } from '../api/rpc/rpc-handshake.ts';
 import { parseReply, type RpcBackup, type RpcSnapshot } from '../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../api/rpc/rpc-requests.ts';

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import type { Fields } from '../base/fields.ts';
+import { KvraftError } from '../common/errors.ts';
+import type { Fields } from '../common/fields.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcRequest } from '../api/rpc/rpc-requests.ts';
 import { backoffMs } from './timings.ts';

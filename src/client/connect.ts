@@ -1,7 +1,7 @@
 import { nodeClock } from '../base/node-clock.ts';
 import { randomPrng } from '../base/random-prng.ts';
-import { openTls } from '../base/tls/open-tls.ts';
-import type { TlsFiles } from '../base/tls/tls-files.ts';
+import { openTls } from '../common/tls/open-tls.ts';
+import type { TlsFiles } from '../common/tls/tls-files.ts';
 import type { Client } from './client.ts';
 import { checkNames, invalid } from './input.ts';
 import { openClient } from './open-client.ts';

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcWelcome } from '../api/rpc/rpc-handshake.ts';
 import type { ServerAddress } from './address.ts';

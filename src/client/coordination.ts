@@ -1,6 +1,6 @@
 /** The public types for leases, locks, elections and registrations. Times are in milliseconds. */
 import type { EventEmitter } from 'node:events';
-import type { KvraftError } from '../base/errors.ts';
+import type { KvraftError } from '../common/errors.ts';
 import type { Entry } from './entry.ts';
 import type { Bytes, CallOptions, Fence, ReadOptions } from './options.ts';
 

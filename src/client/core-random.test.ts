@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { createPrng, type Prng } from '../base/prng.ts';
 import { encodeCommand } from '../state/commands.ts';
 import { parseReply, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import { limits } from '../base/limits.ts';
+import { KvraftError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import { rpcLimits } from '../api/rpc/rpc-limits.ts';
 import type { Op } from '../api/rpc/rpc-requests.ts';

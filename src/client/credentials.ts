@@ -1,5 +1,5 @@
-import { KvraftError, messageOf } from '../base/errors.ts';
-import { trimWord } from '../base/input/words.ts';
+import { KvraftError, messageOf } from '../common/errors.ts';
+import { trimWord } from '../common/input/words.ts';
 import type { Credentials } from '../api/rpc/rpc-requests.ts';
 import { checkNames, invalid } from './input.ts';
 import type { ConnectOptions } from './options.ts';

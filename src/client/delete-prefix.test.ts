@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { startTestCluster } from '../verification/testing/index.ts';
 import { deletePrefix } from './delete-prefix.ts';
 import type { Client, RangeOptions } from './index.ts';

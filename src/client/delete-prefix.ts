@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { prefixEnd } from '../api/rpc/rpc-requests.ts';
 import type { Client, DeletePrefixResult, DeleteResult } from './client.ts';
 import { bytesOf, bytesText } from './input.ts';

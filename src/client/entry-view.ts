@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import type { CollectionType } from '../base/collections/commands.ts';
+import type { CollectionType } from '../api/collections/commands.ts';
 import type { RpcRecord } from '../api/rpc/rpc-replies.ts';
 import type { Entry, KeyEntry, StoredValue } from './entry.ts';
 import { bytesOf, textOf, viewOf } from './input.ts';

@@ -1,4 +1,4 @@
-import type { CollectionType } from '../base/collections/commands.ts';
+import type { CollectionType } from '../api/collections/commands.ts';
 
 /** A stored value. */
 export interface StoredValue {

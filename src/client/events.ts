@@ -1,5 +1,5 @@
 import type { EventEmitter } from 'node:events';
-import type { KvraftError } from '../base/errors.ts';
+import type { KvraftError } from '../common/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import type { ServerAddress } from './address.ts';
 

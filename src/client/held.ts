@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { onAbort } from '../base/on-abort.ts';
 import type { Lease, Leadership } from './coordination.ts';
 import { timeoutMs, ttlMs } from './input.ts';

@@ -1,7 +1,7 @@
 /** The TypeScript client for a kvraft cluster. */
-export { KvraftError, type ErrorCode, type Outcome } from '../base/errors.ts';
+export { KvraftError, type ErrorCode, type Outcome } from '../common/errors.ts';
 
-export type { CollectionType } from '../base/collections/commands.ts';
+export type { CollectionType } from '../api/collections/commands.ts';
 export type * from './access.ts';
 export type * from './quotas.ts';
 export type * from './settings.ts';
@@ -13,5 +13,5 @@ export type { Entry, KeyEntry, StoredValue } from './entry.ts';
 export type { Credentials } from './credentials.ts';
 export type { ClientEvents, ConnectedServer } from './events.ts';
 export type * from './live.ts';
-export type { TlsFiles } from '../base/tls/tls-files.ts';
+export type { TlsFiles } from '../common/tls/tls-files.ts';
 export type * from './options.ts';

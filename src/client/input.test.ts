@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { parseAddress } from './address.ts';
 import { bytesOf, bytesText, flagBits, keyText, textOf, ttlMs, valueBytes, batchOps } from './input.ts';
 import { rangeBounds } from './selection.ts';

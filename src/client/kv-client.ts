@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import {
   parseReply,
   typeOfMarks,

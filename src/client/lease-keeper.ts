@@ -1,5 +1,5 @@
 import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import type { OpResult } from '../api/rpc/rpc-replies.ts';
 import type { Op } from '../api/rpc/rpc-requests.ts';
 import { failureOf } from '../api/wire/op-failures.ts';

@@ -1,10 +1,10 @@
 import type { LinkReply } from './pending-requests.ts';
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
-import { errorCodes, KvraftError, messageOf, decoded, type ErrorCode } from '../base/errors.ts';
-import type { Fields } from '../base/fields.ts';
-import { FrameDecoder } from '../base/frame.ts';
-import { tlsFault } from '../base/tls/tls-faults.ts';
+import { errorCodes, KvraftError, messageOf, decoded, type ErrorCode } from '../common/errors.ts';
+import type { Fields } from '../common/fields.ts';
+import { FrameDecoder } from '../common/frame.ts';
+import { tlsFault } from '../common/tls/tls-faults.ts';
 import {
   allClientFeatures,
   decodeAnswer,

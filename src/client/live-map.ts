@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import type { Client, Range, Watch, WatchEvent } from './client.ts';
 import type { Entry } from './entry.ts';
 import { bytesText, keyText } from './input.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { parseReply, type OpResult, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
 import type { Op, RpcRequest } from '../api/rpc/rpc-requests.ts';
 import { failureOf } from '../api/wire/op-failures.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, test } from 'node:test';
-import type { KvraftError } from '../base/errors.ts';
+import type { KvraftError } from '../common/errors.ts';
 import { startTestCluster } from '../verification/testing/index.ts';
 
 const cluster = await startTestCluster({ servers: 1 });

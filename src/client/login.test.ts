@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
-import { makeToken } from '../base/token.ts';
+import { KvraftError } from '../common/errors.ts';
+import { makeToken } from '../common/token.ts';
 import { AccessScript, known } from '#test/support/state/access/access-script.js';
 import { parseReply, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
 import type { ClientCore } from './core.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { parseReply } from '../api/rpc/rpc-replies.ts';
 import type { LoginRequest } from '../api/rpc/rpc-requests.ts';
 import type { CredentialsProvider } from './credentials.ts';

@@ -1,5 +1,5 @@
-import { CLIENT_NAME_RULE, isClientName } from '../base/client-name.ts';
-import { KvraftError } from '../base/errors.ts';
+import { CLIENT_NAME_RULE, isClientName } from '../common/client-name.ts';
+import { KvraftError } from '../common/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { onAbort } from '../base/on-abort.ts';
 import { parseAddress, type ServerAddress } from './address.ts';

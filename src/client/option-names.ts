@@ -1,5 +1,5 @@
 /** The valid option names for each call (see `options.ts`). */
-import type { TlsFiles } from '../base/tls/tls-files.ts';
+import type { TlsFiles } from '../common/tls/tls-files.ts';
 import type { QuotaOptions } from './quotas.ts';
 import type { RoleOptions, TokenOptions, UserOptions } from './access.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions } from './coordination.ts';

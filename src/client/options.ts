@@ -1,6 +1,6 @@
 import type { Logger } from '../base/logger.ts';
 import type { Credentials } from '../api/rpc/rpc-requests.ts';
-import type { TlsFiles } from '../base/tls/tls-files.ts';
+import type { TlsFiles } from '../common/tls/tls-files.ts';
 import type { ServerAddress } from './address.ts';
 
 /** A key or value. Strings are encoded as UTF-8. */

@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 
 /** The result or error of a call. */
 export type CallOutcome<T> =

@@ -1,5 +1,5 @@
-import type { KvraftError } from '../base/errors.ts';
-import type { Fields } from '../base/fields.ts';
+import type { KvraftError } from '../common/errors.ts';
+import type { Fields } from '../common/fields.ts';
 
 /** The result of a request on one connection. `lost` means that the connection closed and the outcome is unknown. */
 export type LinkReply<T> =

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Client, set } from '#test/support/state/kv.js';
 import { FakeCluster } from '#test/support/client/fake-cluster.js';
-import { RELEASE } from '../base/releases.ts';
+import { RELEASE } from '../common/releases.ts';
 import { RangeReader } from './range-reader.ts';
 import { untraced } from './spans.ts';
 

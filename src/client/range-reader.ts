@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { parseReply, type RpcRangeEntry, type RpcRangePage } from '../api/rpc/rpc-replies.ts';
 import { rpcLimits } from '../api/rpc/rpc-limits.ts';
 import type { Past, RpcRequest } from '../api/rpc/rpc-requests.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, test } from 'node:test';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { startTestCluster } from '../verification/testing/index.ts';
 import type { Client } from './client.ts';
 import type { Lease, Registration } from './coordination.ts';

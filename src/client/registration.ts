@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { onAbort } from '../base/on-abort.ts';
 import type { Client } from './client.ts';
 import type { Registration, RegistrationEvents } from './coordination.ts';

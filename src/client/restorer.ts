@@ -1,5 +1,5 @@
 import type { Clock } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { MARGIN } from '../api/version-margin.ts';
 import { parseReply, type RpcRestore } from '../api/rpc/rpc-replies.ts';
 import type { RestoreRequest } from '../api/rpc/rpc-requests.ts';

@@ -1,5 +1,5 @@
-import { KvraftError } from '../base/errors.ts';
-import type { Fields } from '../base/fields.ts';
+import { KvraftError } from '../common/errors.ts';
+import type { Fields } from '../common/fields.ts';
 import type { OpResult } from '../api/rpc/rpc-replies.ts';
 import type { Op, RpcRequest } from '../api/rpc/rpc-requests.ts';
 import type { BatchResult } from './client.ts';

@@ -1,4 +1,4 @@
-import type { KvraftError } from '../base/errors.ts';
+import type { KvraftError } from '../common/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcServerAddress } from '../api/rpc/rpc-handshake.ts';
 import { addressText, type ServerAddress } from './address.ts';

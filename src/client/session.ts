@@ -1,5 +1,5 @@
 import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import { parseReply, type BatchVerdict, type OpResult } from '../api/rpc/rpc-replies.ts';
 import { backoffMs } from './timings.ts';

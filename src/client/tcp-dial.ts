@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
-import { hostOptions } from '../base/host-options.ts';
-import type { Tls } from '../base/tls/tls.ts';
+import { hostOptions } from '../common/host-options.ts';
+import type { Tls } from '../common/tls/tls.ts';
 import { AddressRotation } from './address-rotation.ts';
 import type { Dial } from './dial.ts';
 

@@ -1,4 +1,4 @@
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import { parseReply, type RpcEvent, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
 import type { WatchRequest } from '../api/rpc/rpc-requests.ts';
 import type { Watch, WatchEvent } from './client.ts';

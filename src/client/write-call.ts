@@ -1,5 +1,5 @@
 import type { Timer } from '../base/clock.ts';
-import { KvraftError } from '../base/errors.ts';
+import { KvraftError } from '../common/errors.ts';
 import type { OpResult } from '../api/rpc/rpc-replies.ts';
 import { isUrgent, requestBytes, type Fence, type Op } from '../api/rpc/rpc-requests.ts';
 import { endError, type CallOutcome, type EndCode, type PendingCall } from './pending-call.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Alarm } from '../api/access-change.ts';
 import { tooNew } from '../api/operations.ts';
 import type { Op } from '../api/ops.ts';
-import { limits } from '../base/limits.ts';
+import { limits } from '../common/limits.ts';
 import { append, checkSaved, open, remove, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 

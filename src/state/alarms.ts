@@ -3,7 +3,7 @@ import type { Alarm, AlarmChange } from '../api/access-change.ts';
 import type { Op } from '../api/ops.ts';
 import type { OpStatus } from '../api/replies.ts';
 import { putsOf } from '../api/transaction.ts';
-import { limits } from '../base/limits.ts';
+import { limits } from '../common/limits.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import { MetadataEntry } from './metadata.ts';
 import type { StateHash } from './state-hash.ts';

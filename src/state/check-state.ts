@@ -1,5 +1,5 @@
-import { KvraftError } from '../base/errors.ts';
-import { supports } from '../base/releases.ts';
+import { KvraftError } from '../common/errors.ts';
+import { supports } from '../common/releases.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { accessEntries } from './access/access.ts';
 import { ChangeLog } from './legacy/change-log.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved, Client, expire, open, run, setClock } from '#test/support/state/kv.js';
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
-import { RELEASE } from '../base/releases.ts';
+import { RELEASE } from '../common/releases.ts';
 import { encodeBlock } from './backup/backup-block.ts';
 import { encodeRecord, recordKey, timeBase } from './keys/records.ts';
 

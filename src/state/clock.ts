@@ -1,4 +1,4 @@
-import type { ClockReading } from '../base/state-machine.ts';
+import type { ClockReading } from '../common/state-machine.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import type { History } from './history/history.ts';
 import type { Moment } from './history/moment.ts';

@@ -1,6 +1,6 @@
 import { createPacker } from '../base/packer.ts';
-import { RELEASE, supports } from '../base/releases.ts';
-import type { ClockReading, Outage } from '../base/state-machine.ts';
+import { RELEASE, supports } from '../common/releases.ts';
+import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';

@@ -3,7 +3,7 @@ import { isKeyOp, type Op } from '../api/ops.ts';
 import type { RedisRequest } from '../api/redis/request.ts';
 import type { OpResult } from '../api/replies.ts';
 import { touchedBy, type TransactionResult } from '../api/transaction.ts';
-import type { CommandDescription } from '../base/state-machine.ts';
+import type { CommandDescription } from '../common/state-machine.ts';
 import { decodeCommand } from './commands.ts';
 import { KEY, keysOf } from './redis/command.ts';
 import { sha1Of } from './redis/lua/script-store.ts';

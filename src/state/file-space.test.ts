@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved, Client, expire, open, remove, set } from '#test/support/state/kv.js';
-import { RELEASE } from '../base/releases.ts';
+import { RELEASE } from '../common/releases.ts';
 import { decodeCommand, encodeCommand } from './commands.ts';
 import type { KvStateMachine } from './machine.ts';
 

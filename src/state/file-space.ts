@@ -1,4 +1,4 @@
-import type { SpaceLevel, SpaceUser } from '../base/state-machine.ts';
+import type { SpaceLevel, SpaceUser } from '../common/state-machine.ts';
 import type { History } from './history/history.ts';
 import type { ValueStorage } from './values/value-storage.ts';
 

@@ -1,8 +1,8 @@
 import { assert } from '../base/assert.ts';
-import { supports, type Feature } from '../base/releases.ts';
+import { supports, type Feature } from '../common/releases.ts';
 import type { AccessView } from './access/access.ts';
 import type { Alarms } from './alarms.ts';
-import type { ClockReading, Outage, StateMachine } from '../base/state-machine.ts';
+import type { ClockReading, Outage, StateMachine } from '../common/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';

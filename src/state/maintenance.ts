@@ -1,4 +1,4 @@
-import { supports } from '../base/releases.ts';
+import { supports } from '../common/releases.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Access } from './access/access.ts';
 import type { AtomicRemoval } from './keys/atomic-removal.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { SortedKeys } from '../base/sorted-keys.ts';
-import { EntryFiles } from '../base/state-files.ts';
+import { EntryFiles } from '../common/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../replication/store/store.ts';
 
 /** A `StateStorage` on the heap. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { RELEASE } from '../base/releases.ts';
+import { RELEASE } from '../common/releases.ts';
 import { bytes, checkSaved, Client, expire, open, run } from '#test/support/state/kv.js';
 import type { Opened } from '#test/support/state/kv.js';
 import type { KvStateMachine } from './machine.ts';

@@ -1,4 +1,4 @@
-import { limits } from '../base/limits.ts';
+import { limits } from '../common/limits.ts';
 
 /**
  * Options that affect replies and state when an entry is applied. Unless noted, they must be the same on all servers

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
-import { RELEASE, supports } from '../base/releases.ts';
+import { RELEASE, supports } from '../common/releases.ts';
 
 const FAR = 2 ** 40;
 const LARGE = 'v'.repeat(100_000);

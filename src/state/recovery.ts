@@ -1,4 +1,4 @@
-import { supports } from '../base/releases.ts';
+import { supports } from '../common/releases.ts';
 import { changeRecord, inLogTime, permanentRecord, recordTimeBase, storedExpiryMs } from './keys/records.ts';
 import type { Parts } from './parts.ts';
 

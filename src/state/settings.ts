@@ -1,5 +1,5 @@
 /** The replicated settings (`api/settings.ts`) in the replicated state. Only those that an administrator has set are stored, as JSON. */
-import { supports } from '../base/releases.ts';
+import { supports } from '../common/releases.ts';
 import {
   DEFAULT_SETTINGS,
   isSettingChanges,

@@ -1,8 +1,8 @@
 /** The storage key of the header, which holds the counters and hash sums of the whole state. */
 import { crc32 } from 'node:zlib';
 import { bytesOf } from '../base/byte-strings.ts';
-import { KvraftError } from '../base/errors.ts';
-import { supports } from '../base/releases.ts';
+import { KvraftError } from '../common/errors.ts';
+import { supports } from '../common/releases.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
 import type { ChangeLog } from './legacy/change-log.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type { Browser, Page } from 'playwright-core';
 import { runWorld } from '#dist/verification/sim/world.js';
-import { labPage } from '#dist/cli/lab-page.js';
+import { labPage } from '#dist/cli/verify/lab-page.js';
 import { Command, kvraft } from '../support/command.ts';
 import { noBrowser, openBrowser } from '../support/browser.ts';
 import { eventsInBrowser, eventsInNode, openLab } from '../support/lab.ts';

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
-import { KvraftError } from '#dist/base/errors.js';
-import { credentialsLines } from '#dist/base/input/credentials.js';
-import { checkSource, type LoadFormat } from '#dist/base/input/load-formats.js';
-import type { LineBytes } from '#dist/base/input/load-line.js';
-import { parseBytes } from '#dist/base/input/parse-bytes.js';
-import { parseDuration } from '#dist/base/input/parse-duration.js';
-import { decodePem } from '#dist/base/input/pem.js';
-import { decodeLeniently } from '#dist/base/input/text.js';
+import { KvraftError } from '#dist/common/errors.js';
+import { credentialsLines } from '#dist/common/input/credentials.js';
+import { checkSource, type LoadFormat } from '#dist/api/export/load-formats.js';
+import type { LineBytes } from '#dist/api/export/load-line.js';
+import { parseBytes } from '#dist/common/input/parse-bytes.js';
+import { parseDuration } from '#dist/common/input/parse-duration.js';
+import { decodePem } from '#dist/common/input/pem.js';
+import { decodeLeniently } from '#dist/common/input/text.js';
 import type { Prng } from '#dist/base/prng.js';
-import { parseConfig } from '#dist/server/config.js';
+import { parseConfig } from '#dist/server/config/config.js';
 import { chunks, mutate, pick, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { messageOf } from '#dist/base/errors.js';
+import { messageOf } from '#dist/common/errors.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { DifferentialTester } from './differential/tester.ts';
 import { fuzz, type FuzzProtocol } from './fuzz.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { RdbError } from '#dist/api/redis/rdb/format.js';
 import type { RdbItem, ValueType } from '#dist/api/redis/rdb/items.js';
-import { formatId, scoreText, type Row } from '#dist/base/collections/read.js';
+import { formatId, scoreText, type Row } from '#dist/api/collections/read.js';
 import type { Prng } from '#dist/base/prng.js';
 import { fileOf, itemsOf, magicOf, payloadOf, payloadOfRows, recordOf, SAMPLES } from '../support/rdb.ts';
 import { checkSaved } from '../support/state/kv.ts';

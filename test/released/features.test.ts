@@ -23,5 +23,5 @@ test('the sources name a feature instead of comparing a release with a number', 
         .split('\n')
         .flatMap((line, at) => (COMPARISON.test(line) ? [`src/${file}:${at + 1}`] : [])),
     );
-  assert.deepEqual(found, [], `use supports() from src/base/releases.ts in ${found.join(', ')}`);
+  assert.deepEqual(found, [], `use supports() from src/common/releases.ts in ${found.join(', ')}`);
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Op } from '#dist/api/ops.js';
-import { supports } from '#dist/base/releases.js';
+import { supports } from '#dist/common/releases.js';
 import { decodeCommand } from '#dist/state/commands.js';
 import { finalReleases } from '../support/released.ts';
 import { CHECKOUT, readRecord, type Step } from './behavior/file.ts';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import type { TestContext } from 'node:test';
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
-import { RELEASE } from '#dist/base/releases.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { REDIS_VERSION } from '#dist/api/redis/request.js';
 import type { StateStorage } from '#dist/replication/store/store.js';
 import { Admission } from '#dist/server/listeners/admission.js';

@@ -3,7 +3,7 @@
  * input ends.
  */
 import { writeFileSync } from 'node:fs';
-import { createLogger } from '#dist/cli/logger.js';
+import { createLogger } from '#dist/cli/terminal/logger.js';
 
 const [, , lines = '', done = ''] = process.argv;
 const logger = await createLogger({ server: 0, level: 'info' });

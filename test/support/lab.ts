@@ -5,7 +5,7 @@ import { compileFunction } from 'node:vm';
 import { gunzipSync } from 'node:zlib';
 import type { Browser, Page } from 'playwright-core';
 import type { WorkerMessage, WorkerCommand } from '#dist/web/lab/protocol.js';
-import { labPage } from '#dist/cli/lab-page.js';
+import { labPage } from '#dist/cli/verify/lab-page.js';
 
 /** Use a small viewport, because without a GPU the cost of a frame grows with its size. */
 const SMALL = { width: 640, height: 560 };

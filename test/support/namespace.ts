@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import type { StatusRow } from '#dist/server/status.js';
+import type { StatusRow } from '#dist/server/status/status.js';
 import type { Kubelet, RunningPod } from './kubelet.ts';
 import type { Kubernetes } from './kubernetes.ts';
 

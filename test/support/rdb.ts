@@ -5,7 +5,7 @@ import type { RdbItem, ValueType } from '#dist/api/redis/rdb/items.js';
 import { Output } from '#dist/api/redis/rdb/output.js';
 import { encodePayload } from '#dist/api/redis/rdb/payload.js';
 import { bytesOf, textOf } from '#dist/base/byte-strings.js';
-import type { Row } from '#dist/base/collections/read.js';
+import type { Row } from '#dist/api/collections/read.js';
 
 export const length = (value: number | bigint): string => textOf(new Output().length(value).take());
 export const string = (text: string): string => length(text.length) + text;

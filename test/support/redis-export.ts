@@ -1,6 +1,6 @@
 /** A comparison that shares no code with the export. */
-import { call, type Send } from '#dist/base/collections/commands.js';
-import { pairsOf } from '#dist/base/collections/read.js';
+import { call, type Send } from '#dist/api/collections/commands.js';
+import { pairsOf } from '#dist/api/collections/read.js';
 import { assertSameContents } from './redis-data.ts';
 
 interface Tolerance {

@@ -5,8 +5,8 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { lockDirectory, type DirectoryLock } from '#dist/replication/wal/directory-lock.js';
-import { KvraftError } from '#dist/base/errors.js';
-import { RELEASE } from '#dist/base/releases.js';
+import { KvraftError } from '#dist/common/errors.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { until } from './processes.ts';
 import { root } from './root.ts';
 

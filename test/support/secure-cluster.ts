@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { connect } from 'kvraft/client';
-import { openClusterKeys } from '#dist/server/cluster-secret.js';
-import { readConfig } from '#dist/server/config.js';
-import { Authority } from './base/tls/authority.ts';
+import { openClusterKeys } from '#dist/server/security/cluster-secret.js';
+import { readConfig } from '#dist/server/config/config.js';
+import { Authority } from './common/tls/authority.ts';
 import { PrimaryBackupCluster } from './primary-backup.ts';
 import { ProcessCluster, until } from './processes.ts';
 

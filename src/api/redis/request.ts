@@ -1,6 +1,6 @@
 /** A Redis command or MULTI block, as it travels from a connection to the state machine. */
 import { bytesOf, encodeUtf8, textOf } from '../../base/byte-strings.ts';
-import { DATABASES } from '../../base/collections/commands.ts';
+import { DATABASES } from '../collections/commands.ts';
 import { Malformed, Reader, Writer } from './encoding.ts';
 import type { RespVersion } from './reply.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { KvraftError } from '../../base/errors.ts';
-import { FRAME_HEADER_BYTES, FrameDecoder } from '../../base/frame.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { FRAME_HEADER_BYTES, FrameDecoder } from '../../common/frame.ts';
 import { publicOps } from '#test/support/state/op-arbitraries.js';
 import { decodeAnswer, decodeHello, encodeHello, encodeRefusal, encodeWelcome } from './rpc-handshake.ts';
 import { rpcLimits } from './rpc-limits.ts';

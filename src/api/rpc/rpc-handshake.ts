@@ -2,11 +2,11 @@
  * The handshake: the client sends the preamble and a hello, and the server replies with a welcome or a
  * refusal. The preamble and the first two fields of these messages are the same in every protocol version.
  */
-import { Fields } from '../../base/fields.ts';
-import { packFrame } from '../../base/frame.ts';
-import { unpack } from '../../base/msgpack.ts';
-import { protocolError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { Fields } from '../../common/fields.ts';
+import { packFrame } from '../../common/frame.ts';
+import { unpack } from '../../common/msgpack.ts';
+import { protocolError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { rpcLimits } from './rpc-limits.ts';
 
 /** The first byte starts no text protocol request, and never occurs in UTF-8. */

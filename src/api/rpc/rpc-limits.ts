@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

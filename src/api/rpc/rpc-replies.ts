@@ -3,12 +3,12 @@
  * of the request's type or of the error. Id 0 marks a notification. Bytes in a decoded reply alias its frame.
  */
 import { textOf } from '../../base/byte-strings.ts';
-import { collectionTypes, type CollectionType } from '../../base/collections/commands.ts';
-import { protocolError, type Outcome } from '../../base/errors.ts';
-import { Fields } from '../../base/fields.ts';
-import { packFrame } from '../../base/frame.ts';
-import { unpack } from '../../base/msgpack.ts';
-import type { ReleaseDraft } from '../../base/releases.ts';
+import { collectionTypes, type CollectionType } from '../collections/commands.ts';
+import { protocolError, type Outcome } from '../../common/errors.ts';
+import { Fields } from '../../common/fields.ts';
+import { packFrame } from '../../common/frame.ts';
+import { unpack } from '../../common/msgpack.ts';
+import type { ReleaseDraft } from '../../common/releases.ts';
 import { encodeKey } from '../fields.ts';
 import { parseResult, resultFields, type OpResult } from '../replies.ts';
 import type { AccessPage } from '../wire/access-page.ts';

@@ -3,12 +3,12 @@
  * of the type. `docs/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
  */
 import { textOf } from '../../base/byte-strings.ts';
-import { CLIENT_NAME_RULE, isClientName } from '../../base/client-name.ts';
-import { Fields } from '../../base/fields.ts';
-import { packFrame } from '../../base/frame.ts';
-import { limits } from '../../base/limits.ts';
-import { unpack } from '../../base/msgpack.ts';
-import { decoded, protocolError } from '../../base/errors.ts';
+import { CLIENT_NAME_RULE, isClientName } from '../../common/client-name.ts';
+import { Fields } from '../../common/fields.ts';
+import { packFrame } from '../../common/frame.ts';
+import { limits } from '../../common/limits.ts';
+import { unpack } from '../../common/msgpack.ts';
+import { decoded, protocolError } from '../../common/errors.ts';
 import { encodeKey } from '../fields.ts';
 import { decodeSentOp, encodeOp } from '../op-codec.ts';
 import type { Fence, Op } from '../ops.ts';

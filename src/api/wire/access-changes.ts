@@ -1,6 +1,6 @@
 /** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { capacityError, isAccessName, isCommandName, type AccessChange } from '../access-change.ts';
 import type { OpStatus } from '../replies.ts';
 

@@ -1,6 +1,6 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError, type KvraftErrorOptions } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError, type KvraftErrorOptions } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Op } from '../ops.ts';
 import type { OpResult } from '../replies.ts';
 

@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { addressText } from '../../client/address.ts';
 import type { AccessInfo, Client, ClusterServer } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
 import { connectBy } from '../client/one-shot-session.ts';
 import type { ClientSession } from '../client/session.ts';
-import { counted } from '../counted.ts';
-import { reportNotice } from '../errors.ts';
-import { exitCodes } from '../exit-codes.ts';
+import { counted } from '../../base/counted.ts';
+import { reportNotice } from '../program/errors.ts';
+import { exitCodes } from '../program/exit-codes.ts';
 import { change } from './change.ts';
 
 const POLL_MS = 1_000;

@@ -1,11 +1,11 @@
 import { InvalidArgumentError, type Command } from 'commander';
-import { BYTES_RULE, bytesText, parseBytes } from '../../base/input/parse-bytes.ts';
+import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
 import { jsonBytes } from '../client/output.ts';
-import { lineText } from '../terminal.ts';
+import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from '../client/session.ts';
-import { tableOf } from '../table.ts';
+import { tableOf } from '../terminal/table.ts';
 
 type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests'>;
 

@@ -2,9 +2,9 @@ import type { Command } from 'commander';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
 import { jsonBytes } from '../client/output.ts';
-import { lineText } from '../terminal.ts';
+import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from '../client/session.ts';
-import { tableOf } from '../table.ts';
+import { tableOf } from '../terminal/table.ts';
 import { change, collect } from './change.ts';
 
 interface SetOptions {

@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import { SETTINGS, settingNamed } from '../../api/settings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { BYTES_RULE, bytesText, parseBytes } from '../../base/input/parse-bytes.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import type { SettingInfo } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
 import type { ClientSession } from '../client/session.ts';
-import { tableOf } from '../table.ts';
+import { tableOf } from '../terminal/table.ts';
 
 export function registerSettings(program: Command, session: ClientSession): void {
   const group = program

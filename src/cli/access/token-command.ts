@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { jsonOption } from '../client/arguments.ts';
 import type { ClientSession } from '../client/session.ts';
-import { durationOption } from '../options.ts';
-import { tableOf } from '../table.ts';
+import { durationOption } from '../program/options.ts';
+import { tableOf } from '../terminal/table.ts';
 import { change } from './change.ts';
 
 interface CreateOptions {

@@ -1,15 +1,15 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { AccessInfo, Bytes, UserInfo } from '../../client/index.ts';
 import { bytesText } from '../../client/input.ts';
 import { Permissions } from '../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../api/access-change.ts';
 import { jsonOption } from '../client/arguments.ts';
 import type { ClientSession } from '../client/session.ts';
-import { counted } from '../counted.ts';
-import { exitCodes } from '../exit-codes.ts';
-import { readNewPassword } from '../secret-input.ts';
-import { tableOf } from '../table.ts';
+import { counted } from '../../base/counted.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { readNewPassword } from '../terminal/secret-input.ts';
+import { tableOf } from '../terminal/table.ts';
 import { change, collect } from './change.ts';
 
 interface AddOptions {

@@ -1,20 +1,20 @@
 import { randomBytes } from 'node:crypto';
 import { Option, type Command } from 'commander';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { BackupReader } from '../../client/backup-reader.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { parseReply, type RpcBackup } from '../../api/rpc/rpc-replies.ts';
-import { programVersion } from '../../server/program-version.ts';
+import { programVersion } from '../../common/program-version.ts';
 import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
 import { BackupWriter } from '../../state/backup/writer.ts';
 import { jsonOption, parseCount, staleOption } from '../client/arguments.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
-import { counted } from '../counted.ts';
-import { reportNotice } from '../errors.ts';
-import { clientExitCodes, withExitCodes } from '../help.ts';
-import { durationOption } from '../options.ts';
+import { counted } from '../../base/counted.ts';
+import { reportNotice } from '../program/errors.ts';
+import { clientExitCodes, withExitCodes } from '../program/help.ts';
+import { durationOption } from '../program/options.ts';
 import { fromClusterOption, pointOption } from './archive/selection.ts';
 import {
   identityOption,

@@ -1,5 +1,5 @@
 /** Reads the checksummed blocks of which all backup files consist. `name` identifies the file in error messages. */
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import {
   BLOCK_HEADER_BYTES,
   checksumOf,

@@ -8,7 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { decrypted, loadIdentities, loadRecipients, type RecipientOptions } from './encryption.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

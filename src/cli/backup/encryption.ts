@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { ReadableStream } from 'node:stream/web';
 import type { Decrypter } from 'age-encryption';
 import { Option } from 'commander';
-import { isSystemError, KvraftError, messageOf } from '../../base/errors.ts';
-import { decodeLeniently, splitLines } from '../../base/input/text.ts';
+import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
+import { decodeLeniently, splitLines } from '../../common/input/text.ts';
 import type { Chunks } from './storage/storage.ts';
 
 const MAGIC = 'age-encryption.org/';

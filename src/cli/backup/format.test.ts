@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { encodeBlock as encodeEntries, type BackupEntry } from '../../state/backup/backup-block.ts';
 import { encodeBlock, MAGIC, sealOf, type BackupHead, type BackupTotals } from '../../state/backup/format.ts';
 import { BackupFile } from './reader.ts';

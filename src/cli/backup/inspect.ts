@@ -1,10 +1,10 @@
 /** The options of `kvraft backup` that read backups, and need no cluster. */
 import { bytesOf, decodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { counted } from '../counted.ts';
-import { endBy, onSignals, STOP_SIGNALS } from '../signals.ts';
-import { tableOf } from '../table.ts';
-import { lineText } from '../terminal.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { counted } from '../../base/counted.ts';
+import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
+import { tableOf } from '../terminal/table.ts';
+import { lineText } from '../terminal/terminal.ts';
 import { Archive } from './archive/archive.ts';
 import type { Deletion } from './archive/deletions.ts';
 import type { Point } from './archive/selection.ts';

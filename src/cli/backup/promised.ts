@@ -1,6 +1,6 @@
 import type { RpcRequest } from '../../api/rpc/rpc-requests.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { Fields } from '../../base/fields.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Fields } from '../../common/fields.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import type { CallOutcome } from '../../client/pending-call.ts';

@@ -1,4 +1,4 @@
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { decodeBlock, type BackupEntry } from '../../state/backup/backup-block.ts';
 import {
   decompress,

@@ -1,6 +1,6 @@
-import type { Send } from '../../base/collections/commands.ts';
-import { isOvertaken } from '../../base/collections/read.ts';
-import { KvraftError } from '../../base/errors.ts';
+import type { Send } from '../../api/collections/commands.ts';
+import { isOvertaken } from '../../api/collections/read.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { copyCollection, digestOf, redisOf } from '../client/collections.ts';

@@ -1,7 +1,7 @@
 /** What a restore has changed, or would change in a dry run. */
 import { ageText } from '../../base/age-text.ts';
-import { counted } from '../counted.ts';
-import { lineText } from '../terminal.ts';
+import { counted } from '../../base/counted.ts';
+import { lineText } from '../terminal/terminal.ts';
 import type { Comparison, Existing, KeyGroup } from './restore-prefix.ts';
 import type { VerifiedBackup } from './verify.ts';
 

@@ -1,8 +1,8 @@
 /** Reads the collections of a backup with the commands of the state machine, as if they were in a cluster. */
 import { closeSync, readSync, writeFileSync, ftruncateSync } from 'node:fs';
-import { parseAnswer, ReplyError, type CollectionType, type Send } from '../../base/collections/commands.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { parseAnswer, ReplyError, type CollectionType, type Send } from '../../api/collections/commands.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { RELEASE } from '../../common/releases.ts';
 import type { BackupEntry } from '../../state/backup/backup-block.ts';
 import type { Args } from '../../state/redis/arguments.ts';
 import { Collection } from '../../state/redis/collection.ts';

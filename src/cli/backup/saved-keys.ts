@@ -1,10 +1,10 @@
 /** Selects the keys of a backup by their prefix, and gives them the names under which they are restored. */
 import { databaseOf, databasePrefix, DATABASES, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { redisKeyOf, type CollectionType, type RedisKey } from '../../base/collections/commands.ts';
-import type { Source } from '../../base/collections/read.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { redisKeyOf, type CollectionType, type RedisKey } from '../../api/collections/commands.ts';
+import type { Source } from '../../api/collections/read.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { decodeRecord } from '../../state/keys/records.ts';
 import { namespaces } from '../../state/namespaces.ts';

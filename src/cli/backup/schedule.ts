@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { timerDelay } from '../../base/node-clock.ts';
 import { backupsIn } from './catalog.ts';
 import type { Storage } from './storage/storage.ts';

@@ -1,11 +1,11 @@
 /** Selects the servers from which backups are read, and connects to them. */
 import type { Command } from 'commander';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { addressText } from '../../client/address.ts';
 import type { Client, ClusterServer } from '../../client/index.ts';
 import { connectBy, connectTo } from '../client/one-shot-session.ts';
-import { reportNotice } from '../errors.ts';
-import { exitCodeOf, exitCodes } from '../exit-codes.ts';
+import { reportNotice } from '../program/errors.ts';
+import { exitCodeOf, exitCodes } from '../program/exit-codes.ts';
 import { StorageError } from './storage/storage.ts';
 import type { BackupTarget } from './target.ts';
 

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { withSourceFile } from '../client/source-file.ts';
 import { Archive, type ReplayOptions } from './archive/archive.ts';
 import { backupsIn, type ListedBackup } from './catalog.ts';

@@ -3,7 +3,7 @@ import { SETTINGS_KEY, type AccessSettings } from '../../state/access/access.ts'
 import { isSavedAccess } from '../../state/access/saved-access.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { ageText } from '../../base/age-text.ts';
-import { counted } from '../counted.ts';
+import { counted } from '../../base/counted.ts';
 import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
 import type { BackupSource } from './source.ts';
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { InvalidArgumentError } from 'commander';
 import { parseCount, parseFence, parseVersion } from './arguments.ts';
-import { lineText } from '../terminal.ts';
+import { lineText } from '../terminal/terminal.ts';
 import { findCluster, type ServerOptions } from './servers.ts';
 
 test('versions and counts must be positive whole numbers', () => {

@@ -1,9 +1,9 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { KvraftError } from '../../base/errors.ts';
-import { CLOCK_TIME_RULE, impliedOffset, parseClockTime } from '../../base/input/clock-time.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { CLOCK_TIME_RULE, impliedOffset, parseClockTime } from '../../common/input/clock-time.ts';
+import { limits } from '../../common/limits.ts';
 import type { Fence, Moment } from '../../client/index.ts';
-import { durationOption, parseDuration } from '../options.ts';
+import { durationOption, parseDuration } from '../program/options.ts';
 import type { ClientSession } from './session.ts';
 
 export function parseVersion(text: string): number {

@@ -1,4 +1,4 @@
-import type { Load } from '../load-commands.ts';
+import type { Load } from '../program/load-commands.ts';
 import { dataCommands, type LoadDataCommand } from './data-commands.ts';
 
 /** Loads a client command with a session of its own. In the shell, commands share one session instead. */

@@ -8,10 +8,10 @@ import {
   type Commands,
   type RedisKey,
   type Send,
-} from '../../base/collections/commands.ts';
-import { readParts, type Row, type Source } from '../../base/collections/read.ts';
-import { CollectionWriter } from '../../base/collections/write.ts';
-import { KvraftError } from '../../base/errors.ts';
+} from '../../api/collections/commands.ts';
+import { readParts, type Row, type Source } from '../../api/collections/read.ts';
+import { CollectionWriter } from '../../api/collections/write.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Client, Fence } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Sender } from '../../client/sender.ts';

@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
-import { savedForms, unsupportedForms } from '#test/support/base/input/saved-forms.js';
-import { makeToken } from '../../base/token.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { savedForms, unsupportedForms } from '#test/support/common/input/saved-forms.js';
+import { makeToken } from '../../common/token.ts';
 import type { Credentials } from '../../client/index.ts';
 import { findCredentials, tryLogin } from './credentials.ts';
 

@@ -1,13 +1,13 @@
 import { readFileSync, statSync } from 'node:fs';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import { credentialsLines, doubtAboutLogin, tryPassword } from '../../base/input/credentials.ts';
-import { decodeLeniently, lineError } from '../../base/input/text.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { credentialsLines, doubtAboutLogin, tryPassword } from '../../common/input/credentials.ts';
+import { decodeLeniently, lineError } from '../../common/input/text.ts';
 import { addressText, parseAddress, type ServerAddress } from '../../client/address.ts';
 import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
-import type { Environment } from '../../server/config-fields.ts';
+import type { Environment } from '../../server/config/fields.ts';
 import { imageLogin } from '../image/layout.ts';
 import { inHome } from '../own-directories.ts';
-import { askSecret } from '../secret-input.ts';
+import { askSecret } from '../terminal/secret-input.ts';
 
 /** The group and other permission bits. Any user who can read the credentials file can impersonate its owner. */
 const OTHERS = 0o077;

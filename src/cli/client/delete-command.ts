@@ -1,7 +1,7 @@
 import { Option, type Command } from 'commander';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Fence } from '../../client/index.ts';
-import { exitCodes } from '../exit-codes.ts';
+import { exitCodes } from '../program/exit-codes.ts';
 import { fenceOption, ifVersionOption, jsonOption } from './arguments.ts';
 import { notFound } from './output.ts';
 import type { ClientAction, ClientSession } from './session.ts';

@@ -1,13 +1,13 @@
 import { Option, type Command } from 'commander';
 import { textOf } from '../../base/byte-strings.ts';
-import type { Send } from '../../base/collections/commands.ts';
-import { collectionLines } from '../../base/collections/lines.ts';
-import { KvraftError } from '../../base/errors.ts';
+import type { Send } from '../../api/collections/commands.ts';
+import { collectionLines } from '../../api/export/collection-lines.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
 import { prefixEnd } from '../../api/transaction.ts';
-import { counted } from '../counted.ts';
-import { exitCodes } from '../exit-codes.ts';
+import { counted } from '../../base/counted.ts';
+import { exitCodes } from '../program/exit-codes.ts';
 import type { EtcdExportOptions } from '../import/etcd/export-etcd.ts';
 import { etcdExportOptions } from '../import/etcd/options.ts';
 import { KeyNames } from '../import/key-names.ts';
@@ -17,7 +17,7 @@ import { consistency, staleOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
 import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
-import { isHidden } from '../../base/own-keys.ts';
+import { isHidden } from '../../api/export/own-keys.ts';
 import { createProgress, noProgress, type Progress } from './progress.ts';
 import type { ClientSession } from './session.ts';
 

@@ -1,5 +1,5 @@
 import type { Client, ReadOptions } from '../../client/index.ts';
-import { isHidden } from '../../base/own-keys.ts';
+import { isHidden } from '../../api/export/own-keys.ts';
 
 const SLASH = '/';
 /** The character that sorts directly after the slash. */

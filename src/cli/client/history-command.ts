@@ -1,10 +1,10 @@
 import { type Command, Option } from 'commander';
 import type { Client, KeyChange, StoredValue } from '../../client/index.ts';
-import { exitCodes } from '../exit-codes.ts';
-import { tableOf } from '../table.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { tableOf } from '../terminal/table.ts';
 import { jsonOption, parseCount } from './arguments.ts';
 import { jsonBytes, notFound } from './output.ts';
-import { lineText } from '../terminal.ts';
+import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from './session.ts';
 
 interface HistoryOptions {

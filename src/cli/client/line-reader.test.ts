@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { createPrng } from '../../base/prng.ts';
-import type { Line } from '../../base/input/text.ts';
+import type { Line } from '../../common/input/text.ts';
 import { readLines } from './line-reader.ts';
 import type { SourceFile } from './source-file.ts';
 

@@ -1,9 +1,9 @@
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
-import type { CollectionLine } from '../../base/collections/lines.ts';
-import type { LoadSource } from '../../base/input/load-formats.ts';
-import { parseLine, type LineBytes, type LineOperation } from '../../base/input/load-line.ts';
-import { decodeLines, HEAD_BYTES, type Line } from '../../base/input/text.ts';
+import type { CollectionLine } from '../../api/export/collection-lines.ts';
+import type { LoadSource } from '../../api/export/load-formats.ts';
+import { parseLine, type LineBytes, type LineOperation } from '../../api/export/load-line.ts';
+import { decodeLines, HEAD_BYTES, type Line } from '../../common/input/text.ts';
 import type { BatchOperation } from '../../client/index.ts';
 import type { SourceFile } from './source-file.ts';
 

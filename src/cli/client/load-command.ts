@@ -1,6 +1,6 @@
 import { Option, type Command } from 'commander';
-import { loadFormats, type LoadFormat } from '../../base/input/load-formats.ts';
-import { counted } from '../counted.ts';
+import { loadFormats, type LoadFormat } from '../../api/export/load-formats.ts';
+import { counted } from '../../base/counted.ts';
 import { isRdbFile } from '../rdb/recognize.ts';
 import { redisOf } from './collections.ts';
 import { loadFile, type LoadResult } from './load-file.ts';

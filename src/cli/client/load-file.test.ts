@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Client } from '../../client/index.ts';
 import { startTestCluster, type TestCluster } from '../../verification/testing/index.ts';
 import { loadFile, type LoadResult } from './load-file.ts';

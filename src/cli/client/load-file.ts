@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto';
-import { CollectionLoader, type CollectionLine } from '../../base/collections/lines.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { checkSource, type CheckedSource, type LoadFormat } from '../../base/input/load-formats.ts';
-import type { Line } from '../../base/input/text.ts';
+import { CollectionLoader, type CollectionLine } from '../../api/export/collection-lines.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { checkSource, type CheckedSource, type LoadFormat } from '../../api/export/load-formats.ts';
+import type { Line } from '../../common/input/text.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { redisOf } from './collections.ts';
 import { batchOperation, keyOf, loadSource } from './line-reader.ts';
-import { LOAD_PREFIX } from '../../base/own-keys.ts';
+import { LOAD_PREFIX } from '../../api/export/own-keys.ts';
 import type { SourceFile } from './source-file.ts';
 
 /** The limits of one batch. A single operation may exceed the byte limit. */

@@ -2,13 +2,13 @@ import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, type ParseOptionsResult } from 'commander';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { HeldLock } from '../../client/index.ts';
-import { exitCodes } from '../exit-codes.ts';
-import { clientExitCodes, withExitCodes } from '../help.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
-import { durationOption } from '../options.ts';
-import { ENDING_SIGNALS, ignoredSignals, onSignals, signalExitCode } from '../signals.ts';
+import { durationOption } from '../program/options.ts';
+import { ENDING_SIGNALS, ignoredSignals, onSignals, signalExitCode } from '../program/signals.ts';
 import type { ClientSession } from './session.ts';
 
 /** The time between SIGTERM and SIGKILL. */

@@ -1,5 +1,5 @@
-import { commandsOf } from '../load-commands.ts';
-import { run } from '../run.ts';
+import { commandsOf } from '../program/load-commands.ts';
+import { run } from '../program/run.ts';
 import { accessCommands, backupCommands, clientTools, keyCommands } from './client-commands.ts';
 
 await run(process.argv, {

@@ -1,7 +1,7 @@
-import type { JsonBytes } from '../../base/collections/commands.ts';
-import { bytesField, entryFields } from '../../base/entry-json.ts';
+import type { JsonBytes } from '../../api/collections/commands.ts';
+import { bytesField, entryFields } from '../../api/export/entry-json.ts';
 import type { Entry } from '../../client/index.ts';
-import { exitCodes } from '../exit-codes.ts';
+import { exitCodes } from '../program/exit-codes.ts';
 import type { ClientSession } from './session.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

@@ -1,8 +1,8 @@
 /** Reads earlier versions of Redis collections, and resolves the moments that users name. */
 import { textOf } from '../../base/byte-strings.ts';
-import { call, redisKeyOf, type CollectionType, type RedisKey } from '../../base/collections/commands.ts';
-import type { Source } from '../../base/collections/read.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { call, redisKeyOf, type CollectionType, type RedisKey } from '../../api/collections/commands.ts';
+import type { Source } from '../../api/collections/read.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Client, Moment } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { RangeReader } from '../../client/range-reader.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, ifVersionOption, jsonOption, readValue, ttlOption } from './arguments.ts';
 import { writeVersion } from './output.ts';

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { KeyEntry, Moment, Range, RangeSelection } from '../../client/index.ts';
-import { coloured } from '../colours.ts';
-import { reportNotice } from '../errors.ts';
+import { coloured } from '../terminal/colours.ts';
+import { reportNotice } from '../program/errors.ts';
 import { atOption, consistency, jsonOption, onePrefix, parseCount, staleOption } from './arguments.ts';
 import { entryJson, jsonBytes } from './output.ts';
-import { lineText } from '../terminal.ts';
-import { isHidden, mayHide } from '../../base/own-keys.ts';
+import { lineText } from '../terminal/terminal.ts';
+import { isHidden, mayHide } from '../../api/export/own-keys.ts';
 import type { ClientSession } from './session.ts';
 
 interface RangeCommandOptions {

@@ -7,10 +7,10 @@ import {
   fromJson,
   ReplyError,
   type RedisReply,
-} from '../../base/collections/commands.ts';
+} from '../../api/collections/commands.ts';
 import { jsonOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
-import { lineText } from '../terminal.ts';
+import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from './session.ts';
 
 export function registerRedis(program: Command, session: ClientSession): void {

@@ -1,15 +1,15 @@
 import { existsSync } from 'node:fs';
 import type { ServerAddress } from '../../client/index.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { splitList } from '../../base/input/words.ts';
-import { clientFiles } from '../../server/config-security.ts';
-import type { Environment } from '../../server/config-fields.ts';
-import { readConfig } from '../../server/config.ts';
-import { FIRST_PORTS } from '../../server/plain-config.ts';
-import type { TlsFiles } from '../../base/tls/tls-files.ts';
-import { printNotice } from '../errors.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { splitList } from '../../common/input/words.ts';
+import { clientFiles } from '../../server/config/security.ts';
+import type { Environment } from '../../server/config/fields.ts';
+import { readConfig } from '../../server/config/config.ts';
+import { FIRST_PORTS } from '../../server/config/plain-config.ts';
+import type { TlsFiles } from '../../common/tls/tls-files.ts';
+import { printNotice } from '../program/errors.ts';
 import { imageConfig } from '../image/layout.ts';
-import { DEFAULT_CONFIG } from '../options.ts';
+import { DEFAULT_CONFIG } from '../program/options.ts';
 import { hasCredentials } from './credentials.ts';
 
 /** The address of `kvraft dev` and of the first server of a local cluster. */

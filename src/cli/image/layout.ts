@@ -4,10 +4,10 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import { passwordLine } from '../../base/input/credentials.ts';
-import { decodeText } from '../../base/input/text.ts';
-import type { Environment } from '../../server/config-fields.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { passwordLine } from '../../common/input/credentials.ts';
+import { decodeText } from '../../common/input/text.ts';
+import type { Environment } from '../../server/config/fields.ts';
 
 /** Caches the configuration that `--join` fetches, for a later start at which the cluster is unreachable or requires credentials. */
 export const JOINED_FILE = 'joined.json';

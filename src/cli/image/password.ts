@@ -1,11 +1,11 @@
 /** Protects the image's single server with the password from its environment. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Environment } from '../../server/config-fields.ts';
-import type { RunningServer, ServerSetup } from '../../server/server.ts';
-import { applyUsers, declaredAccess } from '../declared-users.ts';
-import { connectAsOwner } from '../owner-client.ts';
+import type { Environment } from '../../server/config/fields.ts';
+import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts';
+import { applyUsers, declaredAccess } from '../serve/declared-users.ts';
+import { connectAsOwner } from '../serve/owner-client.ts';
 import { imageLogin, type Login } from './layout.ts';
 
 const TIMEOUT_MS = 30_000;

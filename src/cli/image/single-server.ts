@@ -5,13 +5,13 @@
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
-import type { Environment } from '../../server/config-fields.ts';
-import { parseConfig, type ClusterConfig, type ConfigContext } from '../../server/config.ts';
-import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/plain-config.ts';
-import { ALONE } from '../../server/start-alone.ts';
-import { configFileText, newSecret, SECRET_FILE } from '../new-config.ts';
+import type { Environment } from '../../server/config/fields.ts';
+import { parseConfig, type ClusterConfig, type ConfigContext } from '../../server/config/config.ts';
+import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/config/plain-config.ts';
+import { ALONE } from '../../server/runtime/start-alone.ts';
+import { configFileText, newSecret, SECRET_FILE } from '../init/new-config.ts';
 import { dataDirectories, type ImageLayout } from './layout.ts';
 
 /** Only the members of a cluster need these variables. */

@@ -1,4 +1,4 @@
-import { lineText } from '../terminal.ts';
+import { lineText } from '../terminal/terminal.ts';
 
 /** The maximum number of keys listed by name. */
 const NAMES_MAX = 5;

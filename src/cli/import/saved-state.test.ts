@@ -5,9 +5,9 @@ import { encodeBlock } from '../../state/backup/backup-block.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { COLLECTION, encodeRecord, mark, recordKey } from '../../state/keys/records.ts';
 import { BackupWriter } from '../../state/backup/writer.ts';
-import { LOAD_PREFIX } from '../../base/own-keys.ts';
+import { LOAD_PREFIX } from '../../api/export/own-keys.ts';
 import { SavedState } from './saved-state.ts';
-import { collectionTypes } from '../../base/collections/commands.ts';
+import { collectionTypes } from '../../api/collections/commands.ts';
 
 test('a saved state marks every type of collection, and omits pages and progress records', async () => {
   const view = {

@@ -9,7 +9,7 @@ import type { User } from '../../state/access/access.ts';
 import type { BackupEntry } from '../../state/backup/backup-block.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { decodeRecord } from '../../state/keys/records.ts';
-import { isHidden } from '../../base/own-keys.ts';
+import { isHidden } from '../../api/export/own-keys.ts';
 import { BackupFile } from '../backup/reader.ts';
 import { failTemporaryWrite } from '../own-directories.ts';
 import { openUnnamedFile } from './spool.ts';

@@ -1,6 +1,6 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import type { Clock } from '../../base/clock.ts';
-import { longWork } from '../../base/long-work.ts';
+import { longWork } from '../../common/long-work.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 
 const HEAP_CHECK_MS = 5_000;

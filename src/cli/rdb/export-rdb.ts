@@ -5,7 +5,7 @@ import { VERSION } from '../../api/redis/rdb/format.ts';
 import { dependsOnForm, type ListpackForm } from '../../api/redis/rdb/packed.ts';
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
 import { decodeUtf8, encodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Client } from '../../client/index.ts';
 import { outlineOf } from '../../state/redis/value-rows.ts';
 import { takeBackup } from '../backup/backup-command.ts';
@@ -16,7 +16,7 @@ import type { Chunks } from '../backup/storage/storage.ts';
 import { targetOf, type BackupTarget } from '../backup/target.ts';
 import { createProgress, noProgress, type Progress } from '../client/progress.ts';
 import type { ClientSession } from '../client/session.ts';
-import { counted } from '../counted.ts';
+import { counted } from '../../base/counted.ts';
 import { SavedState } from '../import/saved-state.ts';
 import { savedParts, savedValues, type SavedPart } from './saved-parts.ts';
 

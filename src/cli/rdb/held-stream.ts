@@ -6,7 +6,7 @@ import { closeSync, readSync, writeFileSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { encodePayload } from '../../api/redis/rdb/payload.ts';
-import { inParts, rowBytes, withPlaceholders, type Part, type Row } from '../../base/collections/read.ts';
+import { inParts, rowBytes, withPlaceholders, type Part, type Row } from '../../api/collections/read.ts';
 import { failTemporaryWrite, openTemporaryFile } from '../own-directories.ts';
 
 /** Restoring a larger stream at once would delay the other clients of the store. */

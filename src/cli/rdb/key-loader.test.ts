@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compressedRun, fileOf, itemsOf, length, payloadOfRows, recordOf, time } from '#test/support/rdb.js';
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { textOf } from '../../base/byte-strings.ts';
-import { parseAnswer, type RedisReply, type Send } from '../../base/collections/commands.ts';
+import { parseAnswer, type RedisReply, type Send } from '../../api/collections/commands.ts';
 import { KeyLoader } from './key-loader.ts';
 
 /** Returns the number of requests, and the most that were in flight. */

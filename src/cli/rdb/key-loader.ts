@@ -7,10 +7,10 @@ import {
   type Commands,
   type RedisKey,
   type Send,
-} from '../../base/collections/commands.ts';
-import { rowBytes } from '../../base/collections/read.ts';
-import { CollectionWriter, commandsFor, partialName } from '../../base/collections/write.ts';
-import { KvraftError } from '../../base/errors.ts';
+} from '../../api/collections/commands.ts';
+import { rowBytes } from '../../api/collections/read.ts';
+import { CollectionWriter, commandsFor, partialName } from '../../api/collections/write.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { HeldStream } from './held-stream.ts';
 
 /** A request ends at either limit. */

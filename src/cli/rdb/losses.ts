@@ -1,6 +1,6 @@
 import { LOSSES, type Loss } from '../../api/redis/rdb/items.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { KeyNames } from '../import/key-names.ts';
 
 /** Summarizes what kvraft cannot represent of an RDB file. */

@@ -2,8 +2,8 @@
 import { createReadStream } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { textOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { isRdb } from '../../base/input/load-formats.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { isRdb } from '../../api/export/load-formats.ts';
 import type { SourceFile } from '../client/source-file.ts';
 
 const HEAD_BYTES = 256;

@@ -1,8 +1,8 @@
 /** Reads the Redis keys of a backup in the form that an RDB file is parsed into. */
 import type { OutlinedPart } from '../../api/redis/rdb/file-writer.ts';
 import { textOf } from '../../base/byte-strings.ts';
-import { redisKeyOf, type RedisKey } from '../../base/collections/commands.ts';
-import { isPartFull, rowBytes, type Row } from '../../base/collections/read.ts';
+import { redisKeyOf, type RedisKey } from '../../api/collections/commands.ts';
+import { isPartFull, rowBytes, type Row } from '../../api/collections/read.ts';
 import type { BackupEntry } from '../../state/backup/backup-block.ts';
 import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { collectionType, rawValue, storedExpiryMs } from '../../state/keys/records.ts';

@@ -1,14 +1,20 @@
 /** Asks the members of a cluster what has survived. */
-import { KvraftError } from '../../base/errors.ts';
-import { outgoingTls } from '../../base/tls/tls-mode.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { serverOf } from '../../replication/raft/types.ts';
-import { monitorAddress, serverAddress } from '../../server/addresses.ts';
-import { askAt, majorityServes, statusesOf, statusRow, survivorsOf } from '../../server/admin/client.ts';
-import type { ClusterConfig } from '../../server/config.ts';
+import { monitorAddress, serverAddress } from '../../server/config/addresses.ts';
+import {
+  askAt,
+  majorityServes,
+  statusesOf,
+  statusRow,
+  survivorsOf,
+} from '../../server/peers/admin-client.ts';
+import type { ClusterConfig } from '../../server/config/config.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
-import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status.ts';
-import { refusalIn, SERVER_TLS } from '../refusals.ts';
+import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status/status.ts';
+import { refusalIn, SERVER_TLS } from '../admin/refusals.ts';
 import type { Peer, Survey } from './checks.ts';
 
 export interface Cluster {

@@ -1,7 +1,7 @@
 /** Gives access to the server to recover: through its peer port if it is running, and otherwise through its data directory. */
 import { existsSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { recordOf } from '../../replication/replica/envelope.ts';
@@ -10,10 +10,10 @@ import { Identity } from '../../replication/replica/members/identity.ts';
 import { verifyClosedStore } from '../../replication/store/lmdb-pages.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { serverAddress } from '../../server/addresses.ts';
-import { askAt, statusRow, survivorsOf } from '../../server/admin/client.ts';
-import { serverDirectory } from '../../server/config.ts';
-import { dataSetup } from '../../server/data-setup.ts';
+import { serverAddress } from '../../server/config/addresses.ts';
+import { askAt, statusRow, survivorsOf } from '../../server/peers/admin-client.ts';
+import { serverDirectory } from '../../server/config/config.ts';
+import { dataSetup } from '../../server/runtime/data-setup.ts';
 import type { Verification } from '../../server/integrity/integrity.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import {
@@ -23,8 +23,8 @@ import {
   type StoppedServer,
 } from '../../server/recovery/stopped-member.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
-import type { KnownAddress, ServerStatus } from '../../server/status.ts';
-import { reportError } from '../errors.ts';
+import type { KnownAddress, ServerStatus } from '../../server/status/status.ts';
+import { reportError } from '../program/errors.ts';
 import { statusAt, type Cluster } from './survey.ts';
 
 /** How long a running server may take to apply its log and start again. */

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { basicExitCodes, withExitCodes } from '../help.ts';
+import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { altNameOption, daysOption, directoryOption, type IssueOptions } from './options.ts';
 
 export function registerCert(program: Command): void {

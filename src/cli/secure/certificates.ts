@@ -4,10 +4,10 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyEdits, modify } from 'jsonc-parser';
 import { checkedName } from '../../api/wire/access-changes.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { parseConfig, readConfig, type ServerConfig } from '../../server/config.ts';
-import { plainServers, withSentinel, type PlainServer } from '../../server/plain-config.ts';
-import { shellWord } from '../printed-commands.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { parseConfig, readConfig, type ServerConfig } from '../../server/config/config.ts';
+import { plainServers, withSentinel, type PlainServer } from '../../server/config/plain-config.ts';
+import { shellWord } from '../terminal/printed-commands.ts';
 import { Authority, hostsOf, keyText, newKey, readCertificate, readKey } from './authority.ts';
 import {
   authorityDirectory,

@@ -11,7 +11,7 @@ import type { KeyObject } from 'node:crypto';
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
-import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/plain-config.ts';
+import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/config/plain-config.ts';
 import { keyText, newKey, type Authority } from './authority.ts';
 import { LOOPBACK_HOSTS } from './hosts.ts';
 import { serverUnit } from './units.ts';

@@ -1,11 +1,11 @@
 /** `kvraft init --secure`. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { KvraftError } from '../../base/errors.ts';
-import { makeToken, type NewToken } from '../../base/token.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { makeToken, type NewToken } from '../../common/token.ts';
 import { addressText } from '../../client/address.ts';
-import { parseConfig } from '../../server/config.ts';
-import type { PlainServer } from '../../server/plain-config.ts';
-import { configFileText, newSecret } from '../new-config.ts';
+import { parseConfig } from '../../server/config/config.ts';
+import type { PlainServer } from '../../server/config/plain-config.ts';
+import { configFileText, newSecret } from '../init/new-config.ts';
 import { Authority, keyText } from './authority.ts';
 import {
   authorityDirectory,

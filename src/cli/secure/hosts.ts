@@ -1,7 +1,7 @@
 /** Checks the hosts that go into certificates, where a mistake would otherwise show only as a failed handshake. */
 import { isIPv4, isIPv6 } from 'node:net';
 import { domainToASCII } from 'node:url';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { isLoopback } from '../../replication/net/server-address.ts';
 
 const HOST_NAME = /^(?=.{1,253}$)(?:(?!-)[a-z0-9_-]{1,63}(?<!-)(?:\.(?!$)|$))+$/;

@@ -1,9 +1,9 @@
 /** What `kvraft init --secure` and `kvraft cert` print as the next steps. It names the files with tokens, and shows none. */
 import { addressText } from '../../client/address.ts';
-import { REDIS_MASTER_NAME } from '../../server/config.ts';
-import type { PlainServer } from '../../server/plain-config.ts';
-import { counted } from '../counted.ts';
-import { shellWord } from '../printed-commands.ts';
+import { REDIS_MASTER_NAME } from '../../server/config/config.ts';
+import type { PlainServer } from '../../server/config/plain-config.ts';
+import { counted } from '../../base/counted.ts';
+import { shellWord } from '../terminal/printed-commands.ts';
 import {
   authorityDirectory,
   clientDirectory,

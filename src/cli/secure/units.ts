@@ -2,7 +2,7 @@
  * The systemd units of a generated cluster. They work in any directory, which `%Y` names, and need no preparation: systemd
  * allocates the user, and gives it copies of the files in `%d`, so that the originals can belong to root.
  */
-import { exitCodes } from '../exit-codes.ts';
+import { exitCodes } from '../program/exit-codes.ts';
 
 export const BACKUP_UNIT = 'kvraft-backup';
 

@@ -3,11 +3,11 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { Totals } from '../../verification/sim/totals.ts';
-import { counted } from '../counted.ts';
-import { exitCodes } from '../exit-codes.ts';
-import { basicExitCodes, withExitCodes } from '../help.ts';
-import { parseCount, parsePositive } from '../options.ts';
-import { onSignals } from '../signals.ts';
+import { counted } from '../../base/counted.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { basicExitCodes, withExitCodes } from '../program/help.ts';
+import { parseCount, parsePositive } from '../program/options.ts';
+import { onSignals } from '../program/signals.ts';
 import { runPool } from './pool.ts';
 
 const BAR_WIDTH = 30;

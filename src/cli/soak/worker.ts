@@ -2,7 +2,7 @@
 import { runScenario, scenarios } from '../../verification/sim/scenarios/index.ts';
 import type { RunSummary } from '../../verification/sim/totals.ts';
 import { runWorld } from '../../verification/sim/world.ts';
-import { describeFailure, describeScenarioFailure } from '../sim-failure.ts';
+import { describeFailure, describeScenarioFailure } from '../verify/sim-failure.ts';
 
 /** A worker's result for one seed. */
 export interface SeedReport {

@@ -1,12 +1,12 @@
 import { Option, type Command } from 'commander';
 import type { Compaction, CompactRequest } from '../../api/http/usage.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { bytesText } from '../../base/input/parse-bytes.ts';
-import { addAdminOptions, AdminLink, type AdminOptions } from '../admin-link.ts';
-import { exitCodes } from '../exit-codes.ts';
-import { basicExitCodes, withExitCodes } from '../help.ts';
-import { durationOption, parseCount } from '../options.ts';
-import { readAnswer } from '../read-answer.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { bytesText } from '../../common/input/parse-bytes.ts';
+import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { basicExitCodes, withExitCodes } from '../program/help.ts';
+import { durationOption, parseCount } from '../program/options.ts';
+import { readAnswer } from '../terminal/read-answer.ts';
 import { diskTable, missingText } from './disk-table.ts';
 
 interface CompactOptions extends AdminOptions {

@@ -1,6 +1,6 @@
 import type { MissingServer, ServerDisk } from '../../api/http/usage.ts';
-import { bytesText } from '../../base/input/parse-bytes.ts';
-import { tableOf } from '../table.ts';
+import { bytesText } from '../../common/input/parse-bytes.ts';
+import { tableOf } from '../terminal/table.ts';
 
 /** One row for each disk, with a label. */
 export const diskTable = (rows: readonly (readonly [label: string, disk: ServerDisk])[]): string =>

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { BatchOperation, Bytes, Client, Entry, WatchEvent } from '../index.ts';
 import { HEAD_BYTES, isHashed, keysOf, type Key } from './keys.ts';
 import { readMany, writeMany } from './many.ts';

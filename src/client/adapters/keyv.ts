@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { Client } from '../index.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Items, textOf, type Item } from './items.ts';
 
 export interface KeyvKvraftOptions {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { BatchOperation, Client } from '../index.ts';
 import { startTestCluster } from '../../verification/testing/index.ts';
 import { readMany, writeMany } from './many.ts';

@@ -1,5 +1,5 @@
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { BatchOperation, Bytes, Client, Entry } from '../index.ts';
 import { rpcLimits } from '../../api/rpc/rpc-limits.ts';
 

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Client } from '../index.ts';
 import { headOf, Items, textOf, type Item, type ItemChange } from './items.ts';
 

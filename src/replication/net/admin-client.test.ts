@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError, type ErrorCode } from '../../base/errors.ts';
+import { KvraftError, type ErrorCode } from '../../common/errors.ts';
 import { askAdmin } from './admin-client.ts';
-import { packFrame } from '../../base/frame.ts';
+import { packFrame } from '../../common/frame.ts';
 import { encodeHello, encodeRefusal, encodeWelcome, MAGIC } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import type { OnAdmin } from './tcp-incoming.ts';

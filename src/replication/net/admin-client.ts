@@ -1,9 +1,9 @@
 import { isIP } from 'node:net';
-import { KvraftError, decoded } from '../../base/errors.ts';
-import { FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
+import { KvraftError, decoded } from '../../common/errors.ts';
+import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
 import { FIRST_VERSION, type SpokenVersion } from './handshake.ts';
 import { Introduction } from './introduction.ts';
-import { unpack } from '../../base/msgpack.ts';
+import { unpack } from '../../common/msgpack.ts';
 import { timerDelay } from '../../base/node-clock.ts';
 import { netLimits } from './net-limits.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { test, type TestContext } from 'node:test';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame, type FrameSeal } from '../../base/frame.ts';
-import { pack } from '../../base/msgpack.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame, type FrameSeal } from '../../common/frame.ts';
+import { pack } from '../../common/msgpack.ts';
 import { askAdmin } from './admin-client.ts';
 import {
   NO_OFFER,

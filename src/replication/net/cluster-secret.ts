@@ -1,5 +1,5 @@
 import { createHmac, createSecretKey, hash, randomBytes, timingSafeEqual, type KeyObject } from 'node:crypto';
-import type { FrameSeal } from '../../base/frame.ts';
+import type { FrameSeal } from '../../common/frame.ts';
 
 /*
  * Mutual authentication of cluster members with a shared secret, which is never sent. Both ends generate a

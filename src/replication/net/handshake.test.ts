@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { memberId } from '../raft/types.ts';
-import { RELEASE_1 } from '../../base/releases.ts';
-import { FRAME_HEADER_BYTES } from '../../base/frame.ts';
+import { RELEASE_1 } from '../../common/releases.ts';
+import { FRAME_HEADER_BYTES } from '../../common/frame.ts';
 import { NO_OFFER, type SecretOffer } from './cluster-secret.ts';
 import {
   decodeAnswer,
@@ -22,7 +22,7 @@ import {
   type Admission,
   type PeerHello,
 } from './handshake.ts';
-import { pack, unpack } from '../../base/msgpack.ts';
+import { pack, unpack } from '../../common/msgpack.ts';
 import { netLimits } from './net-limits.ts';
 import type { PeerIdentity } from './transport.ts';
 

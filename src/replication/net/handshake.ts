@@ -1,12 +1,12 @@
 import { serverOf } from '../raft/types.ts';
 import { channels, type Channel, type PeerIdentity, type TransportHandler } from './transport.ts';
 import { PeerFields } from './peer-fields.ts';
-import { RELEASE_1 } from '../../base/releases.ts';
-import { packFrame } from '../../base/frame.ts';
-import { unpack } from '../../base/msgpack.ts';
+import { RELEASE_1 } from '../../common/releases.ts';
+import { packFrame } from '../../common/frame.ts';
+import { unpack } from '../../common/msgpack.ts';
 import { KEY_NAME_CHARS, NONCE_BYTES, NO_OFFER, type SecretOffer } from './cluster-secret.ts';
 import { netLimits } from './net-limits.ts';
-import { protocolError } from '../../base/errors.ts';
+import { protocolError } from '../../common/errors.ts';
 import { isEndpoints, type OwnAddress } from './server-address.ts';
 
 export const MAGIC = 'KVRP';

@@ -1,5 +1,5 @@
-import { EMPTY_FRAME, FRAME_HEADER_BYTES } from '../../base/frame.ts';
-import { protocolError } from '../../base/errors.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES } from '../../common/frame.ts';
+import { protocolError } from '../../common/errors.ts';
 import { offerOf, sealsOf, type ClusterSecret, type SecretKey } from './cluster-secret.ts';
 import {
   decodeAnswer,

@@ -1,15 +1,15 @@
-import { SPACE_LEVELS } from '../../base/state-machine.ts';
+import { SPACE_LEVELS } from '../../common/state-machine.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
 import { assert } from '../../base/assert.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { Slabs } from '../../base/slabs.ts';
 import type { Incarnation, Prepare, ServerMessage } from '../primary-backup/types.ts';
 import type { AppendEntries, AppendEntriesResponse, Entry, EntryType, Message } from '../raft/types.ts';
 import { PeerFields } from './peer-fields.ts';
 import { checksumOf, deriveChecksum } from '../../base/checksum.ts';
-import { FRAME_HEADER_BYTES, FrameTail, packFrame, sealFrame } from '../../base/frame.ts';
-import { arrayHead, bytesHead, pack, packOpen, unpack } from '../../base/msgpack.ts';
-import { protocolError } from '../../base/errors.ts';
+import { FRAME_HEADER_BYTES, FrameTail, packFrame, sealFrame } from '../../common/frame.ts';
+import { arrayHead, bytesHead, pack, packOpen, unpack } from '../../common/msgpack.ts';
+import { protocolError } from '../../common/errors.ts';
 import type { ForwardRefused, PeerMessage } from './transport.ts';
 
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change'];

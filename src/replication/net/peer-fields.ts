@@ -1,4 +1,4 @@
-import { Fields } from '../../base/fields.ts';
+import { Fields } from '../../common/fields.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
 
 /** Member ids are stored in four bytes. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { encodeHello } from './handshake.ts';
 import { Acceptor } from './tcp-acceptor.ts';
 import { contextOf, identityOf, ManualClock } from '#test/support/replication/net/transport.js';

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
-import { KvraftError, decoded, protocolError } from '../../base/errors.ts';
+import { KvraftError, decoded, protocolError } from '../../common/errors.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../raft/types.ts';
-import { startsTls } from '../../base/tls/tls-mode.ts';
+import { startsTls } from '../../common/tls/tls-mode.ts';
 import { frameBytesMax, type Channel } from './transport.ts';
 import { newNonce, sealsOf, type ClusterSecret } from './cluster-secret.ts';
 import {
@@ -17,9 +17,9 @@ import {
   type SpokenVersion,
 } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
-import { FRAME_HEADER_BYTES } from '../../base/frame.ts';
+import { FRAME_HEADER_BYTES } from '../../common/frame.ts';
 import { withDirectReads } from '../../base/direct-socket.ts';
-import { Guard, type OnException } from '../../base/guard.ts';
+import { Guard, type OnException } from '../../common/guard.ts';
 import type { TcpContext } from './tcp-context.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
 import { AdminConversation, PeerConversation, type OnAdmin } from './tcp-incoming.ts';

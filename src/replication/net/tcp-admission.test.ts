@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
-import { unpack } from '../../base/msgpack.ts';
+import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
+import { unpack } from '../../common/msgpack.ts';
 import { decodeAnswer, encodeHello, encodeWelcome, FIRST_VERSION, MAGIC } from './handshake.ts';
 import {
   append,

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import { EMPTY_FRAME } from '../../base/frame.ts';
-import { protocolError } from '../../base/errors.ts';
+import { EMPTY_FRAME } from '../../common/frame.ts';
+import { protocolError } from '../../common/errors.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import { queueBytesMax, type Channel } from './transport.ts';
 import { netLimits } from './net-limits.ts';

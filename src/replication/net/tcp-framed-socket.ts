@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import { descriptorOf, writeDirectly } from '../../base/direct-socket.ts';
-import { decoded, type KvraftError } from '../../base/errors.ts';
-import { FrameDecoder, type FrameSeal } from '../../base/frame.ts';
+import { decoded, type KvraftError } from '../../common/errors.ts';
+import { FrameDecoder, type FrameSeal } from '../../common/frame.ts';
 import { remainder } from '../../base/remainder.ts';
-import { finishWrite } from '../../base/tls/unbuffered-tls.ts';
+import { finishWrite } from '../../common/tls/unbuffered-tls.ts';
 
 export interface FramedSocketEvents {
   /** Receives the payload of a frame. The buffer is never reused. */

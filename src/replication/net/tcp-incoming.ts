@@ -1,9 +1,9 @@
-import { KvraftError, decoded, protocolError } from '../../base/errors.ts';
+import { KvraftError, decoded, protocolError } from '../../common/errors.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
-import type { Guard } from '../../base/guard.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
+import type { Guard } from '../../common/guard.ts';
 import type { PeerHello } from './handshake.ts';
-import { unpack } from '../../base/msgpack.ts';
+import { unpack } from '../../common/msgpack.ts';
 import { netLimits } from './net-limits.ts';
 import { decodeMessage } from './peer-codec.ts';
 import type { TcpContext } from './tcp-context.ts';

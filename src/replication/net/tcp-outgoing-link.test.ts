@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test, type TestContext } from 'node:test';
-import { packFrame } from '../../base/frame.ts';
+import { packFrame } from '../../common/frame.ts';
 import { NO_MEMBER } from '../raft/types.ts';
 import { decodeHello, encodeWelcome, FIRST_VERSION, MAGIC } from './handshake.ts';
 import { netLimits } from './net-limits.ts';

@@ -1,7 +1,7 @@
 import type { Timer } from '../../base/clock.ts';
-import { KvraftError, decoded } from '../../base/errors.ts';
+import { KvraftError, decoded } from '../../common/errors.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
-import { tlsFault } from '../../base/tls/tls-faults.ts';
+import { tlsFault } from '../../common/tls/tls-faults.ts';
 import { reconnectDelayMs } from './backoff.ts';
 import type { Channel, PeerIdentity } from './transport.ts';
 import { FIRST_VERSION, PROTOCOL_VERSION, refusalOfWelcome, type SpokenVersion } from './handshake.ts';

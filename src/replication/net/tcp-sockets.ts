@@ -1,9 +1,9 @@
 /** The sockets between servers. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { messageOf } from '../../base/errors.ts';
-import { hostOptions } from '../../base/host-options.ts';
-import type { Tls } from '../../base/tls/tls.ts';
-import { outgoingTls } from '../../base/tls/tls-mode.ts';
+import { messageOf } from '../../common/errors.ts';
+import { hostOptions } from '../../common/host-options.ts';
+import type { Tls } from '../../common/tls/tls.ts';
+import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import type { ClusterSecret } from './cluster-secret.ts';
 
 const KEEP_ALIVE_MS = 10_000;

@@ -4,10 +4,10 @@
  * bridges the parts of the work that report no progress, such as a garbage collection.
  */
 import type { Clock, Timer } from '../../base/clock.ts';
-import { KvraftError, decoded, protocolError } from '../../base/errors.ts';
-import { Fields } from '../../base/fields.ts';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../base/frame.ts';
-import { unpack } from '../../base/msgpack.ts';
+import { KvraftError, decoded, protocolError } from '../../common/errors.ts';
+import { Fields } from '../../common/fields.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
+import { unpack } from '../../common/msgpack.ts';
 import type { MemberId } from '../raft/types.ts';
 import { netLimits } from './net-limits.ts';
 import type { MessageEncoder } from './peer-codec.ts';

@@ -1,8 +1,8 @@
 import type { Server, Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { refusedBySystem, type KvraftError } from '../../base/errors.ts';
-import { rethrow, type OnException } from '../../base/guard.ts';
+import { refusedBySystem, type KvraftError } from '../../common/errors.ts';
+import { rethrow, type OnException } from '../../common/guard.ts';
 import { ListeningPort } from '../../base/listening-port.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Authority } from '#test/support/base/tls/authority.js';
-import { openTls } from '../../base/tls/open-tls.ts';
+import { Authority } from '#test/support/common/tls/authority.js';
+import { openTls } from '../../common/tls/open-tls.ts';
 import { decodeAnswer } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import {

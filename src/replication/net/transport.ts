@@ -1,9 +1,9 @@
-import type { SpaceLevel } from '../../base/state-machine.ts';
-import type { ReleaseNeed } from '../../base/releases.ts';
+import type { SpaceLevel } from '../../common/state-machine.ts';
+import type { ReleaseNeed } from '../../common/releases.ts';
 import type { Ping, ServerMessage, ViewNotice } from '../primary-backup/types.ts';
 import type { MemberId, Message } from '../raft/types.ts';
 import type { OwnAddress } from './server-address.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { netLimits } from './net-limits.ts';
 
 /** A proposal that a follower forwards to the leader. */
@@ -122,7 +122,7 @@ export interface PeerIdentity {
   readonly member: MemberId;
   /** 16 random hexadecimal digits, generated when the data directory was created. */
   readonly incarnation: string;
-  /** The newest release that the peer's build supports (see `base/releases.ts`). */
+  /** The newest release that the peer's build supports (see `common/releases.ts`). */
   readonly release: number;
   /** The draft of `release` that the peer's build implements. Absent for a final release. */
   readonly draft?: number;

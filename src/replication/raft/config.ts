@@ -1,4 +1,4 @@
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import { NO_MEMBER, type ConfState, type Entry, type HardState, type MemberId } from './types.ts';
 

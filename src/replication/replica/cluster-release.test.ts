@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { createPrng } from '../../base/prng.ts';
-import { DRAFT, needFor, RELEASE, RELEASE_1, versionFor, type ReleaseDraft } from '../../base/releases.ts';
+import { DRAFT, needFor, RELEASE, RELEASE_1, versionFor, type ReleaseDraft } from '../../common/releases.ts';
 import { MemoryStorage } from '../../state/memory-storage.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { Entry } from '../raft/types.ts';

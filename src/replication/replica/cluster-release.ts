@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import {
   describeRelease,
@@ -8,13 +8,13 @@ import {
   RELEASE_1,
   versionFor,
   type ReleaseNeed,
-} from '../../base/releases.ts';
+} from '../../common/releases.ts';
 import type { PeerIdentity, Transport } from '../net/transport.ts';
 import { serverOf, type Entry, type MemberId } from '../raft/types.ts';
 import { namespaces, type StateStorage } from '../store/store.ts';
 import { encodeRecord, releaseNeededBy, type ReleaseRecord } from './envelope.ts';
 import type { Identity } from './members/identity.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 
 const KEY = `${namespaces.replica}release`;
 

@@ -4,9 +4,9 @@
  * rare, so they use readable JSON.
  */
 import { bufferOf } from '../../base/buffer-of.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { ReleaseNeed } from '../../base/releases.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { ReleaseNeed } from '../../common/releases.ts';
 import { Slabs } from '../../base/slabs.ts';
 import type { ServerEndpoints } from '../net/server-address.ts';
 import type { Entry, MemberId } from '../raft/types.ts';

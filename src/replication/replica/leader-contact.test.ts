@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Guard, unguarded } from '../../base/guard.ts';
+import { Guard, unguarded } from '../../common/guard.ts';
 import { LeaderContact } from './leader-contact.ts';
 
 /** The leader is lost after 60 ticks. */

@@ -1,5 +1,5 @@
-import { KvraftError } from '../../base/errors.ts';
-import type { Guard } from '../../base/guard.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Guard } from '../../common/guard.ts';
 import type { ReplicaOptions } from './options.ts';
 
 /**

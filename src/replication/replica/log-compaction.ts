@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';

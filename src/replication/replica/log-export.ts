@@ -10,8 +10,8 @@
  *     21  data              see envelope.ts
  */
 import { bufferOf } from '../../base/buffer-of.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Entry } from '../raft/types.ts';
 import { LAST_KEY } from '../store/keys.ts';

@@ -1,4 +1,4 @@
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 import { decodeConfEntry } from '../raft/confchange/encoding.ts';
 import type { ConfState, Entry } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../base/clock.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import { Deadlines, LogTime, type DeadlineParts } from './log-time.ts';
 

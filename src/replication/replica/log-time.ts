@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
-import { supports } from '../../base/releases.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import { supports } from '../../common/releases.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 import type { LogTimeNotice, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { MemberId } from '../raft/types.ts';

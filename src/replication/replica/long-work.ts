@@ -1,4 +1,4 @@
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import type { PeerMessage } from '../net/transport.ts';
 import type { MemberId } from '../raft/types.ts';
 import { ApplyHeartbeats } from './apply-heartbeats.ts';

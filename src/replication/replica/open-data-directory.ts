@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { Transport } from '../net/transport.ts';
@@ -14,7 +14,7 @@ import { DiskSpace } from './disk-space.ts';
 import { Identity, type EngineName } from './members/identity.ts';
 import { assertOptions, type ReplicaOptions } from './options.ts';
 import type { ConfiguredAddresses } from './members/address-book.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 
 /** The result type of a state machine's commands. */
 export type ResultOf<Machine extends StateMachine> = ReturnType<Machine['apply']>;

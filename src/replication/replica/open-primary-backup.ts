@@ -9,7 +9,7 @@ import {
 } from './open-data-directory.ts';
 import { PrimaryBackupEngine } from './primary-backup-engine.ts';
 import { Replica } from './replica.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 
 export interface PrimaryBackupTimings {
   /** The interval at which a server pings the view service. */

@@ -12,7 +12,7 @@ import {
 } from './open-data-directory.ts';
 import { RaftEngine, type RaftReplica } from './raft-engine.ts';
 import { Replica } from './replica.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 
 /**
  * The number of heartbeats per election timeout in an idle cluster. Waking up for them is most of what an

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 
 /** The timings and limits of a replica. The configuration can override most of them. */
 export interface ReplicaOptions {

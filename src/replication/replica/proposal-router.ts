@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Pace } from '../../base/pace.ts';
 import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Proposals } from './proposals.ts';
 import type { ProposeOutcome } from './replicator.ts';
 

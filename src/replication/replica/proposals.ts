@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { Durations } from '../../base/durations.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { ProposeOutcome, Sender } from './replicator.ts';
 import type { Traces } from './traces/traces.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Reads } from './reads.ts';
 
 function setUp(): { reads: Reads; answered: string[]; add: (name: string, deadlineMs?: number) => void } {

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import { Durations } from '../../base/durations.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Pace } from '../../base/pace.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import type { ReadState } from '../raft/types.ts';

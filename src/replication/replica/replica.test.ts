@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { silentLogger } from '../../base/logger.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { MessageEncoder } from '../net/peer-codec.ts';
 import type { PeerMessage } from '../net/transport.ts';
 import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';

@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../base/errors.ts';
+import type { KvraftError } from '../../common/errors.ts';
 import type { HeldState } from '../store/store.ts';
 
 /**

@@ -1,9 +1,9 @@
 import type { Durations } from '../../base/durations.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Prng } from '../../base/prng.ts';
-import { supports } from '../../base/releases.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import { supports } from '../../common/releases.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import { NO_MEMBER, type Entry, type MemberId, type ReadState } from '../raft/types.ts';

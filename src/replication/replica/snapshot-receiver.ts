@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { MemberId, SnapshotMeta } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../net/transport.ts';

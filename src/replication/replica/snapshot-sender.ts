@@ -1,4 +1,4 @@
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../net/transport.ts';
 import type { StoreSnapshot } from '../store/store.ts';

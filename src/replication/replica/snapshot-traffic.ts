@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { MemberId } from '../raft/types.ts';

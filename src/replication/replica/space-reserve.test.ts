@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { SpaceLevel } from '../../base/state-machine.ts';
+import type { SpaceLevel } from '../../common/state-machine.ts';
 import { assess, levelOfQuorum, SpaceReserve, type DiskUsage } from './space-reserve.ts';
 
 const MIB = 1024 * 1024;

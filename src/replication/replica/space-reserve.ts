@@ -1,7 +1,7 @@
 /** Keeps part of the disk free, so that removing data still works when the rest is full (docs/adr/0042-space-reserve.md). */
 import type { Logger } from '../../base/logger.ts';
-import { supports } from '../../base/releases.ts';
-import { SPACE_LEVELS, type SpaceLevel, type StateMachine } from '../../base/state-machine.ts';
+import { supports } from '../../common/releases.ts';
+import { SPACE_LEVELS, type SpaceLevel, type StateMachine } from '../../common/state-machine.ts';
 import type { Transport } from '../net/transport.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';

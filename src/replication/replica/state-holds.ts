@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Store } from '../store/store.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { HoldOutcome, Replicator } from './replicator.ts';

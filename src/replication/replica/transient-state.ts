@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 import type { Store } from '../store/store.ts';
 import type { LogTime } from './log-time.ts';
 import { BACKPRESSURE_FROM } from './proposal-router.ts';

@@ -1,9 +1,9 @@
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import type { StateFiles } from '../../base/state-files.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { StateFiles } from '../../common/state-files.ts';
 import type { Generation } from './generation.ts';
 import type { DiskPrefetcher } from './prefetch/disk-prefetcher.ts';
 import type { Position, RangeOptions, SavedState, StateKey } from './store.ts';
-import type { Scrub } from '../../base/damage.ts';
+import type { Scrub } from '../../common/damage.ts';
 
 /** Placeholder for a large value that a scan skipped because it may be hidden. Use `get` to read the value. */
 export const UNREAD = new Uint8Array(0);

@@ -1,10 +1,10 @@
 import fs from 'node:fs';
 import { assert } from '../../base/assert.ts';
-import type { Scrub } from '../../base/damage.ts';
-import { KvraftError } from '../../base/errors.ts';
+import type { Scrub } from '../../common/damage.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
-import { FILES, nameOfChunk, type StateFile } from '../../base/state-files.ts';
+import { FILES, nameOfChunk, type StateFile } from '../../common/state-files.ts';
 import {
   diskError,
   stateClosed,

@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { checkDataFile, DATA_FILE } from './lmdb-file.ts';

@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { areFree } from './lmdb-free-list.ts';
 import type { Tree } from './lmdb-layout.ts';

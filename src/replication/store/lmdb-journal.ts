@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { readRecords } from './batch-format.ts';

@@ -1,6 +1,6 @@
 /** Sizes LMDB's maps for the address space of the process. The library crashes if it cannot map a file. */
 import fs from 'node:fs';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 
 const GIB = 2 ** 30;
 

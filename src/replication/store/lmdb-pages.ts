@@ -3,8 +3,8 @@
  * page, never looks at the keys that guide lookups, and would map the whole file into memory.
  */
 import fs from 'node:fs';
-import { damageOfRead } from '../../base/damage.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { damageOfRead } from '../../common/damage.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
 import { DATA_FILE, entryTree, freeTree } from './lmdb-file.ts';

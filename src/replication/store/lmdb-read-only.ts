@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { mergeLayers, withoutDeleted } from '../../base/merge-layers.ts';
 import { Generation } from './generation.ts';
 import { readJournal } from './lmdb-journal.ts';

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { beginCollection } from '../../base/begin-collection.ts';
 import type { Timer } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { EnvWriter } from './env-writer.ts';
 import { EnvCopy, removeCopy } from './lmdb-copy.ts';

@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Done } from './backend.ts';
 import { errorOf } from './lmdb-failures.ts';
 import type { WriterAnswer, WriterNotice, WriterRequest, WriterIdle } from './lmdb-messages.ts';

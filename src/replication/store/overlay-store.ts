@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Scrub } from '../../base/damage.ts';
+import type { Scrub } from '../../common/damage.ts';
 import { Durations } from '../../base/durations.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import {
   UNREAD,
@@ -11,7 +11,7 @@ import {
   type Done,
   type StoreBackend,
 } from './backend.ts';
-import { EntryFiles, type StateFiles } from '../../base/state-files.ts';
+import { EntryFiles, type StateFiles } from '../../common/state-files.ts';
 import { Checkpoint, checkpointCost, CheckpointWaiters } from './checkpoint.ts';
 import { Gaps } from '../../base/gaps.ts';
 import { keyOf, valueOf, type Entry, type Layered } from './byte-map.ts';

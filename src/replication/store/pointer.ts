@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { foreignFormat, STATE_FORMAT } from './position-record.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Position } from './store.ts';
 
 /** Incremented when the on-disk layout changes in a way that older versions cannot read. */

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { bufferOf } from '../../base/buffer-of.ts';
 import { copyShared } from '../../base/copy-shared.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { halfSipHash } from '../../base/key-hash.ts';
 import type { StateKey } from './store.ts';
 

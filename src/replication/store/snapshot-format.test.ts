@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { readRecords } from './batch-format.ts';
 import { POSITION_KEY } from './keys.ts';
 import { CHUNK_BYTES_MAX, SnapshotDecoder, SnapshotEncoder } from './snapshot-format.ts';

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { readRecords, recordBytes, writeRecord } from './batch-format.ts';
 import { POSITION_KEY } from './keys.ts';
 import type { Position, StateKey } from './store.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { BackendInstall, Done } from './backend.ts';
 import { SnapshotDecoder } from './snapshot-format.ts';
 import type { Position, StoreInstall } from './store.ts';

@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { isDamage } from '../../base/damage.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { isDamage } from '../../common/damage.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { mergeLayers, withoutDeleted } from '../../base/merge-layers.ts';
 import type { BackendSnapshot } from './backend.ts';
 import type { Generation } from './generation.ts';

@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { Durations } from '../../base/durations.ts';
-import type { StateFiles } from '../../base/state-files.ts';
-import type { Scrub } from '../../base/damage.ts';
+import type { StateFiles } from '../../common/state-files.ts';
+import type { Scrub } from '../../common/damage.ts';
 
 /**
  * A key of the replicated state: one byte per character ("latin1"), so that keys work in a Map and compare in

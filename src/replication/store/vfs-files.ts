@@ -1,8 +1,8 @@
 import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
-import { damageOfRead, type Scrub } from '../../base/damage.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { damageOfRead, type Scrub } from '../../common/damage.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import {
   FILES,
@@ -11,7 +11,7 @@ import {
   type FileSums,
   type StateFile,
   type StateFiles,
-} from '../../base/state-files.ts';
+} from '../../common/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { FileReader, Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
 import type { Done } from './backend.ts';

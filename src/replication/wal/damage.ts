@@ -1,5 +1,5 @@
-import { KvraftError } from '../../base/errors.ts';
-import { REBUILD_OPTION } from '../../base/rebuild-option.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { REBUILD_OPTION } from '../../common/rebuild-option.ts';
 
 /**
  * The error for durable log data that is lost or changed. It is never ignored: a server that continued with a

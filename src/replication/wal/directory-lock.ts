@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import * as net from 'node:net';
-import { KvraftError, messageOf, refusedBySystem } from '../../base/errors.ts';
+import { KvraftError, messageOf, refusedBySystem } from '../../common/errors.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';

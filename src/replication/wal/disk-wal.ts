@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Scrub } from '../../base/damage.ts';
+import type { Scrub } from '../../common/damage.ts';
 import { Durations } from '../../base/durations.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import type { Prng } from '../../base/prng.ts';

@@ -1,4 +1,4 @@
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import { NO_MEMBER, serverOf, type HardState } from '../raft/types.ts';
 import { SEGMENT_HEADER_BYTES, decodeSegmentHeader, type LogRecord, type LogPosition } from './format.ts';
 import { SLOTS_FILE, decodeSlots, type Slot } from './hard-state-slots.ts';

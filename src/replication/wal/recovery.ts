@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import type { KvraftError } from '../../base/errors.ts';
+import type { KvraftError } from '../../common/errors.ts';
 import { NO_MEMBER, type HardState, type Entry } from '../raft/types.ts';
 import { damaged } from './damage.ts';
 import {

@@ -1,5 +1,5 @@
 /** Verifies the files of a running log, which otherwise are read only at the next start. */
-import type { Scrub } from '../../base/damage.ts';
+import type { Scrub } from '../../common/damage.ts';
 import { damaged } from './damage.ts';
 import { SEGMENT_HEADER_BYTES, type RecordHeader } from './format.ts';
 import { decodeSlots, SLOTS_FILE } from './hard-state-slots.ts';

@@ -1,4 +1,4 @@
-import type { Scrub } from '../../base/damage.ts';
+import type { Scrub } from '../../common/damage.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { Entry, HardState } from '../raft/types.ts';
 import type { Done } from './vfs.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
 import type { Audit } from '../service/access/audit.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { AccessChange } from '../../api/access-change.ts';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';

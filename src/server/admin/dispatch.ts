@@ -4,7 +4,7 @@
  * caller is a user.
  */
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import type { Shape } from '../protocols/http/http-shapes.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Shared } from '../../base/shared.ts';
 import type { HttpExchange } from '../protocols/http/http-exchange.ts';
 import { route, type HttpRoute, type QueryField } from '../protocols/http/http-route.ts';
@@ -16,9 +16,9 @@ import {
 import type { KvService } from '../service/kv-service.ts';
 import type { AdminCaller, MemberChange } from '../service/admin.ts';
 import { kindsOfHolding, type KindOfHolding } from '../cluster/holders.ts';
-import type { ClusterConfig } from '../config.ts';
+import type { ClusterConfig } from '../config/config.ts';
 import { newEndpoints, movedEndpoints } from '../members/next-address.ts';
-import type { KnownAddress } from '../status.ts';
+import type { KnownAddress } from '../status/status.ts';
 import type { Admin } from './admin.ts';
 import { compactFields, USAGE_DEFAULTS } from '../space/requests.ts';
 import { bytes } from '../protocols/http/http-fields.ts';

@@ -2,7 +2,7 @@
  * All administrative requests. The command line and other servers send the rows that need the `secret` to the LogPort; their names and
  * fields are the wire format, which every release must keep. HTTP and the etcd API call the other rows on behalf of a user.
  */
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { isEndpoints } from '../../replication/net/server-address.ts';
 import {
   flag,
@@ -26,7 +26,7 @@ import { answerTop, mapKeys, readTop, TOP_ROWS_MAX } from '../cluster/top.ts';
 import { escapeBytes } from '../listeners/escaped-bytes.ts';
 import { SAMPLED_SECONDS } from '../service/activity/samples.ts';
 import { SLOW_LOG_LENGTH_MAX } from '../service/activity/slow-log.ts';
-import { SERVER_ID_MAX } from '../config.ts';
+import { SERVER_ID_MAX } from '../config/config.ts';
 import { visibleOverview } from '../cluster/overview.ts';
 import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
@@ -35,8 +35,8 @@ import { compact, readDisks, type CompactionHost } from '../space/compaction.ts'
 import type { LocalSpace } from '../space/local-space.ts';
 import { compactFields, usageFields, usageRequestOf } from '../space/requests.ts';
 import type { Survivor } from '../recovery/survivor.ts';
-import { visibleStatus, type ServerStatus } from '../status.ts';
-import { askLeader, type Ask, type FinishResponse } from './client.ts';
+import { visibleStatus, type ServerStatus } from '../status/status.ts';
+import { askLeader, type Ask, type FinishResponse } from '../peers/admin-client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
 import type { KvService } from '../service/kv-service.ts';
 import { clientActions } from '../service/redis/clients.ts';

@@ -1,4 +1,4 @@
-import { askAll } from '../admin/client.ts';
+import { askAll } from '../peers/admin-client.ts';
 import type { ActivityPeers } from '../service/activity/activity.ts';
 import type { FeedPage } from '../service/activity/command-feed.ts';
 import type { SlowLogAnswer } from '../service/activity/slow-log.ts';

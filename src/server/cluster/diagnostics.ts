@@ -1,11 +1,11 @@
 import { statfs } from 'node:fs/promises';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { Shared } from '../../base/shared.ts';
 import { freeBytes } from '../../replication/wal/free-space.ts';
-import { askAll } from '../admin/client.ts';
-import type { MeasuredParts } from '../metrics.ts';
+import { askAll } from '../peers/admin-client.ts';
+import type { MeasuredParts } from '../metrics/metrics.ts';
 import type { Activity } from '../service/activity/activity.ts';
 import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';

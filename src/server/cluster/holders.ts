@@ -1,12 +1,12 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { SERVER } from '../../state/commands.ts';
 import type { LeasedKey } from '../../state/listings.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { Principal } from '../service/access/principal.ts';
 import { escapeBytes, unescapeBytes } from '../listeners/escaped-bytes.ts';
 import type { CounterTimes } from './counter-times.ts';
-import { askAll, type Silent } from '../admin/client.ts';
+import { askAll, type Silent } from '../peers/admin-client.ts';
 import { findLocks, scan } from './locks.ts';
 import {
   NO_PRESENCE,

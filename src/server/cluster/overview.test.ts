@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ServerStatus } from '../status.ts';
+import type { ServerStatus } from '../status/status.ts';
 import { readOverview, visibleOverview, type Overview } from './overview.ts';
 
 const status = (id: number, more: Partial<ServerStatus> = {}): ServerStatus =>

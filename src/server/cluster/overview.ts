@@ -1,13 +1,19 @@
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { Clock } from '../../base/clock.ts';
-import { statusRow } from '../admin/client.ts';
-import type { Directory } from '../directory.ts';
+import { statusRow } from '../peers/admin-client.ts';
+import type { Directory } from '../peers/directory.ts';
 import { remainingSteps } from '../members/plan.ts';
 import type { Observation } from '../problems/facts.ts';
 import { findProblems } from '../problems/problems.ts';
 import type { Principal } from '../service/access/principal.ts';
-import { LAG_USUAL, visibleStatus, type ServerStatus, type StatusRow } from '../status.ts';
-import { describeCurrentTolerance, newestFirst, isEmptied, majorityOf, votersNow } from './resilience.ts';
+import { LAG_USUAL, visibleStatus, type ServerStatus, type StatusRow } from '../status/status.ts';
+import {
+  describeCurrentTolerance,
+  newestFirst,
+  isEmptied,
+  majorityOf,
+  votersNow,
+} from '../status/resilience.ts';
 import type { ClusterState, ExpectedServer } from '../../api/http/cluster.ts';
 
 export interface OverviewParts {

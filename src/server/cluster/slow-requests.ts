@@ -3,7 +3,7 @@ import { causeOf, type SlowRequest, type Step } from '../../replication/replica/
 import type { Principal } from '../service/access/principal.ts';
 import { withoutSessionId } from '../../api/session-keys.ts';
 import { namedKey } from './top.ts';
-import type { ServerResponse, Silent } from '../admin/client.ts';
+import type { ServerResponse, Silent } from '../peers/admin-client.ts';
 
 const REQUESTS_MAX = 200;
 

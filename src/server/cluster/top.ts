@@ -1,7 +1,7 @@
 /** Collects the load and the refused clients of all servers. */
 import type { NamedKey, Top } from '../../api/http/top.ts';
 import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
-import { askAll } from '../admin/client.ts';
+import { askAll } from '../peers/admin-client.ts';
 import type { LoadQuestion } from '../service/activity/activity.ts';
 import { clientId } from '../service/activity/executed.ts';
 import { LoadTotals, type LoadReport } from '../service/activity/load.ts';

@@ -1,13 +1,13 @@
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { onAbort } from '../../base/on-abort.ts';
 import { checkOptions } from '../../client/input.ts';
 import { names } from '../../client/option-names.ts';
-import { parseConfig, readConfig, type ClusterConfig } from '../config.ts';
-import type { ConfigInput } from '../config-input.ts';
-import { ALONE, multiServerError, startAlone } from '../start-alone.ts';
+import { parseConfig, readConfig, type ClusterConfig } from '../config/config.ts';
+import type { ConfigInput } from '../config/input.ts';
+import { ALONE, multiServerError, startAlone } from '../runtime/start-alone.ts';
 import { WorkerServer, type EmbeddedServer } from './embedded-server.ts';
 
 export interface CreateServerOptions {

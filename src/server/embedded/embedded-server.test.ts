@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
-import { parseConfig } from '../config.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { parseConfig } from '../config/config.ts';
 import { WorkerServer } from './embedded-server.ts';
 import { failures } from '#test/support/server/embedded/failing-worker.js';
 import { errorFields } from './worker-messages.ts';

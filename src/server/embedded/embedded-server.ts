@@ -1,12 +1,12 @@
 import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Dial } from '../../client/dial.ts';
 import type { Client, ConnectOptions } from '../../client/index.ts';
 import { openClient } from '../../client/open-client.ts';
-import type { ServerStatus } from '../status.ts';
+import type { ServerStatus } from '../status/status.ts';
 import { PortClientStream } from './port-client-stream.ts';
 import { errorOf, type HostMessage, type WorkerMessage, type WorkerSetup } from './worker-messages.ts';
 

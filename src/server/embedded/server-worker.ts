@@ -1,10 +1,10 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
-import { isSystemError, messageOf, refusedBySystem } from '../../base/errors.ts';
+import { isSystemError, messageOf, refusedBySystem } from '../../common/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { containUncaught } from '../integrity/uncaught.ts';
-import type { RunningServer } from '../server.ts';
-import { startServer } from '../start-server.ts';
+import type { RunningServer } from '../runtime/server.ts';
+import { startServer } from '../runtime/start-server.ts';
 import { PortConnectionStream } from './port-connection-stream.ts';
 import { WorkerLogger } from './worker-logger.ts';
 import { errorFields, type HostMessage, type WorkerMessage, type WorkerSetup } from './worker-messages.ts';

@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
-import { isSystemError, KvraftError, messageOf, type ErrorCode, type Outcome } from '../../base/errors.ts';
-import type { ClusterConfig } from '../config.ts';
-import type { ServerStatus } from '../status.ts';
+import { isSystemError, KvraftError, messageOf, type ErrorCode, type Outcome } from '../../common/errors.ts';
+import type { ClusterConfig } from '../config/config.ts';
+import type { ServerStatus } from '../status/status.ts';
 
 /** The `workerData` of a server thread. */
 export interface WorkerSetup {

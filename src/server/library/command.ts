@@ -9,7 +9,7 @@
  *     data        the rest      the application's command
  */
 import { bufferOf } from '../../base/buffer-of.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { MemberId } from '../../replication/raft/types.ts';
 
 const KIND = { command: 1, expire: 2 } as const;

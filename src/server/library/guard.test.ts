@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE_1 } from '../../base/releases.ts';
+import { RELEASE_1 } from '../../common/releases.ts';
 import type { PeerIdentity, Transport, TransportHandler } from '../../replication/net/transport.ts';
 import { virtualTime } from '#test/support/replication/store/store.js';
 import type { Wal } from '../../replication/wal/wal-types.ts';

@@ -1,13 +1,13 @@
-import { isSystemError, messageOf, refusedBySystem } from '../../base/errors.ts';
-import { ExceptionLog } from '../../base/guard.ts';
+import { isSystemError, messageOf, refusedBySystem } from '../../common/errors.ts';
+import { ExceptionLog } from '../../common/guard.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { TcpTransport } from '../../replication/net/tcp-transport.ts';
 import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
-import { openClusterKeys } from '../cluster-secret.ts';
-import { listen } from '../lifecycle.ts';
+import { openClusterKeys } from '../security/cluster-secret.ts';
+import { listen } from '../runtime/lifecycle.ts';
 import { randomPrng } from '../../base/random-prng.ts';
-import { serverPortWarnings } from '../reach.ts';
+import { serverPortWarnings } from '../security/reach.ts';
 import { prepareRebuild } from '../members/rebuild.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import {

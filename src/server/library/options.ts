@@ -1,16 +1,16 @@
 import { resolve } from 'node:path';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
-import { parseHost, resolveHost } from '../config-bind.ts';
-import { ConfigFields } from '../config-fields.ts';
-import { PORT_MAX } from '../config-listeners.ts';
-import { parseTlsFiles, parseSecret, type SecretConfig } from '../config-security.ts';
-import { SERVER_ID_MAX } from '../config.ts';
-import type { TlsFiles } from '../../base/tls/tls-files.ts';
-import type { TlsMode, TlsSettings } from '../../base/tls/tls-mode.ts';
+import { parseHost, resolveHost } from '../config/bind.ts';
+import { ConfigFields } from '../config/fields.ts';
+import { PORT_MAX } from '../config/listeners.ts';
+import { parseTlsFiles, parseSecret, type SecretConfig } from '../config/security.ts';
+import { SERVER_ID_MAX } from '../config/config.ts';
+import type { TlsFiles } from '../../common/tls/tls-files.ts';
+import type { TlsMode, TlsSettings } from '../../common/tls/tls-mode.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** The id of a replica and the address at which the other replicas reach it. */

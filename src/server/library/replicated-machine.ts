@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { givenBytes } from '../../client/input.ts';
-import type { StateMachine as Replicated } from '../../base/state-machine.ts';
+import type { StateMachine as Replicated } from '../../common/state-machine.ts';
 import { namespaces, type StateKey, type StateStorage } from '../../replication/store/store.ts';
 import { decodeCommand, EXPIRE } from './command.ts';
 import { Executed, type SavedWindow } from './executed.ts';

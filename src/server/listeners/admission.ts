@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import { rethrow, unguarded, type Guard, type OnException } from '../../base/guard.ts';
-import { limits } from '../../base/limits.ts';
+import { rethrow, unguarded, type Guard, type OnException } from '../../common/guard.ts';
+import { limits } from '../../common/limits.ts';
 import { PacedWork } from './paced-work.ts';
 
 /** Describes the client of a connection, for display. */

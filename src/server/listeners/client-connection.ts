@@ -1,4 +1,4 @@
-import type { Guard } from '../../base/guard.ts';
+import type { Guard } from '../../common/guard.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { AdmittedConnection } from './admission.ts';
 import type { Http1Request } from './http1/http1-request.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 
 /** Percent-decodes a path or query component into bytes, one per character. Throws `INVALID_ARGUMENT`. */
 export function unescapeBytes(text: string): string {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { unguarded } from '../../base/guard.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { unguarded } from '../../common/guard.ts';
+import { limits } from '../../common/limits.ts';
 import type { Admission } from './admission.ts';
 import type { ConnectionStream } from './client-connection.ts';
 

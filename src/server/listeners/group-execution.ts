@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { longAnswerBytes, type Admission } from './admission.ts';
 import type { Principal } from '../service/access/principal.ts';
 import {

@@ -1,4 +1,4 @@
-import { Guard, type OnException } from '../../base/guard.ts';
+import { Guard, type OnException } from '../../common/guard.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
 import type { Http1Request } from './http1/http1-request.ts';

@@ -1,4 +1,4 @@
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { ReplyBuffer } from '../../api/wire/reply-buffer.ts';
 import { longAnswerBytes } from './admission.ts';
 import type { ClientConnection, ConnectionStream } from './client-connection.ts';

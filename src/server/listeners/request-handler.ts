@@ -1,5 +1,5 @@
 import type { Credentials } from '../../api/wire/credentials.ts';
-import type { KvraftError } from '../../base/errors.ts';
+import type { KvraftError } from '../../common/errors.ts';
 import type { ReadOutcome, ReadView, WriteOp, WriteResult } from '../service/kv-service.ts';
 import type { Redirects, TextRoute } from './redirects.ts';
 

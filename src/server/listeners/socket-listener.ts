@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../base/clock.ts';
-import { unguarded } from '../../base/guard.ts';
+import { unguarded } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Admission } from './admission.ts';
 import type { ClientConnection } from './client-connection.ts';

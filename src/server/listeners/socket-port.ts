@@ -3,7 +3,7 @@ import type { TLSSocket } from 'node:tls';
 import { promisify } from 'node:util';
 import type { Clock } from '../../base/clock.ts';
 import { withDirectReads } from '../../base/direct-socket.ts';
-import { messageOf, refusedBySystem } from '../../base/errors.ts';
+import { messageOf, refusedBySystem } from '../../common/errors.ts';
 import { ListeningPort } from '../../base/listening-port.ts';
 import type { Logger } from '../../base/logger.ts';
 import { acceptedConnection } from '../../base/node-clock.ts';

@@ -1,8 +1,8 @@
 import type { Server, Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Handshakes } from '../../base/tls/handshakes.ts';
-import type { Tls, TlsServerOpts } from '../../base/tls/tls.ts';
+import type { Handshakes } from '../../common/tls/handshakes.ts';
+import type { Tls, TlsServerOpts } from '../../common/tls/tls.ts';
 import type { AdmittedConnection, Admission } from './admission.ts';
 import { TlsUsage } from './tls-usage.ts';
 

@@ -4,7 +4,7 @@ import { askAdmin } from '../../replication/net/admin-client.ts';
 import { hasSamePorts, isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
-import { serverAddress } from '../addresses.ts';
+import { serverAddress } from '../config/addresses.ts';
 
 const ASK_MS_MAX = 1_000;
 const ASK_EVERY_MS = 1_000;

@@ -3,10 +3,10 @@ import type { Transport } from '../../replication/net/transport.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
 import type { Replica } from '../../replication/replica/replica.ts';
-import type { ServerInput } from '../config-input.ts';
-import type { ClusterConfig } from '../config.ts';
-import { serverAt } from '../configured-address.ts';
-import { listenerName } from '../config-listeners.ts';
+import type { ServerInput } from '../config/input.ts';
+import type { ClusterConfig } from '../config/config.ts';
+import { serverAt } from '../config/configured-address.ts';
+import { listenerName } from '../config/listeners.ts';
 import { sharedSettings, type JoinConfig } from './shared-settings.ts';
 
 /** The response to a join request: the new server's initial settings, or the reason why it cannot join. */

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { ConfiguredAddresses, AddressBook } from '../../replication/replica/members/address-book.ts';

@@ -2,8 +2,8 @@ import type { Timer } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { serverOf } from '../../replication/raft/types.ts';
-import type { ServerStatus } from '../status.ts';
-import { statusesOf } from '../admin/client.ts';
+import type { ServerStatus } from '../status/status.ts';
+import { statusesOf } from '../peers/admin-client.ts';
 import { withoutSuperseded } from '../recovery/superseded.ts';
 
 /** What a server without a leader can infer about its own membership from the status of the others. */

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { createPrng } from '../../base/prng.ts';
 import { CLUSTER, ManualClock, startServer } from '#test/support/replication/net/transport.js';

@@ -1,15 +1,15 @@
 import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { generationOf, serverOf } from '../../replication/raft/types.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { majorityServes, statusesOf } from '../admin/client.ts';
+import { majorityServes, statusesOf } from '../peers/admin-client.ts';
 import { withoutSuperseded } from '../recovery/superseded.ts';
-import type { MonitorStatus, ServerStatus } from '../status.ts';
+import type { MonitorStatus, ServerStatus } from '../status/status.ts';
 
 /** The files and directories in a server's data directory. */
 const CONTENT = ['identity.json', 'log', 'state'];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
-import type { ConfigInput } from '../config-input.ts';
-import { parseConfig } from '../config.ts';
+import type { ConfigInput } from '../config/input.ts';
+import { parseConfig } from '../config/config.ts';
 import { sharedSettings } from './shared-settings.ts';
 
 const servers = [{ id: 0, clientPort: 1, logPort: 2 }];

@@ -1,9 +1,14 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
-import type { Announcement } from '../config-announce.ts';
-import type { AuditConfig } from '../config-security.ts';
-import type { AuditInput, ConfigInput, TlsInput } from '../config-input.ts';
-import { ETCD_MEMBER_PREFIX, REDIS_MASTER_NAME, SCRUB_INTERVAL_MS, type ClusterConfig } from '../config.ts';
+import type { Announcement } from '../config/announce.ts';
+import type { AuditConfig } from '../config/security.ts';
+import type { AuditInput, ConfigInput, TlsInput } from '../config/input.ts';
+import {
+  ETCD_MEMBER_PREFIX,
+  REDIS_MASTER_NAME,
+  SCRUB_INTERVAL_MS,
+  type ClusterConfig,
+} from '../config/config.ts';
 
 /** The configuration sent to a joining server. It omits the TLS files and mode, which are local to each machine. */
 export type JoinConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };

@@ -1,9 +1,9 @@
 /** The membership decisions of a pod, as functions of the status that servers report. */
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import { withoutSuperseded } from '../recovery/superseded.ts';
-import type { ServerStatus } from '../status.ts';
+import type { ServerStatus } from '../status/status.ts';
 
 export type ClusterView = Pick<
   ServerStatus,

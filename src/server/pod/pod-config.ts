@@ -1,8 +1,8 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { Environment } from '../config-fields.ts';
-import { parseConfig, readConfig, type ClusterConfig } from '../config.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Environment } from '../config/fields.ts';
+import { parseConfig, readConfig, type ClusterConfig } from '../config/config.ts';
 
 export interface PodConfigOptions {
   /** A configuration in plain JSON whose only server has the ports of all pods. */

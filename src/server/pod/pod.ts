@@ -7,8 +7,8 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
@@ -17,14 +17,14 @@ import { generationOf } from '../../replication/raft/types.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { serverAddress } from '../addresses.ts';
-import { askServers, statusesOf } from '../admin/client.ts';
-import { serverDirectory, type ServerConfig } from '../config.ts';
-import { endpointsOf } from '../configured-address.ts';
+import { serverAddress } from '../config/addresses.ts';
+import { askServers, statusesOf } from '../peers/admin-client.ts';
+import { serverDirectory, type ServerConfig } from '../config/config.ts';
+import { endpointsOf } from '../config/configured-address.ts';
 import { replacedIn } from '../members/rebuild.ts';
-import type { RunningServer, ServerSetup } from '../server.ts';
-import { startServer } from '../start-server.ts';
-import type { ServerStatus } from '../status.ts';
+import type { RunningServer, ServerSetup } from '../runtime/server.ts';
+import { startServer } from '../runtime/start-server.ts';
+import type { ServerStatus } from '../status/status.ts';
 import {
   foundersDisagree,
   inOrder,

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { KvraftError, messageOf } from '../../base/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 
 const ANSWER_MS_MAX = 10_000;

@@ -1,6 +1,6 @@
 /** Rules about leadership, membership and replication. */
-import { describeCurrentTolerance, majorityOf, votersNow } from '../cluster/resilience.ts';
-import { absenceOf, LAG_USUAL, type ServerStatus } from '../status.ts';
+import { describeCurrentTolerance, majorityOf, votersNow } from '../status/resilience.ts';
+import { absenceOf, LAG_USUAL, type ServerStatus } from '../status/status.ts';
 import { hasLostData, isRestoring } from './data.ts';
 import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
 

@@ -1,8 +1,8 @@
 /** Rules about lost and damaged data, backups, restores and imports. */
 import { ageText } from '../../base/age-text.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
-import { isEmptied } from '../cluster/resilience.ts';
-import { backupDueAt, type ServerStatus } from '../status.ts';
+import { isEmptied } from '../status/resilience.ts';
+import { backupDueAt, type ServerStatus } from '../status/status.ts';
 import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
 
 /** These three thresholds are those of the alerts in deploy/alerts.yaml. */

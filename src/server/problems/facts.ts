@@ -1,7 +1,7 @@
 /** What the rules of `problems.ts` work from, and the words that they share. */
 import type { Problem } from '../../api/http/problems.ts';
-import { newestFirst } from '../cluster/resilience.ts';
-import type { MonitorStatus, ServerStatus, StatusRow } from '../status.ts';
+import { newestFirst } from '../status/resilience.ts';
+import type { MonitorStatus, ServerStatus, StatusRow } from '../status/status.ts';
 
 /** `refused` marks a member that is running, but refused the caller's certificate or secret. */
 export type MemberRow<Status> = StatusRow<Status> & { readonly refused?: true };

@@ -1,5 +1,5 @@
 /** Rules about disk space, quotas and the other limits. */
-import { bytesText } from '../../base/input/parse-bytes.ts';
+import { bytesText } from '../../common/input/parse-bytes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
 

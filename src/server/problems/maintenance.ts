@@ -1,7 +1,7 @@
 /** Rules about clocks, certificates and upgrades. */
 import { ageText } from '../../base/age-text.ts';
-import { versionFor } from '../../base/releases.ts';
-import { absenceOf } from '../status.ts';
+import { versionFor } from '../../common/releases.ts';
+import { absenceOf } from '../status/status.ts';
 import { groupBy, membersOf, perCluster, perServer, type Facts, type Rule } from './facts.ts';
 
 /** The threshold of the alert in deploy/alerts.yaml. */

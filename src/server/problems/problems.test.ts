@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Problem } from '../../api/http/problems.ts';
-import type { TlsMode } from '../../base/tls/tls-mode.ts';
+import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import { Permissions } from '../../state/access/permissions.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
-import { visibleStatus, type IntegrityStatus, type MonitorStatus, type ServerStatus } from '../status.ts';
+import {
+  visibleStatus,
+  type IntegrityStatus,
+  type MonitorStatus,
+  type ServerStatus,
+} from '../status/status.ts';
 import type { MemberRow, Observation } from './facts.ts';
 import { findProblems, RULES, type ProblemCode } from './problems.ts';
 

@@ -1,6 +1,6 @@
 /** Redis commands that arrive through RPC or HTTP. They always run as a MULTI block, so none of them blocks. */
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { needsLog, oversizedValue, type Command } from '../../state/redis/command.ts';
 import { IMPORT, isImportCommand } from '../../api/redis/import.ts';
 import { RedisError } from '../../api/redis/reply.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
 import { set, textOf } from '#test/support/state/kv.js';
-import { needFor, RELEASE } from '../../base/releases.ts';
+import { needFor, RELEASE } from '../../common/releases.ts';
 import { NO_CONF } from '../../replication/raft/config.ts';
 import { encodeConfEntry } from '../../replication/raft/confchange/encoding.ts';
 import type { Entry } from '../../replication/raft/types.ts';

@@ -1,6 +1,6 @@
 /** Recovery of the data directories of servers and monitors that are not running. The caller holds the directory's lock. */
 import { versionAfter } from '../../api/version-margin.ts';
-import type { StateMachine } from '../../base/state-machine.ts';
+import type { StateMachine } from '../../common/state-machine.ts';
 import { NO_CONF } from '../../replication/raft/config.ts';
 import type { EngineName } from '../../replication/replica/members/identity.ts';
 import { foundingConf, Membership } from '../../replication/replica/members/membership.ts';

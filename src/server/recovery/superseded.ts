@@ -1,6 +1,6 @@
 /** A recovered cluster supersedes the cluster that it came from, whose other members may still return. */
-import { REBUILD_OPTION } from '../../base/rebuild-option.ts';
-import type { ServerStatus } from '../status.ts';
+import { REBUILD_OPTION } from '../../common/rebuild-option.ts';
+import type { ServerStatus } from '../status/status.ts';
 
 type Lineage = Pick<ServerStatus, 'clusterId' | 'formerClusterIds'>;
 

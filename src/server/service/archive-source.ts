@@ -1,7 +1,7 @@
 /** What a continuous backup reads from a server: snapshots of the whole state, and the committed log. */
 import type { RpcLogPage, RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { needFor, releaseOf, supports } from '../../base/releases.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { needFor, releaseOf, supports } from '../../common/releases.ts';
 import { StateExport, type LogPage } from '../../replication/replica/log-export.ts';
 import type { HoldOutcome } from '../../replication/replica/replicator.ts';
 import { StateBackup } from '../../state/backup/backup.ts';

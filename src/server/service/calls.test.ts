@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { append, set } from '#test/support/state/kv.js';
 import type { Op } from '../../api/ops.ts';
 import { oneKey, type TransactionRequest } from '../../api/transaction.ts';

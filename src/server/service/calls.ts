@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { encodeAccessChange } from '../../api/access-change.ts';
 import { leavesNothing, readsBack } from '../../api/operations.ts';
 import { requestBytes } from '../../api/redis/request.ts';

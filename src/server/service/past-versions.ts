@@ -1,6 +1,6 @@
 import type { Past } from '../../api/rpc/rpc-requests.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { releaseOf, supports } from '../../base/releases.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { releaseOf, supports } from '../../common/releases.ts';
 import { timeBase } from '../../state/keys/records.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 

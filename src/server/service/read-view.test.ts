@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { Client, open, set } from '#test/support/state/kv.js';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import type { Scan } from './read-view.ts';

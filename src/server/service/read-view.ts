@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { KeyRange } from '../../api/access-change.ts';
 import type { KeyChange } from '../../state/history/key-changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';

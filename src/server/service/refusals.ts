@@ -1,8 +1,8 @@
 /** Counts and logs the requests that this server refuses because of a limit. Many client libraries hide such errors. */
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError, type KvraftErrorOptions } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError, type KvraftErrorOptions } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import type { OpResult, OpStatus } from '../../api/replies.ts';

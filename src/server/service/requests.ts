@@ -1,5 +1,5 @@
 /** The requests that protocols pass to the service, and their results. */
-import type { KvraftError } from '../../base/errors.ts';
+import type { KvraftError } from '../../common/errors.ts';
 import type { KeyRange, PermissionLevel } from '../../api/access-change.ts';
 import type { Fence, Op } from '../../api/ops.ts';
 import type { CollectionType } from '../../state/keys/records.ts';

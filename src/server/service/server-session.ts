@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import { SERVER, type Command } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { rangeOf } from '../../state/access/permissions.ts';
 import { decodeCommand, encodeCommand } from '../../state/commands.ts';

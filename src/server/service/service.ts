@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { supports } from '../../base/releases.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { supports } from '../../common/releases.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand, type Command } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine.ts';

@@ -1,7 +1,7 @@
 import type { KeyUsage } from '../../api/http/usage.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
 import { rangeOf } from '../../state/access/permissions.ts';
 import type { KvStateMachine } from '../../state/machine.ts';

@@ -8,14 +8,14 @@ import type {
   ServerDisk,
 } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { randomPrng } from '../../base/random-prng.ts';
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
 import { timeBase } from '../../state/keys/records.ts';
-import { askAll } from '../admin/client.ts';
-import type { Directory } from '../directory.ts';
-import type { MeasuredParts } from '../metrics.ts';
+import { askAll } from '../peers/admin-client.ts';
+import type { Directory } from '../peers/directory.ts';
+import type { MeasuredParts } from '../metrics/metrics.ts';
 import type { AdminCaller } from '../service/admin.ts';
 import type { CommandOutcome, KvService } from '../service/kv-service.ts';
 import type { DiskAnswer, Reclaimed } from './local-space.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ServerDisk } from '../../api/http/usage.ts';
 import { freeBytes } from '../../replication/wal/free-space.ts';
-import type { MeasuredParts } from '../metrics.ts';
+import type { MeasuredParts } from '../metrics/metrics.ts';
 
 export interface DiskParts extends Pick<MeasuredParts, 'store' | 'machine' | 'wal'> {
   readonly serverId: number;

@@ -1,9 +1,9 @@
 import type { CompactedServer, ServerDisk } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
-import { bytesText } from '../../base/input/parse-bytes.ts';
+import { messageOf } from '../../common/errors.ts';
+import { bytesText } from '../../common/input/parse-bytes.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
-import type { MeasuredParts } from '../metrics.ts';
+import type { MeasuredParts } from '../metrics/metrics.ts';
 import type { KvService } from '../service/kv-service.ts';
 import { defragment, measureDisk, type DiskParts } from './disk-usage.ts';
 

@@ -1,7 +1,7 @@
 /** The fields of the requests of `kvraft du` and `kvraft compact`, which the table of requests and the HTTP routes share. */
 import { DATABASES, databasePrefix } from '../../api/redis/request.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import {
   flag,
   made,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { encodeCommand, SERVER } from '../commands.ts';
 import { checkSaved, expire, open, register, run, set, type Opened } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';

@@ -1,7 +1,7 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import type { PasswordHash } from '../../base/password-hash.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { PasswordHash } from '../../common/password-hash.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { OpStatus } from '../../api/replies.ts';

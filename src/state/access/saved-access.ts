@@ -1,6 +1,6 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { limits } from '../../base/limits.ts';
-import { RELEASE, supports } from '../../base/releases.ts';
+import { limits } from '../../common/limits.ts';
+import { RELEASE, supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { isUint } from '../../api/fields.ts';
 import { namespaces } from '../namespaces.ts';

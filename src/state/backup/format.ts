@@ -17,7 +17,7 @@
 import type { Hash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { brotliCompress, brotliDecompress, constants, crc32 } from 'node:zlib';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import type { BackupEntry } from './backup-block.ts';
 import { namespaces } from '../namespaces.ts';
 

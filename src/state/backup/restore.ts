@@ -1,8 +1,8 @@
-import { DATABASES } from '../../base/collections/commands.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { DATABASES } from '../../api/collections/commands.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
-import { limits } from '../../base/limits.ts';
-import { supports } from '../../base/releases.ts';
+import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import { SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
 import { isSavedAccess } from '../access/saved-access.ts';
 import { decodeBlock, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';

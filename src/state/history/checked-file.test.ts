@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { createPrng } from '../../base/prng.ts';
-import { chunkKey, FILES } from '../../base/state-files.ts';
+import { chunkKey, FILES } from '../../common/state-files.ts';
 import { checkState } from '../check-state.ts';
 import { Client, open, remove, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
-import { isDamage } from '../../base/damage.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { StateFile, StateFiles } from '../../base/state-files.ts';
+import { isDamage } from '../../common/damage.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { StateFile, StateFiles } from '../../common/state-files.ts';
 
 /** The size of a block that has a saved checksum. The first lookup in a block of an earlier process reads all of it. */
 export const BLOCK_BYTES = 128 * 1024;

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
-import type { StateFile } from '../../base/state-files.ts';
+import type { StateFile } from '../../common/state-files.ts';
 import { entryBytes, writeEntry } from '../keyed-entry.ts';
 import type { ChangeType } from '../change-event.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client, deleteFrom, expire, open, run, set } from '#test/support/state/kv.js';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { MemoryStorage } from '../memory-storage.ts';
 
 const SEGMENT_BYTES = 400;

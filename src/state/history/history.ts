@@ -1,5 +1,5 @@
 import type { Layer } from '../../base/merge-layers.ts';
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { MetadataEntry } from '../metadata.ts';
 import type { StateHash } from '../state-hash.ts';

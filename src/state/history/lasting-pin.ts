@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { KeyPin } from '../keys/pinned-keys.ts';
 import { decodeRecord } from '../keys/records.ts';
 import { type HistoryParts, OldKeys } from './old-keys.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { type Layer, mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import type { ClusterClock } from '../clock.ts';

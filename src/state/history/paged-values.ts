@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { RangeOptions, StateKey } from '../../replication/store/store.ts';
 import { historyOf, isPagedString, recordVersion, withPages } from '../keys/records.ts';
 import { joinPages } from '../pages/string-pages.ts';

@@ -1,4 +1,4 @@
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import { historyOf } from '../keys/records.ts';
 import { entryType, removesKey } from './entry-log.ts';
 import type { History } from './history.ts';

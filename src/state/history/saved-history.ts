@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces } from '../namespaces.ts';
 import { CheckedFile } from './checked-file.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved, Client, expire, open, remove, set } from '#test/support/state/kv.js';
 import { createPrng } from '../../base/prng.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import type { Change } from '../change-event.ts';
 import type { KvStateMachine } from '../machine.ts';
 import { type HistoryScope, scopeOf } from './shares.ts';

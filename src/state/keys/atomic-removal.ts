@@ -6,7 +6,7 @@
  * and `Removal` removes their records later. Before release 3, keys were hidden without a change.
  */
 import { assert } from '../../base/assert.ts';
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import type { KeySpace } from './key-space.ts';
 import { timeBase, type TimeOffsets } from './records.ts';
 import type { Leases } from '../leases/leases.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { type AccessChange } from '../../api/access-change.ts';
 import type { ManagingCommand } from '../commands.ts';
 import { bytes, expire, open, register, run, type Opened } from '#test/support/state/kv.js';

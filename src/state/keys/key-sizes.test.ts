@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { assertKey } from '../../replication/store/keys.ts';
 import { keyBytesCeilingAt, keyTooLong } from './key-sizes.ts';
 import { bytes, checkSaved, Client, open, run, set, textOf } from '#test/support/state/kv.js';

@@ -1,7 +1,7 @@
 /** The key size limit, which depends on the cluster version. The decoders accept the limit of the newest release. */
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
-import { supports, versionFor } from '../../base/releases.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { supports, versionFor } from '../../common/releases.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import { touchedBy, type TransactionRequest } from '../../api/transaction.ts';
 

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import { limits } from '../../base/limits.ts';
-import { supports } from '../../base/releases.ts';
+import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { rangeOf } from '../access/permissions.ts';
 import type { ChangeLog } from '../legacy/change-log.ts';

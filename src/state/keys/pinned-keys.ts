@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import type { KeyRange } from '../../api/transaction.ts';

@@ -4,8 +4,8 @@
  */
 import { crc32 } from 'node:zlib';
 import { bytesOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import {
   decodeAccessChange,

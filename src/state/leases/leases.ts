@@ -1,6 +1,6 @@
-import { isClientName } from '../../base/client-name.ts';
-import { KvraftError } from '../../base/errors.ts';
-import type { Outage } from '../../base/state-machine.ts';
+import { isClientName } from '../../common/client-name.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Outage } from '../../common/state-machine.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import {
   parseSortableNumber,

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, sortableNumber } from '../binary.ts';

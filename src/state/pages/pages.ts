@@ -13,7 +13,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import { RELEASE, supports } from '../../base/releases.ts';
+import { RELEASE, supports } from '../../common/releases.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, readUint32, sortableNumber, writeUint32 } from '../binary.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';

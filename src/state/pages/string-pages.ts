@@ -8,7 +8,7 @@
  * Page n holds a CRC-32 and the bytes from offset n × `PAGE_BYTES`, without trailing zeros. A page of only zeros is not stored.
  */
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { readUint32, writeUint32, writeUint53 } from '../binary.ts';
 import { COLLECTION, collectionField, collectionId, contentBytes } from '../keys/records.ts';

@@ -1,5 +1,5 @@
 /** The names of the commands that a role can deny. */
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { commands } from './table.ts';
 
 /** The commands that the Redis port executes itself, except for HELP and for those that need no login. */

@@ -1,6 +1,6 @@
 /** A row of the table of Redis commands. */
-import { limits } from '../../base/limits.ts';
-import type { Feature } from '../../base/releases.ts';
+import { limits } from '../../common/limits.ts';
+import type { Feature } from '../../common/releases.ts';
 import type { QuotaRule } from '../keys/quotas.ts';
 import type { Args } from './arguments.ts';
 import type { Database } from './database.ts';

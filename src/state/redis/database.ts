@@ -4,7 +4,7 @@
  */
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import { commandDenial, rangeOf, type Permissions } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import {

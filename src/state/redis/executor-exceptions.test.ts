@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { assertError, EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { Malformed } from '../../api/redis/encoding.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { Tree } from './tree.ts';
 
 /** A machine with a list, in which every scan of a collection throws. */

@@ -5,7 +5,7 @@ import { heldAt } from '#test/support/state/backup/backup.js';
 import { StateBackup } from '../backup/backup.ts';
 import { append, cas, checkSaved, open, remove, run, set, textOf } from '#test/support/state/kv.js';
 import { SHARED_OWNER, type Op } from '../../api/ops.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { collectionOfPage } from '../pages/pages.ts';
 import {
   assertError,

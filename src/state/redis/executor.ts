@@ -1,7 +1,7 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
 import { bytesOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { releaseOf, supports } from '../../base/releases.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { releaseOf, supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { checkState } from '../check-state.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { collectionOfPage, isWholePage, PageStore } from '../pages/pages.ts';

@@ -8,7 +8,7 @@ import {
 } from '../../api/redis/import.ts';
 import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
 import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
-import type { Commands } from '../../base/collections/commands.ts';
+import type { Commands } from '../../api/collections/commands.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { rangeOf } from '../access/permissions.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NO_ORIGIN } from '../../api/redis/request.ts';
 import { createPrng } from '../../base/prng.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { checkSaved, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { EntryLog } from '../history/entry-log.ts';

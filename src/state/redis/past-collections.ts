@@ -5,7 +5,7 @@
  * tree uses. Ids are never reused, so until the next such entry, each page of a record is either still stored or in the history.
  */
 import { RedisError } from '../../api/redis/reply.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { collectionId, historyOf, isCollection, unpaged } from '../keys/records.ts';
 import { namespaces } from '../namespaces.ts';

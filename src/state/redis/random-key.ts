@@ -2,7 +2,7 @@
  * Chooses a key for RANDOMKEY. The store cannot find a key by its position, so the choice in a large database descends through the
  * prefixes of the keys. It can reach any key, but favors those with a rare prefix.
  */
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import { rangeOf } from '../access/permissions.ts';
 import type { Database } from './database.ts';
 import { UNITS_PER_MS } from './work.ts';

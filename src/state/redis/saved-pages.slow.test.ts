@@ -5,7 +5,7 @@ import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, expire, open, run, type Opened } from '#test/support/state/kv.js';
 import { Redis, type Parsed } from '#test/support/state/redis/redis.js';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { StateBackup } from '../backup/backup.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { PAGE_KEY_BYTES } from '../pages/pages.ts';

@@ -1,6 +1,6 @@
 /** Reads the pages of a saved state, for backups and `kvraft check-store`. */
 import { Malformed } from '../../api/redis/encoding.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { SavedState, StateKey } from '../../replication/store/store.ts';
 import { collectionId, collectionType, type CollectionType } from '../keys/records.ts';
 import { MemoryStorage } from '../memory-storage.ts';

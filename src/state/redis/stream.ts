@@ -9,7 +9,7 @@
  *
  * `meta` holds the last id, the highest deleted id, the number of entries ever added, and the last number of a group or consumer.
  */
-import { formatId } from '../../base/collections/read.ts';
+import { formatId } from '../../api/collections/read.ts';
 import { fail } from './arguments.ts';
 import type { Collection } from './collection.ts';
 import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from '../../api/redis/encoding.ts';

@@ -1,6 +1,6 @@
 /** The table of the Redis commands that the state machine runs. The protocol has its own for those that concern a connection. */
-import type { KvraftError } from '../../base/errors.ts';
-import { RELEASE, releaseOf, supports } from '../../base/releases.ts';
+import type { KvraftError } from '../../common/errors.ts';
+import { RELEASE, releaseOf, supports } from '../../common/releases.ts';
 import { upgradeRequired } from '../../api/operations.ts';
 import { arityError, option } from './arguments.ts';
 import { hasArity, keysOf, rightOf, type Command } from './command.ts';

@@ -1,7 +1,7 @@
 /** Reads a stored value as the rows of the RDB codec (`api/redis/rdb/items.ts`). */
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import type { Outline } from '../../api/redis/rdb/items.ts';
-import { scoreText, type Row } from '../../base/collections/read.ts';
+import { scoreText, type Row } from '../../api/collections/read.ts';
 import type { Collection } from './collection.ts';
 import { Dictionary } from './dictionary.ts';
 import { SortedSet } from './sorted-set.ts';

@@ -6,7 +6,7 @@
  * cache existed. Costs and credits are replicated behavior, because they decide which requests fail: changing one needs a new release.
  */
 import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
-import { longWork } from '../../base/long-work.ts';
+import { longWork } from '../../common/long-work.ts';
 import { WorkingSet } from './working-set.ts';
 
 export const UNITS_PER_MS = 100_000;

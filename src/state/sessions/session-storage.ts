@@ -3,8 +3,8 @@
  * reply under the id and request number. A save therefore writes only what has changed. A large reply
  * continues in further entries, whose keys end with a part number.
  */
-import { KvraftError } from '../../base/errors.ts';
-import { supports } from '../../base/releases.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { supports } from '../../common/releases.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from '../binary.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';

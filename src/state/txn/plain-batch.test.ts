@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { decodeCommand, encodeCommand } from '../commands.ts';
 import { open, run, set } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';

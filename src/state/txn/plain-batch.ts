@@ -24,7 +24,7 @@
  * but the last. It must use as few bytes as possible, so every batch has exactly one encoding.
  */
 import { bufferOf } from '../../base/buffer-of.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { isUint } from '../../api/fields.ts';
 import type { BatchCommand, Op, When } from '../../api/ops.ts';
 

@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { supports } from '../../base/releases.ts';
+import { supports } from '../../common/releases.ts';
 import type { Access } from '../access/access.ts';
 import type { Alarms } from '../alarms.ts';
 import type { Allowance, AtomicRemoval } from '../keys/atomic-removal.ts';

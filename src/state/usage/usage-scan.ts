@@ -7,7 +7,7 @@
  */
 import type { LargeKey, UsageCounts } from '../../api/http/usage.ts';
 import type { KeyRange } from '../../api/transaction.ts';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { entryType, takesVersion } from '../history/entry-log.ts';
 import type { HistoryLog } from '../history/history-log.ts';
 import type { History } from '../history/history.ts';

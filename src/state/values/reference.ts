@@ -11,7 +11,7 @@
  * The head holds a record's header, which is all that is needed to list, replace or remove the record (`stand-in.ts`).
  */
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { readUint32, writeUint32 } from '../binary.ts';
 
 export interface Reference {

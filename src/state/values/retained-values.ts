@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { readUint53, writeUint53 } from '../binary.ts';
 import type { Share } from '../history/shares.ts';

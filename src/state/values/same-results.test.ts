@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { RELEASE } from '../../base/releases.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { bytes, checkSaved, Client, deleteFrom, expire, open, run, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine.ts';
 import { allOps, type OpParts } from '#test/support/state/op-arbitraries.js';

@@ -1,4 +1,4 @@
-import { readChunks } from '../../base/state-files.ts';
+import { readChunks } from '../../common/state-files.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces } from '../namespaces.ts';
 import { decodeReference, fileName, isReference, verified } from './reference.ts';

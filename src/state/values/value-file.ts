@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { StateFile, StateFiles } from '../../base/state-files.ts';
+import type { StateFile, StateFiles } from '../../common/state-files.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { type Buffers, EntryLog } from '../history/entry-log.ts';
 import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../keyed-entry.ts';

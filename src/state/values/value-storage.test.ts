@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { chunkKey } from '../../base/state-files.ts';
+import { chunkKey } from '../../common/state-files.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { StateBackup } from '../backup/backup.ts';
 import { checkState } from '../check-state.ts';

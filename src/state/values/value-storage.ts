@@ -1,5 +1,5 @@
-import { isDamage } from '../../base/damage.ts';
-import type { StateFiles } from '../../base/state-files.ts';
+import { isDamage } from '../../common/damage.ts';
+import type { StateFiles } from '../../common/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { Buffers } from '../history/entry-log.ts';
 import type { Share } from '../history/shares.ts';

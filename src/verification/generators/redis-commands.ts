@@ -1,7 +1,7 @@
 /** Draws random Redis commands from the command table. They share a few keys and members, so most of them find data. */
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { encodePayload } from '../../api/redis/rdb/payload.ts';
-import { collectionTypes } from '../../base/collections/commands.ts';
+import { collectionTypes } from '../../api/collections/commands.ts';
 import type { Prng } from '../../base/prng.ts';
 import { commandGroups } from '../../state/redis/table.ts';
 import { redisSyntax } from './redis-syntax.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Budget, type Limit } from './budget.ts';
 import { diagnose, replay } from './diagnosis.ts';
 import { modelNames, type History, type ModelName, type Operation } from './history.ts';

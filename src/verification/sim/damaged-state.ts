@@ -1,4 +1,4 @@
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Damage } from '../../replication/replica/integrity/damage.ts';
 import { namespaces, type Store } from '../../replication/store/store.ts';
 

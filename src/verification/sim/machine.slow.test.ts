@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../base/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { Stage } from './scenarios/stage.ts';
 
 /** Returns a single-server cluster that has run out of disk space and then been given more. */

@@ -1,6 +1,6 @@
 import { AssertionError } from '../../base/assert.ts';
-import { KvraftError, messageOf } from '../../base/errors.ts';
-import { RELEASE } from '../../base/releases.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { RELEASE } from '../../common/releases.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
 import type { KvOptions } from '../../state/options.ts';
 import type { Logger } from '../../base/logger.ts';

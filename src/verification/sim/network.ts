@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Prng } from '../../base/prng.ts';
-import { RELEASE_1 } from '../../base/releases.ts';
+import { RELEASE_1 } from '../../common/releases.ts';
 import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type {
   PeerIdentity,

@@ -1,5 +1,5 @@
 import type { Gate } from '../../server/service/access/gate.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { Admission } from '../../server/listeners/admission.ts';
 import type { ConnectionStream } from '../../server/listeners/client-connection.ts';
 import { RpcService, type AcceptedConnection } from '../../server/protocols/rpc/rpc-service.ts';

@@ -1,4 +1,4 @@
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { isRaftMessage, type PeerMessage } from '../../replication/net/transport.ts';
 import { ClusterInvariants } from '../invariants/raft-cluster.ts';

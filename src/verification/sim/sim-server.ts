@@ -1,6 +1,6 @@
 import { plainPasswords } from './access/plain-passwords.ts';
 import type { Clock } from '../../base/clock.ts';
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { createPrng } from '../../base/prng.ts';
 import { checkValueFiles } from '../../state/check-state.ts';
 import { KvStateMachine } from '../../state/machine.ts';

@@ -1,5 +1,5 @@
 import { createPrng, type Prng } from '../../base/prng.ts';
-import type { Outcome } from '../../base/errors.ts';
+import type { Outcome } from '../../common/errors.ts';
 import { ClientCore } from '../../client/core.ts';
 import type { Credentials } from '../../api/wire/credentials.ts';
 import type { OperationResult } from '../linearizability/index.ts';

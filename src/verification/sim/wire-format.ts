@@ -1,5 +1,5 @@
 import { bufferOf } from '../../base/buffer-of.ts';
-import { FRAME_HEADER_BYTES } from '../../base/frame.ts';
+import { FRAME_HEADER_BYTES } from '../../common/frame.ts';
 import { MessageEncoder, decodeMessage } from '../../replication/net/peer-codec.ts';
 import type { WireFormat } from './network.ts';
 

@@ -1,4 +1,4 @@
-import { limits } from '../../base/limits.ts';
+import { limits } from '../../common/limits.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
 import type { KvOptions } from '../../state/options.ts';

@@ -1,4 +1,4 @@
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../../common/errors.ts';
 import { basicChecks } from './checks/basic.ts';
 import { expiryChecks } from './checks/expiry.ts';
 import { failureChecks } from './checks/failures.ts';

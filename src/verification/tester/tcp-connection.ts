@@ -1,8 +1,8 @@
 import { connect, type Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/errors.ts';
-import { hostOptions } from '../../base/host-options.ts';
-import type { Tls } from '../../base/tls/tls.ts';
+import { messageOf } from '../../common/errors.ts';
+import { hostOptions } from '../../common/host-options.ts';
+import type { Tls } from '../../common/tls/tls.ts';
 import type { TextDialect } from '../../server/protocols/text/wire/text-dialects.ts';
 import { ReplyReader, type Reply } from './reply.ts';
 

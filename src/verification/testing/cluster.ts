@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
-import { KvraftError } from '../../base/errors.ts';
-import { limits } from '../../base/limits.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { randomPrng } from '../../base/random-prng.ts';

@@ -1,6 +1,6 @@
 import { scryptSync } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
-import { HASH_BYTES, hashPassword, scryptOptions, type PasswordHasher } from '../../base/password-hash.ts';
+import { HASH_BYTES, hashPassword, scryptOptions, type PasswordHasher } from '../../common/password-hash.ts';
 
 /** Checks the scrypt hashes that the typed client stores. A test cluster starts no threads, so the check is synchronous. */
 export const scryptPasswords = (clock: Clock): PasswordHasher => ({

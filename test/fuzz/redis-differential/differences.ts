@@ -2,7 +2,7 @@
  * The accepted differences between kvraft's data commands and those of Redis 7.2, by title. This is the only list of them: the
  * documentation shows the same texts. The tester fails on any other difference.
  */
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import { option } from '#dist/state/redis/arguments.js';
 import { keysOf, NO_KEYS } from '#dist/state/redis/command.js';
 import { formatDouble, parseInt64 } from '#dist/api/redis/numbers.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { textOf } from '#dist/base/byte-strings.js';
 import { nodeClock } from '#dist/base/node-clock.js';
-import { RELEASE } from '#dist/base/releases.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { checkState } from '#dist/state/check-state.js';
 import { encodeCommand } from '#dist/state/commands.js';
 import { KvStateMachine } from '#dist/state/machine.js';

@@ -1,6 +1,6 @@
 /** The handshake and the administrative requests of the LogPort, from their table. */
-import { FRAME_HEADER_BYTES } from '#dist/base/frame.js';
-import { unpack } from '#dist/base/msgpack.js';
+import { FRAME_HEADER_BYTES } from '#dist/common/frame.js';
+import { unpack } from '#dist/common/msgpack.js';
 import type { Prng } from '#dist/base/prng.js';
 import { encodeHello } from '#dist/replication/net/handshake.js';
 import { adminRequests } from '#dist/server/admin/requests.js';

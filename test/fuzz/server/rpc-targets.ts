@@ -1,9 +1,9 @@
 /** The requests of the RPC protocol, from its table of codecs, and the operations of a batch, from the table of operations. */
-import { Fields } from '#dist/base/fields.js';
-import { FRAME_HEADER_BYTES, FrameDecoder, sealFrame } from '#dist/base/frame.js';
-import { unpack } from '#dist/base/msgpack.js';
+import { Fields } from '#dist/common/fields.js';
+import { FRAME_HEADER_BYTES, FrameDecoder, sealFrame } from '#dist/common/frame.js';
+import { unpack } from '#dist/common/msgpack.js';
 import type { Prng } from '#dist/base/prng.js';
-import { decoded } from '#dist/base/errors.js';
+import { decoded } from '#dist/common/errors.js';
 import { table, type AnyRow, type NamedField } from '#dist/api/operations.js';
 import { allClientFeatures, encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
 import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';

@@ -1,5 +1,5 @@
 /** Requests as trees of values: generators build plausible trees, `mutated` damages them, and each format has an encoder. */
-import { pack, arrayHead } from '#dist/base/msgpack.js';
+import { pack, arrayHead } from '#dist/common/msgpack.js';
 import type { Prng } from '#dist/base/prng.js';
 import { pick, pickWeighted } from '../choices.ts';
 

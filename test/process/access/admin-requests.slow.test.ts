@@ -6,7 +6,7 @@ import { connect } from '#dist/client/index.js';
 import { askAdmin } from '#dist/replication/net/admin-client.js';
 import { services } from '#dist/server/protocols/etcd/wire/services.js';
 import type { adminRequests } from '#dist/server/admin/requests.js';
-import type { ServerStatus } from '#dist/server/status.js';
+import type { ServerStatus } from '#dist/server/status/status.js';
 import { Program } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { executableOf, ProcessCluster, until } from '../../support/processes.ts';

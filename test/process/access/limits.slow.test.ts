@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import { connect, type Client } from '#dist/client/index.js';
 import type { AccessChange, RangeGrant } from '#dist/api/access-change.js';
 import type { Op } from '#dist/api/ops.js';

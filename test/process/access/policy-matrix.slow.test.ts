@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import { table } from '#dist/api/operations.js';
 import { databasePrefix } from '#dist/api/redis/request.js';
 import { MemcachedLine } from '#dist/server/protocols/memcached/wire/memcached-line.js';
-import { etcdPages } from '#dist/server/etcd-pages.js';
+import { etcdPages } from '#dist/server/ports/etcd-pages.js';
 import { memcached } from '../../support/policy/commands.ts';
 import {
   baseName,

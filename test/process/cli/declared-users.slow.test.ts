@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '#dist/base/logger.js';
-import { DeclaredUsers } from '#dist/cli/declared-users.js';
-import { connectAsOwner } from '#dist/cli/owner-client.js';
-import { parseConfig } from '#dist/server/config.js';
-import { startServer } from '#dist/server/start-server.js';
+import { DeclaredUsers } from '#dist/cli/serve/declared-users.js';
+import { connectAsOwner } from '#dist/cli/serve/owner-client.js';
+import { parseConfig } from '#dist/server/config/config.js';
+import { startServer } from '#dist/server/runtime/start-server.js';
 import { freePorts } from '../../support/ports.ts';
 
 const TIMEOUT_MS = 60_000;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'kvraft/client';
-import { Authority } from '../../support/base/tls/authority.ts';
+import { Authority } from '../../support/common/tls/authority.ts';
 import { allCommands, invocations, type Invocation } from '../../support/command-table.ts';
 import { kvraft } from '../../support/command.ts';
 import { inProcess } from '../../support/in-process.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
-import type { ServerStatus } from '#dist/server/status.js';
+import type { ServerStatus } from '#dist/server/status/status.js';
 import { commandIn, kvraftIn, Program, withoutDelayNotices } from '../../support/command.ts';
 import { run } from '../../support/installed.ts';
 import { freePorts } from '../../support/ports.ts';

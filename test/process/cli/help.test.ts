@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Command } from 'commander';
 import { loadCommands } from '#dist/cli/commands.js';
-import { candidatesFor } from '#dist/cli/completion-command.js';
-import { configureHelp } from '#dist/cli/help.js';
+import { candidatesFor } from '#dist/cli/program/completion-command.js';
+import { configureHelp } from '#dist/cli/program/help.js';
 import { kvraft } from '../../support/command.ts';
 
 const COLUMNS = 80;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { makeToken } from '#dist/base/token.js';
+import { makeToken } from '#dist/common/token.js';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { RawRedis } from '../../support/server/protocols/redis/redis.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { DRAFT, needFor, RELEASE, type ReleaseNeed } from '#dist/base/releases.js';
+import { DRAFT, needFor, RELEASE, type ReleaseNeed } from '#dist/common/releases.js';
 import { SLOTS_FILE } from '#dist/replication/wal/hard-state-slots.js';
 import { kvraft, type CommandResult } from '../../support/command.ts';
 

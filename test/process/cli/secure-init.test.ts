@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { checkedAltName, checkedHost } from '#dist/cli/secure/hosts.js';
-import { readConfig } from '#dist/server/config.js';
+import { readConfig } from '#dist/server/config/config.js';
 import { kvraftIn } from '../../support/command.ts';
 
 function workspace(t: TestContext) {

@@ -82,7 +82,7 @@ for (const { name, file: node } of [{ name: 'this Node.js', file: process.execPa
     await using cluster = await ProcessCluster.create(1);
     const { folder } = cluster;
     writeFileSync(join(folder, 'code.cjs'), 'exports.answer = () => 42;');
-    const program = `(await import('${moduleUrl('cli/code-cache.js')}'))[process.argv[2]](process.argv[3]);`;
+    const program = `(await import('${moduleUrl('cli/serve/code-cache.js')}'))[process.argv[2]](process.argv[3]);`;
     writeFileSync(join(folder, 'call.mjs'), program);
     const call = (name: string): Promise<string> =>
       run(folder, node, ['call.mjs', name, join(folder, 'code.cjs')], { NODE_OPTIONS: '' });

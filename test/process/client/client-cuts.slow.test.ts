@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { test } from 'node:test';
 import type { Clock, Timer } from '#dist/base/clock.js';
-import { packFrame } from '#dist/base/frame.js';
+import { packFrame } from '#dist/common/frame.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { randomPrng } from '#dist/base/random-prng.js';
 import { connect, KvraftError } from '#dist/client/index.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FrameDecoder } from '#dist/base/frame.js';
-import { limits } from '#dist/base/limits.js';
+import { FrameDecoder } from '#dist/common/frame.js';
+import { limits } from '#dist/common/limits.js';
 import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handshake.js';
 import { rpcLimits } from '#dist/api/rpc/rpc-limits.js';
 import { decodeReply } from '#dist/api/rpc/rpc-replies.js';

@@ -11,7 +11,7 @@ import { openEnv } from '#dist/replication/store/lmdb-env.js';
 import { writeJournal } from '#dist/replication/store/lmdb-journal.js';
 import { NODE } from '#dist/replication/store/lmdb-layout.js';
 import { decodePosition, encodePosition } from '#dist/replication/store/position-record.js';
-import { visibleStatus } from '#dist/server/status.js';
+import { visibleStatus } from '#dist/server/status/status.js';
 import { flipBit, offsetsOf } from '../../support/damage.ts';
 import { DamagedCluster, LARGE, OLD, SMALL } from '../../support/damaged-cluster.ts';
 import { freePorts } from '../../support/ports.ts';

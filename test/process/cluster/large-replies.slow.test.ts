@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import { connect } from '#dist/client/index.js';
 import { redisOf } from '#dist/cli/client/collections.js';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';

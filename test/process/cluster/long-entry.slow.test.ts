@@ -7,8 +7,8 @@ import { promisify } from 'node:util';
 import { request as httpRequest } from 'node:http';
 import { connect as connectPlain } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { openTls } from '#dist/base/tls/open-tls.js';
-import { Authority } from '../../support/base/tls/authority.ts';
+import { openTls } from '#dist/common/tls/open-tls.js';
+import { Authority } from '../../support/common/tls/authority.ts';
 import { freePorts } from '../../support/ports.ts';
 import { executableOf, ProcessCluster, until, useProductionTimeouts } from '../../support/processes.ts';
 

@@ -5,7 +5,7 @@ import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'kvraft/client';
-import { askAt } from '#dist/server/admin/client.js';
+import { askAt } from '#dist/server/peers/admin-client.js';
 import { commandIn, kvraftIn, type CommandResult } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';

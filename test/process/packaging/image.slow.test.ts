@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { RELEASE } from '#dist/base/releases.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { Compose } from '../../support/compose.ts';
 import { COMMAND_MS_MAX, Docker, succeeded, type Container } from '../../support/docker.ts';
 import { baseImage, imageNode, ImageStore } from '../../support/image.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { exitCodes } from '#dist/cli/exit-codes.js';
+import { exitCodes } from '#dist/cli/program/exit-codes.js';
 import { root } from '../../support/root.ts';
 
 const file = join(root, 'deploy', 'kvraft.service');

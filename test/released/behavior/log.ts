@@ -1,5 +1,5 @@
 import type { Op } from '#dist/api/ops.js';
-import { supports } from '#dist/base/releases.js';
+import { supports } from '#dist/common/releases.js';
 import { encodeCommand, type Command } from '#dist/state/commands.js';
 import type { Step } from './file.ts';
 import type { Apply } from './observer.ts';

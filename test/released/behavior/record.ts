@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import type { Op } from '#dist/api/ops.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import { supports } from '#dist/base/releases.js';
+import { supports } from '#dist/common/releases.js';
 import type * as Table from '#dist/state/redis/table.js';
 import { RedisCommands, type RedisProfile } from '#dist/verification/generators/redis-commands.js';
 import { moduleOf } from '../../support/built-module.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import type * as Config from '#dist/server/config.js';
-import type { ConfigInput } from '#dist/server/config-input.js';
+import type * as Config from '#dist/server/config/config.js';
+import type { ConfigInput } from '#dist/server/config/input.js';
 import { DeclarationFiles } from './declaration-files.ts';
 import { moduleOf } from '../../support/built-module.ts';
 import type { Interface } from './interface.ts';
@@ -127,7 +127,7 @@ export const configuration: Interface<string | object> = {
     return [everyName, alternatives, byHand];
   },
   async open({ build }) {
-    const { parseConfig } = await moduleOf<typeof Config>(build, 'server/config.js');
+    const { parseConfig } = await moduleOf<typeof Config>(build, 'server/config/config.js');
     return {
       answer(config) {
         const text = typeof config === 'string' ? config : JSON.stringify(config);

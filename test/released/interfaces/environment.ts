@@ -2,8 +2,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type * as Servers from '#dist/cli/client/servers.js';
 import type * as History from '#dist/cli/client/shell-history.js';
-import type * as OwnId from '#dist/cli/own-id.js';
-import type * as Config from '#dist/server/config.js';
+import type * as OwnId from '#dist/cli/serve/own-id.js';
+import type * as Config from '#dist/server/config/config.js';
 import { moduleOf } from '../../support/built-module.ts';
 import { AMPLE_MEMORY, settingsOf } from './configuration.ts';
 import type { Interface } from './interface.ts';
@@ -47,11 +47,11 @@ export const environment: Interface<Environment> = {
       async answer({ KVRAFT_HISTORY, ...variables }) {
         if ('KVRAFT_SERVERS' in variables) return findCluster({}, variables);
         if ('KVRAFT_ID' in variables) {
-          const { ownId } = await moduleOf<typeof OwnId>(build, 'cli/own-id.js');
+          const { ownId } = await moduleOf<typeof OwnId>(build, 'cli/serve/own-id.js');
           return ownId('server', [], variables);
         }
         if (KVRAFT_HISTORY === undefined) {
-          const { parseConfig } = await moduleOf<typeof Config>(build, 'server/config.js');
+          const { parseConfig } = await moduleOf<typeof Config>(build, 'server/config/config.js');
           const surroundings = { environment: { ...AMPLE_MEMORY, ...variables } };
           return settingsOf(parseConfig(`{ "servers": [${server}] }`, 'config.json', surroundings));
         }

@@ -1,5 +1,5 @@
-import type * as Errors from '#dist/base/errors.js';
-import type * as ExitCodes from '#dist/cli/exit-codes.js';
+import type * as Errors from '#dist/common/errors.js';
+import type * as ExitCodes from '#dist/cli/program/exit-codes.js';
 import { moduleOf } from '../../support/built-module.ts';
 import type { Interface } from './interface.ts';
 
@@ -10,10 +10,10 @@ const FAILED = 1;
 export const exitCodes: Interface<Errors.ErrorCode> = {
   name: 'exit-codes',
   users: 'scripts and services that check exit codes',
-  requests: async ({ build }) => (await moduleOf<typeof Errors>(build, 'base/errors.js')).errorCodes,
+  requests: async ({ build }) => (await moduleOf<typeof Errors>(build, 'common/errors.js')).errorCodes,
   async open({ build }) {
-    const { KvraftError } = await moduleOf<typeof Errors>(build, 'base/errors.js');
-    const { exitCodeOf } = await moduleOf<typeof ExitCodes>(build, 'cli/exit-codes.js');
+    const { KvraftError } = await moduleOf<typeof Errors>(build, 'common/errors.js');
+    const { exitCodeOf } = await moduleOf<typeof ExitCodes>(build, 'cli/program/exit-codes.js');
     return {
       answer(code) {
         const byOutcome = (['not-applied', 'unknown'] as const).map(

@@ -1,4 +1,4 @@
-import type { ServerStatus } from '#dist/server/status.js';
+import type { ServerStatus } from '#dist/server/status/status.js';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { exchange } from './exchange.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { supports } from '#dist/base/releases.js';
+import { supports } from '#dist/common/releases.js';
 import { connect } from '#dist/client/index.js';
 import type { HoldingPage } from '#dist/server/cluster/holders.js';
 import { freePorts } from '../../support/ports.ts';

@@ -1,6 +1,6 @@
 /** Seeded logs of commands, drawn so that they often reach every limit of the state machine. */
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import { supports } from '#dist/base/releases.js';
+import { supports } from '#dist/common/releases.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import { encodeCommand, SERVER, type Command } from '#dist/state/commands.js';
 import { EXPIRED } from '#dist/api/fields.js';

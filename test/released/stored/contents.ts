@@ -1,6 +1,6 @@
 import { promisify } from 'node:util';
 import { silentLogger } from '#dist/base/logger.js';
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { KvStateMachine } from '#dist/state/machine.js';
 import { ReplicatedMachine } from '#dist/server/library/replicated-machine.js';
@@ -12,7 +12,7 @@ import type { EngineName } from '#dist/replication/replica/members/identity.js';
 import { foundingConf, Membership } from '#dist/replication/replica/members/membership.js';
 import { openDataDirectory } from '#dist/replication/replica/open-data-directory.js';
 import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
-import type { StateMachine } from '#dist/base/state-machine.js';
+import type { StateMachine } from '#dist/common/state-machine.js';
 import { SlicedCommands } from '#dist/replication/replica/sliced-commands.js';
 import { randomPrng } from '#dist/base/random-prng.js';
 import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';

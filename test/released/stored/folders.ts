@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import type { EngineName } from '#dist/replication/replica/members/identity.js';
-import { monitorNode } from '#dist/server/config-monitors.js';
+import { monitorNode } from '#dist/server/config/monitors.js';
 import { readFolder, type DataFolder } from './contents.ts';
 import type { KeyState } from './keys.ts';
 

@@ -1,6 +1,6 @@
 import { DATABASES } from '#dist/api/redis/request.js';
 import { DEFAULT_SETTINGS, type SettingName } from '#dist/api/settings.js';
-import { supports } from '#dist/base/releases.js';
+import { supports } from '#dist/common/releases.js';
 import { parseSortableNumber } from '#dist/state/binary.js';
 import { checkState, checkValueFiles } from '#dist/state/check-state.js';
 import type { ChangeEvent } from '#dist/state/change-event.js';

@@ -2,10 +2,10 @@ import { writeFileSync } from 'node:fs';
 import { connect, type Client, type Credentials } from 'kvraft';
 import { silentLogger } from '#dist/base/logger.js';
 import type { EngineName } from '#dist/replication/replica/members/identity.js';
-import { parseConfig, type ClusterConfig } from '#dist/server/config.js';
-import { startViewServer } from '#dist/server/view-server.js';
-import { startServer } from '#dist/server/start-server.js';
-import type { ServerStatus } from '#dist/server/status.js';
+import { parseConfig, type ClusterConfig } from '#dist/server/config/config.js';
+import { startViewServer } from '#dist/server/runtime/view-server.js';
+import { startServer } from '#dist/server/runtime/start-server.js';
+import type { ServerStatus } from '#dist/server/status/status.js';
 import { freePorts } from '../../support/ports.ts';
 
 /** A configuration without paths, hosts and ports. */

@@ -1,4 +1,4 @@
-import { KvraftError } from '#dist/base/errors.js';
+import { KvraftError } from '#dist/common/errors.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { KvStateMachine } from '#dist/state/machine.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';

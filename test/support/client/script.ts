@@ -1,4 +1,4 @@
-import type { KvraftError } from '#dist/base/errors.js';
+import type { KvraftError } from '#dist/common/errors.js';
 import { parseReply, type OpResult, type RpcRecord } from '#dist/api/rpc/rpc-replies.js';
 import type { ClientCore } from '#dist/client/core.js';
 import type { FakeCluster } from './fake-cluster.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
-import { FrameDecoder } from '#dist/base/frame.js';
-import { unpack } from '#dist/base/msgpack.js';
+import { FrameDecoder } from '#dist/common/frame.js';
+import { unpack } from '#dist/common/msgpack.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import type { Op } from '#dist/api/ops.js';
 import { prefixEnd, oneKey } from '#dist/api/transaction.js';

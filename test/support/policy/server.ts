@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { scryptSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makeToken } from '#dist/base/token.js';
+import { makeToken } from '#dist/common/token.js';
 import type { AccessChange, Grants } from '#dist/api/access-change.js';
 import { freePorts } from '../ports.ts';
 import { ProcessCluster, until } from '../processes.ts';

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { RELEASE } from '#dist/base/releases.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { EXPIRED } from '#dist/api/fields.js';
 import { table, type AnyRow, type NamedField, type OpName } from '#dist/api/operations.js';
 import type { KeyOp, Op } from '#dist/api/ops.js';

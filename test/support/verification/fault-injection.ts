@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { Clock } from '#dist/base/clock.js';
-import { messageOf } from '#dist/base/errors.js';
+import { messageOf } from '#dist/common/errors.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
 
 /*

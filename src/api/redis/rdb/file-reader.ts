@@ -1,8 +1,8 @@
 /** Parses an RDB file as it arrives. It holds one chunk, one element or node, and the pending entries of one consumer group at a time. */
 import { bufferOf } from '../../../base/buffer-of.ts';
-import { DATABASES } from '../../../base/collections/commands.ts';
-import { isPartFull, rowBytes, type Row } from '../../../base/collections/read.ts';
-import { limits } from '../../../base/limits.ts';
+import { DATABASES } from '../../collections/commands.ts';
+import { isPartFull, rowBytes, type Row } from '../../collections/read.ts';
+import { limits } from '../../../common/limits.ts';
 import { databasePrefix } from '../request.ts';
 import { Crc64 } from './crc64.ts';
 import {

@@ -9,7 +9,7 @@
  *
  * Other numbers are little-endian. Both projects share the versions up to 11, and have since given the same codes different meanings.
  */
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 
 /** The versions that introduced streams, their counters and the active time of their consumers, and the limits of each project. */
 export const VERSION = {

@@ -1,6 +1,6 @@
 /** Reads the lengths, numbers and strings of RDB data that arrives in chunks. */
 import { bytesOf } from '../../../base/byte-strings.ts';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { damaged, PREFIX } from './format.ts';
 
 /** A read that yields whenever it needs another chunk. */

@@ -1,6 +1,6 @@
 /**
  * The contents of RDB data, independent of their encoding. A string has one row with its value, and other types have the rows of
- * `base/collections/read.ts`. Only a stream differs, because it has exact times and needs no placeholders. Its rows are, in order:
+ * `api/collections/read.ts`. Only a stream differs, because it has exact times and needs no placeholders. Its rows are, in order:
  *
  *     "entry", id, fields and values                              for each entry
  *     "stream", last id, entries added, highest deleted id
@@ -8,8 +8,8 @@
  *     "consumer", group, name, time seen, time active or -1       followed by its pending entries
  *     "delivered", group, consumer, id, time, deliveries
  */
-import { DATABASES, type CollectionType, type RedisKey } from '../../../base/collections/commands.ts';
-import type { Part, Row } from '../../../base/collections/read.ts';
+import { DATABASES, type CollectionType, type RedisKey } from '../../collections/commands.ts';
+import type { Part, Row } from '../../collections/read.ts';
 
 export type ValueType = CollectionType | 'string';
 

@@ -1,6 +1,6 @@
 /** The serialized values of DUMP and RESTORE. */
 import { textOf } from '../../../base/byte-strings.ts';
-import type { Row } from '../../../base/collections/read.ts';
+import type { Row } from '../../collections/read.ts';
 import { Crc64 } from './crc64.ts';
 import { CHECKSUM_BYTES, damaged, isKnownVersion } from './format.ts';
 import { Input } from './input.ts';

@@ -6,7 +6,7 @@
  *     entry     flags, both parts of the id relative to the base, the values of the shared fields or a count and pairs, its element count
  */
 import { createHash } from 'node:crypto';
-import { formatId } from '../../../base/collections/read.ts';
+import { formatId } from '../../collections/read.ts';
 import { parseInt64, parseInteger } from '../numbers.ts';
 import { damaged, ENTRY_FLAG, REDIS_TYPE, TYPE } from './format.ts';
 import type { Input, Reading } from './input.ts';

@@ -1,5 +1,5 @@
 /** Decodes a value of any type and encoding into rows (`items.ts`). */
-import { scoreText, type Row } from '../../../base/collections/read.ts';
+import { scoreText, type Row } from '../../collections/read.ts';
 import { parseDouble, parseInteger } from '../numbers.ts';
 import { damaged, isValkey, RdbError, REDIS_TYPE, TYPE, VALKEY_TYPE, VERSION } from './format.ts';
 import type { Input, Reading } from './input.ts';

@@ -1,5 +1,5 @@
 /** Encodes rows (`items.ts`) in the plain encodings, which every version reads and converts to those that its settings select. */
-import { idOf, scoreOf, type Row } from '../../../base/collections/read.ts';
+import { idOf, scoreOf, type Row } from '../../collections/read.ts';
 import { ENTRY_FLAG, TYPE, VERSION } from './format.ts';
 import type { Outline, StreamRow } from './items.ts';
 import type { Output } from './output.ts';

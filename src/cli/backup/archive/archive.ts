@@ -1,7 +1,7 @@
 /** Reads a continuous backup. */
 import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { createProgress, noProgress, type Progress } from '../../client/progress.ts';
 import { decrypted, NoMatchingKey } from '../encryption.ts';
 import type { Chunks, Storage } from '../storage/storage.ts';

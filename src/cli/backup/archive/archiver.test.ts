@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { createPrng } from '../../../base/prng.ts';
 import type { Entry } from '../../../replication/raft/types.ts';
 import { encodeProposals } from '../../../replication/replica/envelope.ts';

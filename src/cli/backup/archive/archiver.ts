@@ -1,6 +1,6 @@
 /** `kvraft backup --continuous`. See docs/adr/0044-continuous-backup.md. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { timerDelay } from '../../../base/node-clock.ts';
 import { StorageError } from '../storage/storage.ts';
 import type { Feed } from './cluster-feed.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { feature } from '../../../api/rpc/rpc-handshake.ts';
 import { parseReply, type RpcLogPage, type RpcSnapshot } from '../../../api/rpc/rpc-replies.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { BackupReader } from '../../../client/backup-reader.ts';
 import type { Client } from '../../../client/index.ts';
 import { KvClient } from '../../../client/kv-client.ts';

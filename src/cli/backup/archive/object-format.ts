@@ -2,8 +2,8 @@
  * The content of a snapshot or a log segment: "kvraft stream 1\n", and then blocks as in a backup (state/backup/format.ts). The head
  * is an `ObjectHead`. The other blocks hold the chunks of the snapshot or the pages of the log (replication/replica/log-export.ts).
  */
-import { KvraftError, messageOf } from '../../../base/errors.ts';
-import type { ReleaseDraft } from '../../../base/releases.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
+import type { ReleaseDraft } from '../../../common/releases.ts';
 import { decompress, encodeBlock } from '../../../state/backup/format.ts';
 import { ByteSource, damaged, parseJson, readBlock, truncated } from '../blocks.ts';
 import type { Chunks } from '../storage/storage.ts';

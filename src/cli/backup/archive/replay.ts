@@ -1,12 +1,12 @@
 /** Rebuilds one state of a continuous backup in a temporary store. Import this module on demand: in kvraft-client, it is empty. */
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
-import type { StateMachine } from '../../../base/state-machine.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
+import type { StateMachine } from '../../../common/state-machine.ts';
 import { decodePage } from '../../../replication/replica/log-export.ts';
 import type { HeldState } from '../../../replication/store/store.ts';
-import { programVersion } from '../../../server/program-version.ts';
+import { programVersion } from '../../../common/program-version.ts';
 import { StateBackup } from '../../../state/backup/backup.ts';
 import { BackupWriter } from '../../../state/backup/writer.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';

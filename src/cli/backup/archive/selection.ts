@@ -1,6 +1,6 @@
 /** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
 import { InvalidArgumentError, Option } from 'commander';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { parseMoment } from '../../client/arguments.ts';
 import {
   missingAfter,

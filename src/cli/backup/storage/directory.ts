@@ -1,7 +1,7 @@
 import { createReadStream, statSync } from 'node:fs';
 import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import { sep } from 'node:path';
-import { isSystemError } from '../../../base/errors.ts';
+import { isSystemError } from '../../../common/errors.ts';
 import { PRIVATE_FILE } from '../../../base/private-files.ts';
 import { nodeVfs } from '../../../replication/wal/node-vfs.ts';
 import { partialName } from '../../client/export-file.ts';

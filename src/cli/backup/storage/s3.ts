@@ -14,7 +14,7 @@ import {
   type CompletedPart,
   type S3ServiceException,
 } from '@aws-sdk/client-s3';
-import { KvraftError, messageOf, type ErrorCode } from '../../../base/errors.ts';
+import { KvraftError, messageOf, type ErrorCode } from '../../../common/errors.ts';
 import { partsOf, PARTS_MAX, type Part } from './s3-parts.ts';
 import { StorageError, type Chunks, type Storage, type StoredObject } from './storage.ts';
 

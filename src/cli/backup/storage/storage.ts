@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 
 export type Chunks = AsyncIterable<Uint8Array>;
 

@@ -5,7 +5,7 @@
 import { textOf } from '../../../base/byte-strings.ts';
 import { ADMIN } from '../../../state/access/access.ts';
 import { permissionsOf, type Permission } from '../../../server/protocols/etcd/answers/permissions.ts';
-import { counted } from '../../counted.ts';
+import { counted } from '../../../base/counted.ts';
 import { KeyNames } from '../key-names.ts';
 import type { SavedSettings } from '../saved-state.ts';
 import { unlessRefused, type EtcdClient } from './etcd-client.ts';

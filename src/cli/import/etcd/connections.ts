@@ -1,15 +1,15 @@
 /** Connects to etcd and to the EtcdPorts of kvraft, and checks the pair before anything is copied. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError } from '../../../base/errors.ts';
-import { readPem } from '../../../base/input/files.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { readPem } from '../../../common/input/files.ts';
 import { addressText, parseAddress } from '../../../client/address.ts';
 import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
-import { clientFiles } from '../../../server/config-security.ts';
-import { readConfig } from '../../../server/config.ts';
+import { clientFiles } from '../../../server/config/security.ts';
+import { readConfig } from '../../../server/config/config.ts';
 import { findCredentials } from '../../client/credentials.ts';
 import { findConfig } from '../../client/servers.ts';
-import { CLIENT_TLS, refusalIn } from '../../refusals.ts';
-import { askSecret } from '../../secret-input.ts';
+import { CLIENT_TLS, refusalIn } from '../../admin/refusals.ts';
+import { askSecret } from '../../terminal/secret-input.ts';
 import { endpointsOf } from './endpoints.ts';
 import { EtcdClient, refusalOf, type EtcdConnection } from './etcd-client.ts';
 import type { ConnectionOptions } from './options.ts';

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events';
 import { connect, type ClientHttp2Session, type SecureClientSessionOptions } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
-import { tryPassword } from '../../../base/input/credentials.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
+import { tryPassword } from '../../../common/input/credentials.ts';
 import { timerDelay } from '../../../base/node-clock.ts';
 import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import {
@@ -13,7 +13,7 @@ import {
   type ResponseOf,
 } from '../../../server/protocols/etcd/wire/client-call.ts';
 import type { Draft } from '../../../server/protocols/etcd/wire/message.ts';
-import { tlsFault } from '../../../base/tls/tls-faults.ts';
+import { tlsFault } from '../../../common/tls/tls-faults.ts';
 import type { Services } from '../../../server/protocols/etcd/wire/services.ts';
 
 export interface EtcdConnection {

@@ -2,8 +2,8 @@
  * Copies data from etcd to kvraft. Both sides use the etcd protocol, so leases keep their IDs and clients can
  * continue to use them.
  */
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { oneAtATime } from '../../../base/one-at-a-time.ts';
 import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import { KeyNames } from '../key-names.ts';

@@ -1,6 +1,6 @@
 /** Reads keys through the etcd protocol, and splits work into parts of bounded size. */
 import { bytesOf, textOf } from '../../../base/byte-strings.ts';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { prefixEnd } from '../../../api/transaction.ts';
 import type { ValueOf } from '../../../server/protocols/etcd/wire/message.ts';
 import type { KeyValue } from '../../../server/protocols/etcd/wire/messages/header.ts';

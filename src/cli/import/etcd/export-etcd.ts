@@ -1,13 +1,13 @@
 /** `kvraft export etcd`: the steps of an export, and what it reports. */
 import { randomBytes } from 'node:crypto';
 import { bytesOf } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { revisionOf } from '../../../server/protocols/etcd/etcd-backend.ts';
-import { LOAD_PREFIX } from '../../../base/own-keys.ts';
+import { LOAD_PREFIX } from '../../../api/export/own-keys.ts';
 import { createProgress, noProgress } from '../../client/progress.ts';
-import { counted } from '../../counted.ts';
-import { exitCodes } from '../../exit-codes.ts';
+import { counted } from '../../../base/counted.ts';
+import { exitCodes } from '../../program/exit-codes.ts';
 import { KeyNames } from '../key-names.ts';
 import { SavedState, type SavedSettings } from '../saved-state.ts';
 import { untilStopped } from '../until-stopped.ts';

@@ -3,7 +3,7 @@
  * frozen or cut off. So the follower also reads etcd's current revision, which needs a quorum, and checks that the watch
  * reaches it.
  */
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { ValueOf } from '../../../server/protocols/etcd/wire/message.ts';
 import type { WatchRequest, WatchResponse } from '../../../server/protocols/etcd/wire/messages/watch.ts';
 import { EtcdRefusal, type EtcdCall, type EtcdClient } from './etcd-client.ts';

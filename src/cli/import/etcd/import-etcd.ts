@@ -1,10 +1,10 @@
 /** `kvraft import etcd`: the steps of an import, and what it reports. */
 import { Option, type Command } from 'commander';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { addConnectionOptions } from '../../client/one-shot-session.ts';
 import { createProgress } from '../../client/progress.ts';
-import { counted } from '../../counted.ts';
+import { counted } from '../../../base/counted.ts';
 import type { KeyNames } from '../key-names.ts';
 import { untilStopped } from '../until-stopped.ts';
 import { accessForKvraft, readAccess, writeAccess } from './access-copy.ts';

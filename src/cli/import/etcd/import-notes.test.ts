@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { EtcdRefusal, type EtcdClient } from './etcd-client.ts';
 import { ImportNotes } from './import-notes.ts';
 

@@ -1,7 +1,7 @@
 import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { bufferOf } from '../../../base/buffer-of.ts';
-import { messageOf } from '../../../base/errors.ts';
-import { IMPORT_LEASE, LOAD_PREFIX } from '../../../base/own-keys.ts';
+import { messageOf } from '../../../common/errors.ts';
+import { IMPORT_LEASE, LOAD_PREFIX } from '../../../api/export/own-keys.ts';
 import { refusalOf, unlessRefused, type EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';
 import type { Landmark } from './landmarks.ts';

@@ -1,6 +1,6 @@
 /** Copies the keys and leases of a saved state to etcd, and compares the two afterwards. */
 import { textOf } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { revisionOf } from '../../../server/protocols/etcd/etcd-backend.ts';
 import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
 import { KeyNames } from '../key-names.ts';

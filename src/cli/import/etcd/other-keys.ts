@@ -1,5 +1,5 @@
 import { textOf } from '../../../base/byte-strings.ts';
-import { isHidden } from '../../../base/own-keys.ts';
+import { isHidden } from '../../../api/export/own-keys.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import { pagesOf, type Kv } from './etcd-keys.ts';
 import { KeyNames } from '../key-names.ts';

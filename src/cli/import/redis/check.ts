@@ -1,8 +1,8 @@
 /** `kvraft import redis --check`: reports what would not carry over, and changes nothing. */
-import { collectionTypes, ReplyError, type Send } from '../../../base/collections/commands.ts';
-import { isOvertaken, readPages } from '../../../base/collections/read.ts';
-import { limits } from '../../../base/limits.ts';
-import { counted } from '../../counted.ts';
+import { collectionTypes, ReplyError, type Send } from '../../../api/collections/commands.ts';
+import { isOvertaken, readPages } from '../../../api/collections/read.ts';
+import { limits } from '../../../common/limits.ts';
+import { counted } from '../../../base/counted.ts';
 import { KeyNames } from '../key-names.ts';
 import { describeKeys, scanKeys, type KeyState, type Side } from './key-reader.ts';
 import { inDatabases, isWithinKeyLimit, storeKey } from './redis-copy.ts';

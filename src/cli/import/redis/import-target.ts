@@ -7,9 +7,9 @@ import {
   type Commands,
   type RedisReply,
   type Send,
-} from '../../../base/collections/commands.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { releaseOf } from '../../../base/releases.ts';
+} from '../../../api/collections/commands.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { releaseOf } from '../../../common/releases.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { parseCheckpoint, type Checkpoint } from './follow/checkpoint.ts';
 

@@ -1,7 +1,7 @@
 /** Reads many keys of Redis or kvraft with a few requests. */
-import { call, ReplyError, type Commands, type RedisReply } from '../../../base/collections/commands.ts';
-import { pairsOf, rowBytes, START, type Row } from '../../../base/collections/read.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { call, ReplyError, type Commands, type RedisReply } from '../../../api/collections/commands.ts';
+import { pairsOf, rowBytes, START, type Row } from '../../../api/collections/read.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { readInfo } from './redis-info.ts';
 

@@ -1,6 +1,6 @@
 /** An import that scans Redis once, and what it reports. */
-import type { Send } from '../../../base/collections/commands.ts';
-import { counted } from '../../counted.ts';
+import type { Send } from '../../../api/collections/commands.ts';
+import { counted } from '../../../base/counted.ts';
 import type { ImportOptions } from './options.ts';
 import { inDatabases, type RedisCopy } from './redis-copy.ts';
 import { ALL_DATABASES, keyCount, readInfo, refuseIfStale, usedDatabases } from './redis-info.ts';

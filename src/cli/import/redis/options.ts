@@ -1,6 +1,6 @@
 /** The options of the import, and those that the export shares. */
 import { Option } from 'commander';
-import { trimWord } from '../../../base/input/words.ts';
+import { trimWord } from '../../../common/input/words.ts';
 import { parseDatabase } from '../../client/redis-command.ts';
 
 export interface RedisOptions {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ReplyError, type RedisReply, type Send } from '../../../base/collections/commands.ts';
+import { ReplyError, type RedisReply, type Send } from '../../../api/collections/commands.ts';
 import { describeKeys, readContents, type Side } from './key-reader.ts';
 import { RedisCopy } from './redis-copy.ts';
 

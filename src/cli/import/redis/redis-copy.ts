@@ -7,11 +7,11 @@ import {
   ReplyError,
   type CollectionType,
   type Commands,
-} from '../../../base/collections/commands.ts';
-import { isOvertaken, type Row } from '../../../base/collections/read.ts';
-import { commandsFor, partialName } from '../../../base/collections/write.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+} from '../../../api/collections/commands.ts';
+import { isOvertaken, type Row } from '../../../api/collections/read.ts';
+import { commandsFor, partialName } from '../../../api/collections/write.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { comparable, copyCollection, digestOf } from '../../client/collections.ts';
 import { createProgress } from '../../client/progress.ts';
 import { KeyNames } from '../key-names.ts';

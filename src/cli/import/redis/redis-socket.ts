@@ -2,12 +2,12 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
-import { ReplyError, type Commands, type RedisReply } from '../../../base/collections/commands.ts';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
-import { tryPassword } from '../../../base/input/credentials.ts';
-import { readPem } from '../../../base/input/files.ts';
+import { ReplyError, type Commands, type RedisReply } from '../../../api/collections/commands.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
+import { tryPassword } from '../../../common/input/credentials.ts';
+import { readPem } from '../../../common/input/files.ts';
 import { timerDelay } from '../../../base/node-clock.ts';
-import { tlsFault } from '../../../base/tls/tls-faults.ts';
+import { tlsFault } from '../../../common/tls/tls-faults.ts';
 import type { RedisOptions } from './options.ts';
 import { encodeCommand, RespReader } from './resp.ts';
 

@@ -1,6 +1,6 @@
 /** The client's side of RESP2. Text has one byte per character. */
-import { ReplyError, type RedisReply } from '../../../base/collections/commands.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { ReplyError, type RedisReply } from '../../../api/collections/commands.ts';
+import { KvraftError } from '../../../common/errors.ts';
 
 const LINE_BYTES_MAX = 64 * 1_024;
 

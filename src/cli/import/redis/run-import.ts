@@ -1,12 +1,12 @@
 /** Chooses the kind of import, after refusing those that would destroy newer data. */
 import type { Command } from 'commander';
 import { ALREADY_SWITCHED, type ImportStatus } from '../../../api/redis/import.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Client } from '../../../client/index.ts';
 import { redisOf } from '../../client/collections.ts';
 import { connectBy } from '../../client/one-shot-session.ts';
 import { parseDatabase } from '../../client/redis-command.ts';
-import { exitCodes } from '../../exit-codes.ts';
+import { exitCodes } from '../../program/exit-codes.ts';
 import { untilStopped } from '../until-stopped.ts';
 import { check } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';

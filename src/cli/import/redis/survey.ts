@@ -1,10 +1,10 @@
 /** Finds what applications would miss after a move. Managed services forbid CONFIG and ACL, so any question can go unanswered. */
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
-import { DATABASES, ReplyError, type RedisReply, type Send } from '../../../base/collections/commands.ts';
+import { DATABASES, ReplyError, type RedisReply, type Send } from '../../../api/collections/commands.ts';
 import type { AccessInfo } from '../../../client/index.ts';
 import { portCommands } from '../../../server/protocols/redis/dispatch.ts';
 import { commands } from '../../../state/redis/table.ts';
-import { counted } from '../../counted.ts';
+import { counted } from '../../../base/counted.ts';
 import { KeyNames } from '../key-names.ts';
 import type { RedisConnection } from './redis-connection.ts';
 import { readInfo, type RedisInfo } from './redis-info.ts';

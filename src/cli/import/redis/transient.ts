@@ -1,5 +1,5 @@
-import { ReplyError } from '../../../base/collections/commands.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { ReplyError } from '../../../api/collections/commands.ts';
+import { KvraftError } from '../../../common/errors.ts';
 
 /** These replies describe the state of the server, not the request. EXEC puts its own code before them. */
 const TRANSIENT_REPLY =

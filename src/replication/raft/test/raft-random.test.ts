@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runChaos } from '#test/support/replication/raft/chaos-actions.js';
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf } from '../../../common/errors.ts';
 
 /**
  * Runs clusters under random faults and checks all invariants after every step. KVRAFT_SEEDS sets the number

@@ -1,5 +1,5 @@
-import { isDamage } from '../../../base/damage.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { isDamage } from '../../../common/damage.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Store } from '../../store/store.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Scrub } from '../../../base/damage.ts';
+import type { Scrub } from '../../../common/damage.ts';
 import { silentLogger } from '../../../base/logger.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { createPrng } from '../../../base/prng.ts';

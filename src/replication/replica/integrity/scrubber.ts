@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { damageOfRead, type Scrub } from '../../../base/damage.ts';
-import { messageOf, type KvraftError } from '../../../base/errors.ts';
+import { damageOfRead, type Scrub } from '../../../common/damage.ts';
+import { messageOf, type KvraftError } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Prng } from '../../../base/prng.ts';
 import type { Store } from '../../store/store.ts';

@@ -1,4 +1,4 @@
-import { supports } from '../../../base/releases.ts';
+import { supports } from '../../../common/releases.ts';
 import { isLoopback, isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';

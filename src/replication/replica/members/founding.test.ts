@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASE_1 } from '../../../base/releases.ts';
+import { RELEASE_1 } from '../../../common/releases.ts';
 import type { PeerIdentity } from '../../net/transport.ts';
 import { silentLogger } from '../../../base/logger.ts';
 import { createPrng } from '../../../base/prng.ts';

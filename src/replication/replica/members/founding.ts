@@ -1,8 +1,8 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Prng } from '../../../base/prng.ts';
-import { REBUILD_OPTION } from '../../../base/rebuild-option.ts';
+import { REBUILD_OPTION } from '../../../common/rebuild-option.ts';
 import { generationOf, memberId, serverOf, type MemberId } from '../../raft/types.ts';
 import type { PeerIdentity } from '../../net/transport.ts';
 import type { BindRecord, FoundRecord } from '../envelope.ts';

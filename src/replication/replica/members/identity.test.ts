@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { after, test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
-import { needFor } from '../../../base/releases.ts';
+import { needFor } from '../../../common/releases.ts';
 import { memberId } from '../../raft/types.ts';
 import { nodeVfs } from '../../wal/node-vfs.ts';
 import { Identity } from './identity.ts';

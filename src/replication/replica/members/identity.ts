@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../../base/assert.ts';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
 import {
   describeRelease,
@@ -11,7 +11,7 @@ import {
   releaseOf,
   supports,
   type ReleaseNeed,
-} from '../../../base/releases.ts';
+} from '../../../common/releases.ts';
 import { memberId, type MemberId } from '../../raft/types.ts';
 import type { Vfs } from '../../wal/vfs.ts';
 

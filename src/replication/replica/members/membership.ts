@@ -1,5 +1,5 @@
-import { KvraftError } from '../../../base/errors.ts';
-import type { ReleaseNeed } from '../../../base/releases.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { ReleaseNeed } from '../../../common/releases.ts';
 import type { ConfState, MemberId } from '../../raft/types.ts';
 import { generationOf, memberId, serverOf } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';

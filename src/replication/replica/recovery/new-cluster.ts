@@ -11,8 +11,8 @@
  */
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import type { StateMachine } from '../../../base/state-machine.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { StateMachine } from '../../../common/state-machine.ts';
 import type { InitialLog } from '../../raft/config.ts';
 import { NO_MEMBER, type Entry } from '../../raft/types.ts';
 import type { Position } from '../../store/store.ts';

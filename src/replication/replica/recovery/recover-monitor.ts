@@ -1,4 +1,4 @@
-import { needFor } from '../../../base/releases.ts';
+import { needFor } from '../../../common/releases.ts';
 import type { ViewMachine } from '../../primary-backup/view-machine.ts';
 import type { MemberId } from '../../raft/types.ts';
 import { applyRelease } from '../cluster-release.ts';

@@ -1,4 +1,4 @@
-import type { CommandDescription } from '../../../base/state-machine.ts';
+import type { CommandDescription } from '../../../common/state-machine.ts';
 
 const SECOND_MS = 1_000;
 

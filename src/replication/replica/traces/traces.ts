@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { CommandDescription, StateMachine } from '../../../base/state-machine.ts';
+import type { CommandDescription, StateMachine } from '../../../common/state-machine.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../../raft/types.ts';
 import type { Sender } from '../replicator.ts';
 import { LogTimes, type Contribution } from './log-times.ts';

@@ -1,7 +1,7 @@
 import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { RingQueue } from '../../../base/ring-queue.ts';
 import type { Fetch, Fetcher } from './fetch.ts';
 

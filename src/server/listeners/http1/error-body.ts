@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 
 /**
  * The JSON body of an HTTP error. `outcome` says whether the request may have been applied, and `index`

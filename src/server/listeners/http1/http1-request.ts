@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
-import { unguarded, type Guard } from '../../../base/guard.ts';
+import { unguarded, type Guard } from '../../../common/guard.ts';
 
 /** The request line and headers. */
 export interface HttpHead {

@@ -1,7 +1,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { afterInput } from '../../../base/after-input.ts';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { errorBody } from './error-body.ts';
 import type { Http1Request } from './http1-request.ts';

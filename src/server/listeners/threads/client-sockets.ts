@@ -1,8 +1,8 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
-import type { Handshakes } from '../../../base/tls/handshakes.ts';
-import type { Tls } from '../../../base/tls/tls.ts';
+import type { Handshakes } from '../../../common/tls/handshakes.ts';
+import type { Tls } from '../../../common/tls/tls.ts';
 import type { ClientStream, StreamHandler } from '../client-port.ts';
 import { errorBody } from '../http1/error-body.ts';
 import { bodyBytesOf, type Http1Request } from '../http1/http1-request.ts';

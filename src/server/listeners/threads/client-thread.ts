@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../../base/assert.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
-import { openTls } from '../../../base/tls/open-tls.ts';
+import { openTls } from '../../../common/tls/open-tls.ts';
 import { ClientSockets } from './client-sockets.ts';
 import { SocketSlots } from './socket-slots.ts';
 import { WAKE, type ThreadSetup } from './thread-worker.ts';

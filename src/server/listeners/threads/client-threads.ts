@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Accept, ClientPort, ClientPortOptions } from '../client-port.ts';
 import { SocketPort } from '../socket-port.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 
 /**
  * How several threads listen on one port. With `reuse`, each has its own socket and the kernel distributes

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ClientStream } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';

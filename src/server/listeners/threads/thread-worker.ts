@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads';
-import { messageOf } from '../../../base/errors.ts';
-import type { TlsSettings } from '../../../base/tls/tls-mode.ts';
+import { messageOf } from '../../../common/errors.ts';
+import type { TlsSettings } from '../../../common/tls/tls-mode.ts';
 import type { SocketSlotsSetup } from './socket-slots.ts';
 import type { PipeMemory } from './thread-pipe.ts';
 

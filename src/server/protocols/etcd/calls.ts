@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { EtcdError } from './etcd-error.ts';
 import type { Draft } from './wire/message.ts';

@@ -1,5 +1,5 @@
 /** etcd's errors. Its clients compare both the codes and the texts. */
-import type { ErrorCode, KvraftError } from '../../../base/errors.ts';
+import type { ErrorCode, KvraftError } from '../../../common/errors.ts';
 
 /** The status codes of gRPC. */
 export const grpcCode = {

@@ -16,7 +16,7 @@ import { Admission } from '../../listeners/admission.ts';
 import { bothWays as test, threadsOfTest } from '#test/support/server/listeners/threads/both-ways.js';
 import { TlsAcceptor } from '../../listeners/tls-acceptor.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
-import { openTls } from '../../../base/tls/open-tls.ts';
+import { openTls } from '../../../common/tls/open-tls.ts';
 import { HttpHosts } from '../http/http-hosts.ts';
 import { etcdListener } from './etcd-listener.ts';
 import { backendOf, bytesOf, EtcdClient, openStore, put } from '#test/support/server/protocols/etcd/etcd.js';

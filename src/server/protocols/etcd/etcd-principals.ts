@@ -1,5 +1,5 @@
-import { asClientName } from '../../../base/client-name.ts';
-import type { KvraftError } from '../../../base/errors.ts';
+import { asClientName } from '../../../common/client-name.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import type { Gate } from '../../service/access/gate.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';

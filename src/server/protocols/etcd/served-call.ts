@@ -1,5 +1,5 @@
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { LeaderView } from '../../service/kv-service.ts';
 import type { Call, Receiver, Stream } from './calls.ts';

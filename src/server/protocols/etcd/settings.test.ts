@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SettingChanges } from '../../../api/settings.ts';
-import { RELEASE } from '../../../base/releases.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { boundsOf, KvBench } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
 import { bytes, set } from '#test/support/state/kv.js';
 import { WatchResponse } from './wire/messages/watch.ts';

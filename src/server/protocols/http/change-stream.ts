@@ -1,5 +1,5 @@
-import { KvraftError } from '../../../base/errors.ts';
-import type { Guard } from '../../../base/guard.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { Guard } from '../../../common/guard.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';

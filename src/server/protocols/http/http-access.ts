@@ -1,7 +1,7 @@
 /** The routes for users, roles, tokens and quotas. A change is the same operation that the typed client sends. */
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
-import { makeToken } from '../../../base/token.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
+import { makeToken } from '../../../common/token.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { Principal } from '../../service/access/principal.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { fill, head, RawClient, start } from '#test/support/server/protocols/http/http.js';

@@ -1,5 +1,5 @@
-import type { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import type { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import type { Fence, KeyOp } from '../../../api/ops.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../../api/wire/op-failures.ts';

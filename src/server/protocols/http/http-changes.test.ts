@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
 import type { ChangeEvent } from '../../../state/change-event.ts';
 import type { KvService } from '../../service/kv-service.ts';

@@ -1,4 +1,4 @@
-import { errorCodes } from '../../../base/errors.ts';
+import { errorCodes } from '../../../common/errors.ts';
 import { route, type HttpAnswer, type HttpRoute } from './http-route.ts';
 import { oneOf, optional, record, text, whole, type Schema } from './http-shapes.ts';
 

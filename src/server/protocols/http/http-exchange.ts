@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
-import { CLIENT_NAME_RULE, isClientName } from '../../../base/client-name.ts';
-import { KvraftError, messageOf, type ErrorCode } from '../../../base/errors.ts';
-import { parseJson } from '../../../base/json.ts';
+import { CLIENT_NAME_RULE, isClientName } from '../../../common/client-name.ts';
+import { KvraftError, messageOf, type ErrorCode } from '../../../common/errors.ts';
+import { parseJson } from '../../../common/json.ts';
 import { Oversized, RateExceeded } from '../../service/kv-service.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import { errorBody } from '../../listeners/http1/error-body.ts';

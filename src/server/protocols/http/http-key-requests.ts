@@ -1,6 +1,6 @@
 /** Parses the query parameters of key requests. All parsers throw `INVALID_ARGUMENT` for invalid input. */
-import { KvraftError } from '../../../base/errors.ts';
-import { DURATION_RULE, parseDuration } from '../../../base/input/parse-duration.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { DURATION_RULE, parseDuration } from '../../../common/input/parse-duration.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 
 export const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);

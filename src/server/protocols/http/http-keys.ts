@@ -1,5 +1,5 @@
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import type { When } from '../../../api/ops.ts';
 import { typeOfMarks } from '../../../api/type-marks.ts';
 import { etagOf, HttpConditions, NO_VERSION, type KeyState } from './http-conditions.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { fill, head, RawClient, start } from '#test/support/server/protocols/http/http.js';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { bothWays as test } from '#test/support/server/listeners/threads/both-ways.js';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { RangeEntry } from '../../../state/keys/range.ts';
 import { prefixEnd, type KeyRange } from '../../../api/transaction.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';

@@ -1,4 +1,4 @@
-import { CLIENT_NAME_RULE } from '../../../base/client-name.ts';
+import { CLIENT_NAME_RULE } from '../../../common/client-name.ts';
 import { leaseId, token } from './http-fields.ts';
 import { duration, leaseTtl } from './http-json-fields.ts';
 import { HttpLocks } from './http-locks.ts';

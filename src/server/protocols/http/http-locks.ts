@@ -1,6 +1,6 @@
 import { assert } from '../../../base/assert.ts';
 import type { Timer } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { WriteOp, WriteResult, WriteTerms } from '../../service/kv-service.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';

@@ -1,7 +1,7 @@
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { parseToken } from '../../../base/token.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { parseToken } from '../../../common/token.ts';
 import { capacityError, type AccessChange, type PermissionLevel } from '../../../api/access-change.ts';
 import type { Permissions } from '../../../state/access/permissions.ts';
 import { prefixEnd } from '../../../api/transaction.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
 import type { Gate } from '../../service/access/gate.ts';

@@ -6,9 +6,9 @@ import {
   fromJson,
   parseAnswer,
   ReplyError,
-} from '../../../base/collections/commands.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+} from '../../../api/collections/commands.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { queryTexts } from './http-key-requests.ts';

@@ -1,5 +1,5 @@
 /** Schemas for JSON requests and responses. One definition both validates a value and documents it. */
-import { describe } from '../../../base/describe.ts';
+import { describe } from '../../../common/describe.ts';
 import { invalid } from './http-key-requests.ts';
 
 /** A JSON Schema (draft 2020-12). */

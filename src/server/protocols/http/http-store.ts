@@ -1,6 +1,6 @@
 /** Passes the reads and writes of HTTP requests to the service. */
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type {
   KvService,
   PlannedRead,

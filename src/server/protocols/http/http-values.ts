@@ -1,6 +1,6 @@
 /** The encoding of values in JSON. The field name (`value` or `base64`) identifies the encoding. */
 import { isUtf8 } from 'node:buffer';
-import { collectionTypes } from '../../../base/collections/commands.ts';
+import { collectionTypes } from '../../../api/collections/commands.ts';
 import { invalid } from './http-key-requests.ts';
 import { made, oneOf, optional, text, type Schema, type Shape } from './http-shapes.ts';
 

@@ -5,7 +5,7 @@
  * this server, and only as long as that password. It is never used while there is a leader: the first request then replicates its token,
  * after which it is listed, audited and revoked like any other login.
  */
-import { isSecretOf, parseToken } from '../../../base/token.ts';
+import { isSecretOf, parseToken } from '../../../common/token.ts';
 import type { LoginToken } from '../../service/access/login-tokens.ts';
 import type { Login } from '../../service/access/principal.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeReply, OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
-import { answerJson, parseAnswer } from '../../../base/collections/commands.ts';
+import { answerJson, parseAnswer } from '../../../api/collections/commands.ts';
 import { repliesJson } from './redis-json.ts';
 
 test('the chunks of a reply are small, and together they are its JSON', () => {

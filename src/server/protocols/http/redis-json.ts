@@ -1,6 +1,6 @@
 /** Converts a RESP2 reply to JSON in chunks. Its JSON can be six times as large, and a tree of its elements larger still. */
 import { isUtf8 } from 'node:buffer';
-import { answerJson, parseAnswer } from '../../../base/collections/commands.ts';
+import { answerJson, parseAnswer } from '../../../api/collections/commands.ts';
 
 /** A multiple of three, so that the Base64 of the parts of a string can be concatenated. */
 const CHUNK_BYTES = 48 * 1_024;

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { OpStatus } from '../../../api/replies.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
 import type { WriteResult } from '../../service/kv-service.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { Admission } from '../../listeners/admission.ts';
 import { MemcachedBench as Bench } from '#test/support/server/protocols/memcached/memcached.js';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';

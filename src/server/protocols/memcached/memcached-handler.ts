@@ -1,6 +1,6 @@
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { AfterAnswer, Plan, RequestHandler } from '../../listeners/request-handler.ts';
 import type { Gate } from '../../service/access/gate.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { useCheapPasswords } from '#test/support/base/cheap-passwords.js';
+import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { undeniable } from '../../../state/redis/command-names.ts';
 import { portCommands } from './dispatch.ts';

@@ -1,5 +1,5 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { commandDenial } from '../../../state/access/permissions.ts';
 import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
 import { hasArity, needsLog, oversizedValue, type Command } from '../../../state/redis/command.ts';

@@ -1,7 +1,7 @@
 /** The state of one Redis connection that its commands read and change, and the shape of those commands. */
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
-import { asClientName } from '../../../base/client-name.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { asClientName } from '../../../common/client-name.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../../state/redis/pubsub.ts';
 import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
 import type { WatchedKey } from '../../../api/redis/request.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Redis } from 'ioredis';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
 
 test('pipelined reads, writes and port commands take effect and reply in order', async (t) => {

@@ -1,6 +1,6 @@
 import { textOf } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import type { Message } from '../../../state/redis/pubsub.ts';
 import { NULL_ARRAY } from '../../../api/redis/reply.ts';
 import type { Blocked } from '../../../api/redis/request.ts';

@@ -1,7 +1,7 @@
 /** Blocking commands and subscriptions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { RedisExecutor } from '../../../state/redis/executor.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import {

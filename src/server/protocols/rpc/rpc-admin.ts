@@ -1,6 +1,6 @@
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../../../api/rpc/rpc-requests.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { RpcCall, RpcServiceOptions } from './rpc-call.ts';
 

@@ -1,5 +1,5 @@
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../../../api/rpc/rpc-requests.ts';

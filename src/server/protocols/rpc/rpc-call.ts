@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { AdminCaller } from '../../service/admin.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Fields } from '../../../base/fields.ts';
-import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../../base/frame.ts';
+import type { Fields } from '../../../common/fields.ts';
+import { EMPTY_FRAME, FRAME_HEADER_BYTES, packFrame } from '../../../common/frame.ts';
 import { decodeAnswer, RPC_PREAMBLE } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { decodeReply, parseReply } from '../../../api/rpc/rpc-replies.ts';

@@ -1,6 +1,6 @@
-import { messageOf, decoded } from '../../../base/errors.ts';
-import { FrameDecoder } from '../../../base/frame.ts';
-import { limits } from '../../../base/limits.ts';
+import { messageOf, decoded } from '../../../common/errors.ts';
+import { FrameDecoder } from '../../../common/frame.ts';
+import { limits } from '../../../common/limits.ts';
 import {
   allFeatures,
   clientFeature,

@@ -1,6 +1,6 @@
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { readsBack } from '../../../api/operations.ts';
 import { isKeyOp } from '../../../api/ops.ts';
 import type { TransactionRequest, TransactionStep } from '../../../api/transaction.ts';

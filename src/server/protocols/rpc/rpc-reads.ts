@@ -1,5 +1,5 @@
 import { bytesOf } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { AccessScript, known } from '#test/support/state/access/access-script.js';
 import { RpcBench } from '#test/support/server/protocols/rpc/connection.js';
 

@@ -1,6 +1,6 @@
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
-import { supports } from '../../../base/releases.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
+import { supports } from '../../../common/releases.ts';
 import type { ManagingCommand } from '../../../state/commands.ts';
 import type { Reply } from '../../../api/replies.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
 import type { ChangeEvent } from '../../../state/change-event.ts';
 import type { Principal } from '../../service/access/principal.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../../../base/assert.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import type { Redirects, TextRoute } from '../../listeners/redirects.ts';
 import { RequestConnection, type RequestConnectionSetup } from '../../listeners/request-connection.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { KvraftError } from '../../../base/errors.ts';
-import { Guard } from '../../../base/guard.ts';
-import type { PasswordHasher } from '../../../base/password-hash.ts';
-import { makeToken } from '../../../base/token.ts';
+import type { KvraftError } from '../../../common/errors.ts';
+import { Guard } from '../../../common/guard.ts';
+import type { PasswordHasher } from '../../../common/password-hash.ts';
+import { makeToken } from '../../../common/token.ts';
 import { type AccessChange } from '../../../api/access-change.ts';
 import { AccessScript, known } from '#test/support/state/access/access-script.js';
 import { encodeCommand, SERVER } from '../../../state/commands.ts';

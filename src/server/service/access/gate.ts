@@ -1,9 +1,9 @@
 import { silentLogger, type Logger } from '../../../base/logger.ts';
 import { Refusals } from '../refusals.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import type { PasswordHash, PasswordHasher } from '../../../base/password-hash.ts';
-import { isSecretOf, parseToken, withoutSecret } from '../../../base/token.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { PasswordHash, PasswordHasher } from '../../../common/password-hash.ts';
+import { isSecretOf, parseToken, withoutSecret } from '../../../common/token.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import type { QuotaView } from '../../../state/keys/quotas.ts';

@@ -6,7 +6,7 @@
  * is also invalid if the parent was revoked while the token was on its way into the log.
  */
 import { createHash } from 'node:crypto';
-import { makeToken } from '../../../base/token.ts';
+import { makeToken } from '../../../common/token.ts';
 import type { UserChange } from '../../../api/access-change.ts';
 import type { User } from '../../../state/access/access.ts';
 

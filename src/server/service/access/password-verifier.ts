@@ -1,7 +1,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import type { PasswordHash, PasswordHasher } from '../../../base/password-hash.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { PasswordHash, PasswordHasher } from '../../../common/password-hash.ts';
 
 interface Attempt {
   readonly address: string;

@@ -1,4 +1,4 @@
-import type { Guard } from '../../../base/guard.ts';
+import type { Guard } from '../../../common/guard.ts';
 
 /** The remote end of a connection. */
 export interface Peer {

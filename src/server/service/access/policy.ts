@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { excessOf, isQuotaChange, type KeyRange } from '../../../api/access-change.ts';
 import { commandDenial, type Permissions } from '../../../state/access/permissions.ts';
 import { keyTooLong, longestKeyOf } from '../../../state/keys/key-sizes.ts';

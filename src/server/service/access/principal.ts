@@ -1,7 +1,7 @@
 import type { Denial, Limit, Refusals, Refused } from '../refusals.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { unguarded, type Guard } from '../../../base/guard.ts';
-import type { PasswordHash } from '../../../base/password-hash.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { unguarded, type Guard } from '../../../common/guard.ts';
+import type { PasswordHash } from '../../../common/password-hash.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import { ALL_PERMISSIONS, NO_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
@@ -40,7 +40,7 @@ export class Principal {
   readonly protocol: string;
   /** The session that the client used last, or 0. */
   session = 0;
-  /** The name that the client has given itself (`base/client-name.ts`), or empty. */
+  /** The name that the client has given itself (`common/client-name.ts`), or empty. */
   clientName = '';
   readonly #host: PrincipalHost;
   #login: Login | null = null;

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { HeldQuota, QuotaView } from '../../../state/keys/quotas.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 

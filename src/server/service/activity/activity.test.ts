@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Op } from '../../../api/ops.ts';
 import { Traces } from '../../../replication/replica/traces/traces.ts';
 import { opened } from '#test/support/server/service/server-session.js';

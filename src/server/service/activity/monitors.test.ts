@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
-import { unguarded } from '../../../base/guard.ts';
+import { unguarded } from '../../../common/guard.ts';
 import { NO_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { Principal } from '../access/principal.ts';
 import { CommandFeed } from './command-feed.ts';

@@ -1,6 +1,6 @@
 import { copyText } from '../../../api/redis/encoding.ts';
-import { limits } from '../../../base/limits.ts';
-import { withoutSecret } from '../../../base/token.ts';
+import { limits } from '../../../common/limits.ts';
+import { withoutSecret } from '../../../common/token.ts';
 
 /** Equal denials within this time share an entry. */
 const GROUPED_MS = 60_000;

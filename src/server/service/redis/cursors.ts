@@ -11,7 +11,7 @@
 import { createHash } from 'node:crypto';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
 
 /** A cursor is a safe integer with 16 digits. It differs from all positions, which start with 1. */

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { KvraftError } from '../../../base/errors.ts';
-import { supports } from '../../../base/releases.ts';
+import type { KvraftError } from '../../../common/errors.ts';
+import { supports } from '../../../common/releases.ts';
 import { countsCommand, cursorsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
 import type { WriteOp, WriteOutcome } from '../requests.ts';
 import type { WatchHub } from '../watch/hub.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import { supports } from '../../../base/releases.ts';
+import { supports } from '../../../common/releases.ts';
 import { EPOCH_TOLERANCE_MS } from '../../../state/legacy/request-clock.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import type { WriteAlone } from './redis-service.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
-import { unguarded } from '../../../base/guard.ts';
+import { unguarded } from '../../../common/guard.ts';
 import { CHANNEL } from '../../../state/redis/pubsub.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';

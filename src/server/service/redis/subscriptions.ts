@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import { RingQueue } from '../../../base/ring-queue.ts';
 import {
   CHANNEL,

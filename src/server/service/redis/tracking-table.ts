@@ -1,5 +1,5 @@
 import { copyText } from '../../../api/redis/encoding.ts';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import type { Tracker } from './tracker.ts';
 
 /** The approximate memory of a key besides its name, and of each of its readers. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../../base/errors.ts';
-import { unguarded } from '../../../base/guard.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { unguarded } from '../../../common/guard.ts';
 import { StateBackup } from '../../../state/backup/backup.ts';
 import { WatchHub } from '../watch/hub.ts';
 import type { ProbedReplica } from './lag-probe.ts';

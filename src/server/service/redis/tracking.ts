@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import { databaseOf, REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { intersectionOf, type KeyRange } from '../../../api/transaction.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';

@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import type { CollectionType } from '../../../state/keys/records.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys } from '../../../state/redis/table.ts';

@@ -7,9 +7,9 @@ import { checkSaved, Client, open, remove, run, set, textOf as valueOf } from '#
 import type { Op } from '../../../api/ops.ts';
 import { NO_ORIGIN } from '../../../api/redis/request.ts';
 import { textOf } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { createPrng, type Prng } from '../../../base/prng.ts';
-import { RELEASE } from '../../../base/releases.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
 import { decodeCommand, type ExpireCommand } from '../../../state/commands.ts';
 import { scopeOf, scopeOfKey } from '../../../state/history/shares.ts';

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import type { KeyRange } from '../../../api/transaction.ts';
 import { ANY_KEY, type Change } from '../../../state/change-event.ts';
 import { scopeOf } from '../../../state/history/shares.ts';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { Permissions } from '../../../state/access/permissions.ts';
 import { denied, unauthenticated, type Principal } from '../access/principal.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
 import { scopeOf } from '../../../state/history/shares.ts';

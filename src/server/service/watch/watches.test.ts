@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../../base/errors.ts';
-import { Guard } from '../../../base/guard.ts';
-import { limits } from '../../../base/limits.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { Guard } from '../../../common/guard.ts';
+import { limits } from '../../../common/limits.ts';
 import { createPrng } from '../../../base/prng.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
 import { Client, open, remove, run, set } from '#test/support/state/kv.js';

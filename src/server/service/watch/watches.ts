@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessOptions } from '../requests.ts';

@@ -4,7 +4,7 @@ import { limitedBytes, LOSSES, type LossKind, type StreamRow } from '../../../ap
 import { decodePayload, encodePayload, type Payload } from '../../../api/redis/rdb/payload.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
-import { idOf, rowBytes, scoreOf, type Row } from '../../../base/collections/read.ts';
+import { idOf, rowBytes, scoreOf, type Row } from '../../../api/collections/read.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary, fillSortedSet } from '../bulk.ts';
 import { appendAll, Collection } from '../collection.ts';

@@ -1,5 +1,5 @@
 /** Commands for keys of any type, for whole databases, and the few without keys that blocks and scripts may call. */
-import { supports } from '../../../base/releases.ts';
+import { supports } from '../../../common/releases.ts';
 import {
   arityError,
   choice,

@@ -1,5 +1,5 @@
 /** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log; see `lua/engine.ts`. */
-import { supports } from '../../../base/releases.ts';
+import { supports } from '../../../common/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
 import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf, runCommand } from '../command.ts';
 import type { Database } from '../database.ts';

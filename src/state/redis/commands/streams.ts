@@ -1,5 +1,5 @@
 /** Commands that add, read and remove the entries of streams. */
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { arityError, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { blockingRead, KEY, NO_KEYS, read, write, type Command, type KeySpec } from '../command.ts';
 import type { Database } from '../database.ts';

@@ -1,5 +1,5 @@
 import type { AccessChange } from '../../../api/access-change.ts';
-import type { Outcome } from '../../../base/errors.ts';
+import type { Outcome } from '../../../common/errors.ts';
 import { PermissionsModel, type Login } from './permissions-model.ts';
 
 /** The period in which a call was in flight, which bounds the permissions that can have applied to it. */

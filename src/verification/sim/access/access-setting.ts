@@ -1,4 +1,4 @@
-import type { Outcome } from '../../../base/errors.ts';
+import type { Outcome } from '../../../common/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
 import type { Op } from '../../../api/ops.ts';
 import type { Transcript } from '../transcript.ts';

@@ -1,5 +1,5 @@
 import { createPrng, type Prng } from '../../../base/prng.ts';
-import type { Outcome } from '../../../base/errors.ts';
+import type { Outcome } from '../../../common/errors.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
 import type { RangePage } from '../../../state/keys/range.ts';

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { PasswordHasher } from '../../../base/password-hash.ts';
+import type { PasswordHasher } from '../../../common/password-hash.ts';
 
 /** Stores passwords as plain text: scrypt is too slow for a simulation, and its thread is not deterministic. */
 export const plainPasswords = (clock: Clock): PasswordHasher => ({

@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import type { ClientCore } from '../../../client/core.ts';
 import type { CallOutcome } from '../../../client/pending-call.ts';
 import { type AccessChange } from '../../../api/access-change.ts';

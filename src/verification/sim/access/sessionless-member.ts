@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import type { Gate } from '../../../server/service/access/gate.ts';
 import type { Principal } from '../../../server/service/access/principal.ts';
 import type { WriteOutcome } from '../../../server/service/kv-service.ts';

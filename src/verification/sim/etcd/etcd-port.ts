@@ -8,7 +8,7 @@ import type { Answers, Call } from '../../../server/protocols/etcd/calls.ts';
 import { within } from '../../../server/protocols/etcd/answers/calling.ts';
 import { kvAnswers } from '../../../server/protocols/etcd/answers/kv-answers.ts';
 import type { Draft } from '../../../server/protocols/etcd/wire/message.ts';
-import type { KvraftError } from '../../../base/errors.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
 import type { Principal } from '../../../server/service/access/principal.ts';
 import { TYPED_USER } from '../access/named-clients.ts';

@@ -1,4 +1,4 @@
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { REDIS_VERSION } from '../../../api/redis/request.ts';
 import { Admission } from '../../../server/listeners/admission.ts';
 import type { ConnectionStream } from '../../../server/listeners/client-connection.ts';

@@ -1,4 +1,4 @@
-import type { Outcome } from '../../../base/errors.ts';
+import type { Outcome } from '../../../common/errors.ts';
 import type { Invocation, ModelName, OperationResult } from '../../linearizability/index.ts';
 
 /** A client's request, which may go to any of `servers`. */

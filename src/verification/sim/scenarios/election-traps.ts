@@ -1,5 +1,5 @@
 import { NO_MEMBER } from '../../../replication/raft/types.ts';
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { commitsInItsTerm, type Stage } from './stage.ts';

@@ -1,4 +1,4 @@
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf } from '../../../common/errors.ts';
 import type { Prng } from '../../../base/prng.ts';
 import { BackupReader } from '../../../client/backup-reader.ts';
 import type { ClientCore } from '../../../client/core.ts';

@@ -1,4 +1,4 @@
-import { supports } from '../../../base/releases.ts';
+import { supports } from '../../../common/releases.ts';
 import type { ChangeAnswer } from '../../../replication/replica/members/changes.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';

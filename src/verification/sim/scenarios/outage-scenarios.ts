@@ -1,4 +1,4 @@
-import { unguarded } from '../../../base/guard.ts';
+import { unguarded } from '../../../common/guard.ts';
 import { parseReply } from '../../../api/rpc/rpc-replies.ts';
 import type { WriteOp, WriteOutcome, WriteResult } from '../../../server/service/kv-service.ts';
 import { SimFailure } from '../failure.ts';

@@ -1,4 +1,4 @@
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf } from '../../../common/errors.ts';
 import { SimFailure } from '../sim-cluster.ts';
 import { Stage, type StageOptions } from './stage.ts';
 

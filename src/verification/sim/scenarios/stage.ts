@@ -1,4 +1,4 @@
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import { SimCluster } from '../sim-cluster.ts';
 import type { SimServer } from '../sim-server.ts';
 import { drawWorld, type WorldOptions } from '../world-options.ts';

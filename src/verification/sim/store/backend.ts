@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import { KvraftError, messageOf } from '../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
 import type { Vfs } from '../../../replication/wal/vfs.ts';
 import {
   diskError,

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Vfs } from '../../../replication/wal/vfs.ts';
 import { parsePointer, POINTER, pointerText } from '../../../replication/store/pointer.ts';
 

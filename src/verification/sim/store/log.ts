@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../../base/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { VfsFile } from '../../../replication/wal/vfs.ts';
 import {
   decodePosition,

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { Access, Grants, KeyRange, Permission, Role } from '../../../api/http/access.ts';
-import { trimName } from '../../../base/input/words.ts';
+import { trimName } from '../../../common/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Button, Field, Table, type Column } from '../../ui/index.ts';
 import { access } from '../api/access.ts';

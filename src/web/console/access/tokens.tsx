@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { Access, Token, User } from '../../../api/http/access.ts';
-import { parseDuration } from '../../../base/input/parse-duration.ts';
-import { trimWord } from '../../../base/input/words.ts';
+import { parseDuration } from '../../../common/input/parse-duration.ts';
+import { trimWord } from '../../../common/input/words.ts';
 import { spanText } from '../../ui/figures.ts';
 import { Badge, Button, Dialog, Field, Notice, Table, type Column } from '../../ui/index.ts';
 import { copyText } from '../value/copy-text.ts';

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { Access, Role, User } from '../../../api/http/access.ts';
-import { trimName } from '../../../base/input/words.ts';
+import { trimName } from '../../../common/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Field, Table, type Column } from '../../ui/index.ts';
 import { changeAccess } from '../api/access.ts';

@@ -1,6 +1,6 @@
 import { effect, signal, untracked } from '@preact/signals';
 import type { Account } from '../../../api/http/access.ts';
-import { trimName } from '../../../base/input/words.ts';
+import { trimName } from '../../../common/input/words.ts';
 import { callApi, callJson, ApiError, unauthorizedCount } from './request.ts';
 
 /** The current account, or null until the server has responded. */

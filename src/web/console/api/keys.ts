@@ -1,4 +1,4 @@
-import type { CollectionType } from '../../../base/collections/commands.ts';
+import type { CollectionType } from '../../../api/collections/commands.ts';
 import { toBase64 } from '../keys/key-text.ts';
 import { callApi, callJson, ApiError, versionOf } from './request.ts';
 import { freshOrStale, STALE } from './stale-reads.ts';

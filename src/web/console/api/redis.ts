@@ -6,7 +6,7 @@ import {
   type JsonRedisReply,
   type JsonBytes,
   type Send,
-} from '../../../base/collections/commands.ts';
+} from '../../../api/collections/commands.ts';
 import { callJson } from './request.ts';
 import { freshOrStale, STALE } from './stale-reads.ts';
 

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { KeyUsage, LargeKey, PrefixUsage, UsageName } from '../../../api/http/usage.ts';
 import type { NamedKey } from '../../../api/http/top.ts';
-import { redisKeyOf } from '../../../base/collections/commands.ts';
+import { redisKeyOf } from '../../../api/collections/commands.ts';
 import { bytesText, clockText, counted, countText, spanText } from '../../ui/figures.ts';
 import { Button, Choice, Icon, Notice, Table, type Column } from '../../ui/index.ts';
 import { useReport } from '../api/use-report.ts';

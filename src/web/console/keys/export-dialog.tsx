@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { CollectionType } from '../../../base/collections/commands.ts';
-import { collectionLines } from '../../../base/collections/lines.ts';
-import { isHidden } from '../../../base/own-keys.ts';
+import type { CollectionType } from '../../../api/collections/commands.ts';
+import { collectionLines } from '../../../api/export/collection-lines.ts';
+import { isHidden } from '../../../api/export/own-keys.ts';
 import { Button, Dialog, Notice } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
 import { textOfError } from '../api/request.ts';

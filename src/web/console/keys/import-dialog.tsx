@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { CollectionLoader } from '../../../base/collections/lines.ts';
-import type { CheckedSource, LoadFormat } from '../../../base/input/load-formats.ts';
+import { CollectionLoader } from '../../../api/export/collection-lines.ts';
+import type { CheckedSource, LoadFormat } from '../../../api/export/load-formats.ts';
 import { Button, Choice, Dialog, Notice, toast } from '../../ui/index.ts';
 import { counted } from '../../ui/figures.ts';
 import { sendRedis } from '../api/redis.ts';

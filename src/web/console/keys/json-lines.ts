@@ -1,10 +1,10 @@
 /** The JSON Lines format that `kvraft export` writes and `kvraft load` reads (see docs/command-line.md). */
-import { toJson, type CollectionType } from '../../../base/collections/commands.ts';
-import type { CollectionLine } from '../../../base/collections/lines.ts';
-import { entryFields } from '../../../base/entry-json.ts';
-import { checkSource, type CheckedSource, type LoadFormat } from '../../../base/input/load-formats.ts';
-import type { LineOperation } from '../../../base/input/load-line.ts';
-import type { Line } from '../../../base/input/text.ts';
+import { toJson, type CollectionType } from '../../../api/collections/commands.ts';
+import type { CollectionLine } from '../../../api/export/collection-lines.ts';
+import { entryFields } from '../../../api/export/entry-json.ts';
+import { checkSource, type CheckedSource, type LoadFormat } from '../../../api/export/load-formats.ts';
+import type { LineOperation } from '../../../api/export/load-line.ts';
+import type { Line } from '../../../common/input/text.ts';
 import { escapedOfBytes, rawOf } from './key-text.ts';
 
 /** A value in the HTTP API's JSON, as text or base64. */

@@ -1,5 +1,5 @@
 /** Redis clients call a key `sess:abc` that the store calls `redis/0/sess:abc`. The search field accepts both names. */
-import { redisKeyOf } from '../../../base/collections/commands.ts';
+import { redisKeyOf } from '../../../api/collections/commands.ts';
 import { read } from '../api/keys.ts';
 import { rawOf } from './key-text.ts';
 

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { Quota, QuotaLimits, Usage } from '../../../api/http/access.ts';
-import { parseBytes } from '../../../base/input/parse-bytes.ts';
-import { trimWord } from '../../../base/input/words.ts';
+import { parseBytes } from '../../../common/input/parse-bytes.ts';
+import { trimWord } from '../../../common/input/words.ts';
 import { bytesText, countText } from '../../ui/figures.ts';
 import { Badge, Field, Notice, Table, type Column } from '../../ui/index.ts';
 import { AccessPage, actionsColumn, manages, Open, titled } from '../access/access-page.tsx';

@@ -6,8 +6,8 @@ import {
   type CollectionType,
   type Commands,
   type RedisKey,
-} from '../../../base/collections/commands.ts';
-import { readBoundedPage, START, type Page } from '../../../base/collections/read.ts';
+} from '../../../api/collections/commands.ts';
+import { readBoundedPage, START, type Page } from '../../../api/collections/read.ts';
 import { countText } from '../../ui/figures.ts';
 import { Button, Dialog, Notice, Table, toast } from '../../ui/index.ts';
 import { isLeaderless } from '../api/cluster.ts';

@@ -1,6 +1,6 @@
 /** How the console shows and changes the elements of each type of Redis collection. */
-import { toJson, type CollectionType, type Commands } from '../../../base/collections/commands.ts';
-import { pairsOf, type Row } from '../../../base/collections/read.ts';
+import { toJson, type CollectionType, type Commands } from '../../../api/collections/commands.ts';
+import { pairsOf, type Row } from '../../../api/collections/read.ts';
 import { escapedOf, textOfKey } from '../keys/key-text.ts';
 
 /** An element on a page. `index` is meaningful only in a list or a sorted set. */

@@ -1,5 +1,5 @@
 import type { Timer } from '../../../base/clock.ts';
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf } from '../../../common/errors.ts';
 import { createPrng } from '../../../base/prng.ts';
 import type { Action } from '../../../verification/sim/manual/actions.ts';
 import { Operator } from '../../../verification/sim/manual/operator.ts';

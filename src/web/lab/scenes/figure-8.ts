@@ -1,4 +1,4 @@
-import { limits } from '../../../base/limits.ts';
+import { limits } from '../../../common/limits.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
 import type { LabStage } from '../engine/lab-stage.ts';
 import type { Scene } from './scene.ts';

@@ -1,6 +1,6 @@
 /** The data of the size test, and the commands that run on it, grouped by the complexity that Redis documents. */
 import { createHash } from 'node:crypto';
-import type { CollectionType } from '#dist/base/collections/commands.js';
+import type { CollectionType } from '#dist/api/collections/commands.js';
 import { payloadOfRows } from '../../../support/rdb.ts';
 import type { Args } from '../endpoints.ts';
 

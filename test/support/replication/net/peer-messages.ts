@@ -1,4 +1,4 @@
-import { SPACE_LEVELS } from '#dist/base/state-machine.js';
+import { SPACE_LEVELS } from '#dist/common/state-machine.js';
 import * as fc from 'fast-check';
 import type { AppendEntries, Entry } from '#dist/replication/raft/types.js';
 import type { PeerMessage } from '#dist/replication/net/transport.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StateFile } from '#dist/base/state-files.js';
+import type { StateFile } from '#dist/common/state-files.js';
 import { at, checkpointAt, drain, installed, type Harness } from './store.ts';
 import type { Store } from '#dist/replication/store/store.js';
 

@@ -1,4 +1,4 @@
-import { KvraftError } from '#dist/base/errors.js';
+import { KvraftError } from '#dist/common/errors.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { openReplica, type OpenReplica } from '#dist/replication/replica/open-replica.js';
 import { SimFailure } from '#dist/verification/sim/failure.js';

@@ -1,5 +1,5 @@
 import { assert } from '#dist/base/assert.js';
-import type { KvraftError } from '#dist/base/errors.js';
+import type { KvraftError } from '#dist/common/errors.js';
 import { encodeCommand } from '#dist/state/commands.js';
 import { KvStateMachine } from '#dist/state/machine.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';

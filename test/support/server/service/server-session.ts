@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Clock } from '#dist/base/clock.js';
-import type { KvraftError } from '#dist/base/errors.js';
+import type { KvraftError } from '#dist/common/errors.js';
 import { decodeCommand, type Command } from '#dist/state/commands.js';
 import { KvStateMachine } from '#dist/state/machine.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';

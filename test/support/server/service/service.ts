@@ -1,5 +1,5 @@
 import type { Clock } from '#dist/base/clock.js';
-import { KvraftError } from '#dist/base/errors.js';
+import { KvraftError } from '#dist/common/errors.js';
 import type { KvStateMachine } from '#dist/state/machine.js';
 import type { Op } from '#dist/api/ops.js';
 import { LeaderContact } from '#dist/replication/replica/leader-contact.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { RELEASE } from '#dist/base/releases.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { encodeCommand, SERVER } from '#dist/state/commands.js';
 import type { KvStateMachine } from '#dist/state/machine.js';
 import { type AccessChange } from '#dist/api/access-change.js';

@@ -3,7 +3,7 @@ import type { TestContext } from 'node:test';
 import type { SettingValues } from '#dist/api/settings.js';
 import { Work } from '#dist/state/redis/work.js';
 import { textOf } from '#dist/base/byte-strings.js';
-import { RELEASE } from '#dist/base/releases.js';
+import { RELEASE } from '#dist/common/releases.js';
 import { checkSaved, Client, expire, open, setClock, type Opened } from '../kv.ts';
 import { namespaces, prefixRange } from '#dist/state/namespaces.js';
 import type { Op } from '#dist/api/ops.js';

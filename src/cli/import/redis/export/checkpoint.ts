@@ -1,5 +1,5 @@
 /** The one key that an export keeps in Redis, and the count with which it notices other writers. */
-import type { Commands, RedisReply } from '../../../../base/collections/commands.ts';
+import type { Commands, RedisReply } from '../../../../api/collections/commands.ts';
 import { commands } from '../../../../state/redis/table.ts';
 import type { RedisInfo } from '../redis-info.ts';
 

@@ -3,8 +3,8 @@
  * demand: in kvraft-client, it is empty.
  */
 import type { Command } from 'commander';
-import { DATABASES } from '../../../../base/collections/commands.ts';
-import { KvraftError, messageOf } from '../../../../base/errors.ts';
+import { DATABASES } from '../../../../api/collections/commands.ts';
+import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import type { Client } from '../../../../client/index.ts';
 import { ClusterFeed } from '../../../backup/archive/cluster-feed.ts';
 import { reconnecting } from '../../../backup/servers.ts';

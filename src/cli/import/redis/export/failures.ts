@@ -1,5 +1,5 @@
 /** The failures of an export, by how it reacts to them. */
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { isOutOfMemory, isTransient } from '../transient.ts';
 
 /** Continuing could destroy data in Redis, so the export ends. */

@@ -1,7 +1,7 @@
 /** `kvraft export redis --follow`: keeps Redis equal to a recent state of kvraft, through failures of both. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ReplyError } from '../../../../base/collections/commands.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import { ReplyError } from '../../../../api/collections/commands.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { timerDelay } from '../../../../base/node-clock.ts';
 import { asksToSwitch } from '../../until-stopped.ts';
 import { ChangeTracker } from './changes/change-tracker.ts';

@@ -6,10 +6,10 @@ import {
   ReplyError,
   type RedisReply,
   type Send,
-} from '../../../../base/collections/commands.ts';
-import { pairsOf } from '../../../../base/collections/read.ts';
+} from '../../../../api/collections/commands.ts';
+import { pairsOf } from '../../../../api/collections/read.ts';
 import type { KvStateMachine } from '../../../../state/machine.ts';
-import { counted } from '../../../counted.ts';
+import { counted } from '../../../../base/counted.ts';
 import { scanKeys, sideOf, type Side } from '../key-reader.ts';
 import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
 import { readInfo, usedDatabases } from '../redis-info.ts';

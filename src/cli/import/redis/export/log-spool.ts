@@ -1,7 +1,7 @@
 /** Reads the committed log into temporary files, because the servers do not keep it while a copy runs or Redis is down. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RpcLogPage } from '../../../../api/rpc/rpc-replies.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { EntryId } from '../../../../replication/replica/log-export.ts';
 import type { Feed } from '../../../backup/archive/cluster-feed.ts';
 import { TemporaryDirectoryFull } from '../../../own-directories.ts';

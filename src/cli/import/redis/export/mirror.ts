@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { Entry } from '../../../../replication/raft/types.ts';
 import { decodePage } from '../../../../replication/replica/log-export.ts';
 import type { KvStateMachine } from '../../../../state/machine.ts';

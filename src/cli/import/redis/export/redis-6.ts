@@ -1,6 +1,6 @@
 /** Before version 7, Redis does not count the added and read entries of a stream, and has no highest deleted id. */
-import type { RedisReply } from '../../../../base/collections/commands.ts';
-import { pairsOf } from '../../../../base/collections/read.ts';
+import type { RedisReply } from '../../../../api/collections/commands.ts';
+import { pairsOf } from '../../../../api/collections/read.ts';
 
 const COUNTERS: ReadonlySet<RedisReply> = new Set(['entries-added', 'entries-read', 'max-deleted-entry-id']);
 

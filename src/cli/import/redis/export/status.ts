@@ -1,5 +1,5 @@
 /** Reports how far Redis is behind. The operator switches when kvraft is quiet, so a silent cluster must never look like a quiet one. */
-import { counted } from '../../../counted.ts';
+import { counted } from '../../../../base/counted.ts';
 
 const CHECK_MS = 100;
 /** The interval between reports while nothing changes. */

@@ -9,8 +9,8 @@ import {
   type RedisKey,
   type RedisReply,
   type Send,
-} from '../../../../base/collections/commands.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+} from '../../../../api/collections/commands.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { RedisConnection } from '../redis-connection.ts';
 import { readInfo, type RedisInfo } from '../redis-info.ts';
 import { isOutOfMemory } from '../transient.ts';

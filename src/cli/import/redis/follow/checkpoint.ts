@@ -1,5 +1,5 @@
 /** How far an import has come, and whether it can continue from there. */
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { RedisInfo } from '../redis-info.ts';
 
 /** A point in the history of a Redis data set. */

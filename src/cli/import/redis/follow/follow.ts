@@ -1,9 +1,9 @@
 /** The steps of `kvraft import redis --follow`. See docs/adr/0049-live-import-from-redis.md. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ImportStatus } from '../../../../api/redis/import.ts';
-import { KvraftError, messageOf } from '../../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
-import { counted } from '../../../counted.ts';
+import { counted } from '../../../../base/counted.ts';
 import { databaseSizes, ImportTarget, isSessionLost } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
 import type { ImportOptions } from '../options.ts';

@@ -3,8 +3,8 @@
  * of Redis and applies the stream exactly that far. Both sides must then have the same number of keys.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../../../base/errors.ts';
-import { counted } from '../../../counted.ts';
+import { KvraftError, messageOf } from '../../../../common/errors.ts';
+import { counted } from '../../../../base/counted.ts';
 import { databaseSizes } from '../import-target.ts';
 import { timeOn } from '../key-reader.ts';
 import { keyCount, refuseIfStale, type RedisInfo } from '../redis-info.ts';

@@ -5,9 +5,9 @@
 import { decodePayload } from '../../../../api/redis/rdb/payload.ts';
 import { databaseOf, databasePrefix } from '../../../../api/redis/request.ts';
 import { copyText } from '../../../../api/redis/encoding.ts';
-import { call, ReplyError, type RedisKey, type Send } from '../../../../base/collections/commands.ts';
-import { inParts, type Row } from '../../../../base/collections/read.ts';
-import { CollectionWriter } from '../../../../base/collections/write.ts';
+import { call, ReplyError, type RedisKey, type Send } from '../../../../api/collections/commands.ts';
+import { inParts, type Row } from '../../../../api/collections/read.ts';
+import { CollectionWriter } from '../../../../api/collections/write.ts';
 import { namedKeys } from '../../../../state/redis/table.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
 import { parseInfo, type RedisInfo } from '../redis-info.ts';

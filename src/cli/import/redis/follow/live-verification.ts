@@ -6,11 +6,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { copyText } from '../../../../api/redis/encoding.ts';
-import type { Commands } from '../../../../base/collections/commands.ts';
-import { isOvertaken, type Row } from '../../../../base/collections/read.ts';
-import { messageOf } from '../../../../base/errors.ts';
+import type { Commands } from '../../../../api/collections/commands.ts';
+import { isOvertaken, type Row } from '../../../../api/collections/read.ts';
+import { messageOf } from '../../../../common/errors.ts';
 import { digestOf } from '../../../client/collections.ts';
-import { counted } from '../../../counted.ts';
+import { counted } from '../../../../base/counted.ts';
 import { KeyNames } from '../../key-names.ts';
 import {
   describeKeys,

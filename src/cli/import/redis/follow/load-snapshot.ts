@@ -1,8 +1,8 @@
 import { RdbReader } from '../../../../api/redis/rdb/file-reader.ts';
 import type { RdbItem } from '../../../../api/redis/rdb/items.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { createProgress } from '../../../client/progress.ts';
-import { counted } from '../../../counted.ts';
+import { counted } from '../../../../base/counted.ts';
 import { KeyLoader } from '../../../rdb/key-loader.ts';
 import { Losses } from '../../../rdb/losses.ts';
 import type { LiveEnds } from './ends.ts';

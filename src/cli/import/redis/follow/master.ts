@@ -1,6 +1,6 @@
 /** A replica whose link has stalled looks like a Redis without writers, so the switch also asks its master. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../../../base/errors.ts';
+import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import { IMPORT_CLIENT_NAME, type RedisConnection } from '../redis-connection.ts';
 import { readInfo, refuseIfStale, type RedisInfo } from '../redis-info.ts';
 import { RedisSocket, type RedisEndpoint } from '../redis-socket.ts';

@@ -1,7 +1,7 @@
 /** Follows a Redis that forbids replication, by comparing all keys again and again. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError } from '../../../../base/errors.ts';
-import { counted } from '../../../counted.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import { counted } from '../../../../base/counted.ts';
 import { KeyNames } from '../../key-names.ts';
 import { writeCountOf } from '../export/checkpoint.ts';
 import { sideOf } from '../key-reader.ts';

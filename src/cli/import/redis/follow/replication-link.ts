@@ -6,8 +6,8 @@
  */
 import { statfsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ReplyError } from '../../../../base/collections/commands.ts';
-import { KvraftError, messageOf } from '../../../../base/errors.ts';
+import { ReplyError } from '../../../../api/collections/commands.ts';
+import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import { temporaryDirectory, TemporaryDirectoryFull } from '../../../own-directories.ts';
 import { Spool } from '../../spool.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';

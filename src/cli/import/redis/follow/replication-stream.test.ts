@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Commands, Send } from '../../../../base/collections/commands.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import type { Commands, Send } from '../../../../api/collections/commands.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { Spool } from '../../spool.ts';
 import { ImportTarget } from '../import-target.ts';
 import { encodeCommand, RespReader } from '../resp.ts';

@@ -4,7 +4,7 @@
  *     $<length> CR LF <file>              from disk
  *     $EOF:<mark> CR LF <file> <mark>     diskless; nothing follows until the replica acknowledges
  */
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { Spool } from '../../spool.ts';
 
 const HEADER_BYTES_MAX = 1_024;

@@ -1,5 +1,5 @@
 /** Applies the replication stream to kvraft in batches, each in one transaction with its checkpoint. */
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { ImportTarget } from '../import-target.ts';
 import { describeKeys, timeOn, type Side } from '../key-reader.ts';
 import { EXPIRY_TOLERANCE_MS } from '../redis-copy.ts';

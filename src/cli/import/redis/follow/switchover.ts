@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { asksToSwitch } from '../../until-stopped.ts';
 
 /** Interprets the stop signal. Only Ctrl-C after the announcement completes the import. */

@@ -2,8 +2,8 @@
  * Converts the commands of a replication stream to those that kvraft has. Redis propagates a conditional write only if it took effect,
  * so conditions can be dropped. Unknown commands and options pass unchanged, and kvraft's refusal stops the import.
  */
-import { DATABASES, type Commands } from '../../../../base/collections/commands.ts';
-import { pairsOf } from '../../../../base/collections/read.ts';
+import { DATABASES, type Commands } from '../../../../api/collections/commands.ts';
+import { pairsOf } from '../../../../api/collections/read.ts';
 import { ALL_DATABASES } from '../redis-info.ts';
 import { Diverged, SnapshotNeeded } from './checkpoint.ts';
 

@@ -1,7 +1,7 @@
 /** Lets a live import wait for kvraft. Giving up would discard the received changes, which Redis may no longer have. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Send } from '../../../../base/collections/commands.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import type { Send } from '../../../../api/collections/commands.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { timerDelay } from '../../../../base/node-clock.ts';
 import type { Client } from '../../../../client/index.ts';
 import { redisOf, type RedisAccess } from '../../../client/collections.ts';

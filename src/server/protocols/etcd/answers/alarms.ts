@@ -1,6 +1,6 @@
 /** Lists and changes alarms. The state machine enforces them (`state/alarms.ts`). */
 import { capacityError, type Alarm } from '../../../../api/access-change.ts';
-import { supports } from '../../../../base/releases.ts';
+import { supports } from '../../../../common/releases.ts';
 import type { WriteResult } from '../../../service/kv-service.ts';
 import { memberIdOf, type EtcdBackend, type EtcdStatus } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';

@@ -1,6 +1,6 @@
-import { KvraftError } from '../../../../base/errors.ts';
-import { limits } from '../../../../base/limits.ts';
-import type { PasswordHash } from '../../../../base/password-hash.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import { limits } from '../../../../common/limits.ts';
+import type { PasswordHash } from '../../../../common/password-hash.ts';
 import { capacityError, isAccessName, type Grants, type UserChange } from '../../../../api/access-change.ts';
 import { ADMIN, ADMIN_GRANTS, type User } from '../../../../state/access/access.ts';
 import type { OpStatus } from '../../../../api/replies.ts';

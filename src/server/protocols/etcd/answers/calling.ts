@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { Principal } from '../../../service/access/principal.ts';
 import type {
   AccessRequest,

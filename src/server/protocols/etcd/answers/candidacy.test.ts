@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import { backendOf, bytesOf, openStore, serve } from '#test/support/server/protocols/etcd/etcd.js';
 

@@ -1,5 +1,5 @@
 import { bytesOf, textOf } from '../../../../base/byte-strings.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { rangeOf } from '../../../../state/access/permissions.ts';
 import { prefixEnd, oneKey, type KeyRange } from '../../../../api/transaction.ts';
 import type { Answers, Call } from '../calls.ts';

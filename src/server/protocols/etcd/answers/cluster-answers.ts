@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { AdminCaller, MemberChange, ServerEntry } from '../../../service/admin.ts';
 import type { Answers, Call } from '../calls.ts';
 import {

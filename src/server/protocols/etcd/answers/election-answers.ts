@@ -1,5 +1,5 @@
 import { textOf } from '../../../../base/byte-strings.ts';
-import type { KvraftError } from '../../../../base/errors.ts';
+import type { KvraftError } from '../../../../common/errors.ts';
 import { rangeOf } from '../../../../state/access/permissions.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';

@@ -1,5 +1,5 @@
-import type { KvraftError } from '../../../../base/errors.ts';
-import { supports } from '../../../../base/releases.ts';
+import type { KvraftError } from '../../../../common/errors.ts';
+import { supports } from '../../../../common/releases.ts';
 import {
   onlyKeyOf,
   type FoundKey,

@@ -1,6 +1,6 @@
 import { SHARED_OWNER } from '../../../../api/ops.ts';
 import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
-import { IMPORT_LEASE } from '../../../../base/own-keys.ts';
+import { IMPORT_LEASE } from '../../../../api/export/own-keys.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { KvraftError } from '../../../../base/errors.ts';
-import { limits } from '../../../../base/limits.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
 import { memberIdOf, revisionOf, serverIdOf, type EtcdBackend, type Header } from '../etcd-backend.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { nodeClock } from '../../../../base/node-clock.ts';
-import { LOAD_PREFIX } from '../../../../base/own-keys.ts';
+import { LOAD_PREFIX } from '../../../../api/export/own-keys.ts';
 import { backendOf, put, serve } from '#test/support/server/protocols/etcd/etcd.js';
 import { boundsOf, KvBench } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';

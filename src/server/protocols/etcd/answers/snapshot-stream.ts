@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { KvraftError } from '../../../../base/errors.ts';
-import { limits } from '../../../../base/limits.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import { limits } from '../../../../common/limits.ts';
 import { oneAtATime } from '../../../../base/one-at-a-time.ts';
 import { compress, sealOf } from '../../../../state/backup/format.ts';
 import { BackupWriter } from '../../../../state/backup/writer.ts';

@@ -1,4 +1,4 @@
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { ClientConnection, ConnectionStream } from '../../../listeners/client-connection.ts';
 import { FULL_BYTES, type Http1Request } from '../../../listeners/http1/http1-request.ts';
 import { refusal } from '../etcd-error.ts';

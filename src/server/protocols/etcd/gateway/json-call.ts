@@ -1,4 +1,4 @@
-import type { KvraftError } from '../../../../base/errors.ts';
+import type { KvraftError } from '../../../../common/errors.ts';
 import { BodyBuffer } from '../../../../api/wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';

@@ -1,6 +1,6 @@
 import { gunzipSync } from 'node:zlib';
-import type { KvraftError } from '../../../../base/errors.ts';
-import { limits } from '../../../../base/limits.ts';
+import type { KvraftError } from '../../../../common/errors.ts';
+import { limits } from '../../../../common/limits.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { Http2Stream } from '../http2/http2-stream.ts';
 import { notOneRequest, ServedCall, type CallHost } from '../served-call.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../base/clock.ts';
-import type { KvraftError } from '../../../../base/errors.ts';
-import { unguarded } from '../../../../base/guard.ts';
-import { limits } from '../../../../base/limits.ts';
+import type { KvraftError } from '../../../../common/errors.ts';
+import { unguarded } from '../../../../common/guard.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { Admission } from '../../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../../listeners/flow-control.ts';

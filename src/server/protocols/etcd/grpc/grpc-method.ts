@@ -1,4 +1,4 @@
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { AllAnswers, Call, Receiver, Stream } from '../calls.ts';
 import type { Message } from '../wire/message.ts';
 import { services, type Method } from '../wire/services.ts';

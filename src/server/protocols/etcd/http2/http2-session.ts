@@ -1,5 +1,5 @@
 import type { Clock } from '../../../../base/clock.ts';
-import { messageOf } from '../../../../base/errors.ts';
+import { messageOf } from '../../../../common/errors.ts';
 import { HpackDecoder, HpackError, TABLE_IS_EMPTY } from '../wire/hpack.ts';
 import type { HeaderField } from '../wire/hpack-tables.ts';
 import {

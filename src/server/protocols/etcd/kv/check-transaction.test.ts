@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { KeyRange, TransactionRequest, TransactionStep } from '../../../../api/transaction.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import { backendOf, bytesOf, openStore, serve } from '#test/support/server/protocols/etcd/etcd.js';

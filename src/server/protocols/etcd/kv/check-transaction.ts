@@ -1,4 +1,4 @@
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { KeyRange, TransactionRequest } from '../../../../api/transaction.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { TxnRequest } from '../wire/messages/kv.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IMPORT_LEASE, LOAD_PREFIX } from '../../../../base/own-keys.ts';
+import { IMPORT_LEASE, LOAD_PREFIX } from '../../../../api/export/own-keys.ts';
 import { etcdAnswers } from '../etcd-answers.ts';
 import { backendOf, bytesOf, openStore, put, serve } from '#test/support/server/protocols/etcd/etcd.js';
 

@@ -6,7 +6,7 @@ import type { ReadOptions } from '../../../../state/keys/range.ts';
 import { prefixEnd, type KeyRange } from '../../../../api/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
 import type { TransactionPage } from '../../../service/watch/transaction-reader.ts';
-import { isHidden, LOAD_PREFIX } from '../../../../base/own-keys.ts';
+import { isHidden, LOAD_PREFIX } from '../../../../api/export/own-keys.ts';
 
 type VisibleScan = Pick<Scan, 'version' | 'get' | 'page' | 'knownCount' | 'cacheCount'>;
 

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../../base/clock.ts';
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { RangePage } from '../../../../state/keys/range.ts';
 import { isPlain, satisfies, selectKeys } from '../../../../state/txn/select-keys.ts';
 import {

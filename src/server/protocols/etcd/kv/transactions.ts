@@ -1,6 +1,6 @@
 /** Converts etcd requests to store transactions, and their results to etcd responses. */
-import { KvraftError } from '../../../../base/errors.ts';
-import { supports } from '../../../../base/releases.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import { supports } from '../../../../common/releases.ts';
 import type {
   Comparison,
   FoundKey,

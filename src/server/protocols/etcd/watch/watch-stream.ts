@@ -1,6 +1,6 @@
 import { bytesOf } from '../../../../base/byte-strings.ts';
 import type { Timer } from '../../../../base/clock.ts';
-import { KvraftError } from '../../../../base/errors.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import type { ChangeEvent } from '../../../../state/change-event.ts';
 import type { KeyRange } from '../../../../api/transaction.ts';
 import { scopeOf } from '../../../service/kv-service.ts';

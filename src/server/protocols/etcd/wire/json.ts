@@ -2,8 +2,8 @@
  * The JSON encoding of etcd's gateway: fields by their protobuf names, 64-bit numbers as strings, bytes in
  * base64, and default values omitted.
  */
-import { describe } from '../../../../base/describe.ts';
-import { parseJson } from '../../../../base/json.ts';
+import { describe } from '../../../../common/describe.ts';
+import { parseJson } from '../../../../common/json.ts';
 import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField } from './message.ts';
 
 /** An invalid request. Its message is sent to the client. */

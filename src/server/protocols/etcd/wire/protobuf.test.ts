@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import { toJson } from './json.ts';
 import { isEnum, messageIn, type Message, type MessageField } from './message.ts';
 import { RangeRequest, TxnRequest } from './messages/kv.ts';

@@ -6,7 +6,7 @@
 import protobuf from 'protobufjs/light.js';
 import { bufferOf } from '../../../../base/buffer-of.ts';
 import { bytesOf } from '../../../../base/byte-strings.ts';
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import { isEnum, messageIn, saturated, type Draft, type Message, type MessageField } from './message.ts';
 
 // The library counts the outermost message as level 0. The encoder needs no limit, because its input is bounded.

@@ -1,4 +1,4 @@
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 import type { MetaFlags } from './memcached-meta-flags.ts';
 
 /** A key as bytes, one per character ("latin1"). */

@@ -1,6 +1,6 @@
 /** The commands that set up and end a client's own connection. */
 import { decodeUtf8 } from '../../../../base/byte-strings.ts';
-import { parseToken } from '../../../../base/token.ts';
+import { parseToken } from '../../../../common/token.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
 import { DEFAULT_USER, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';

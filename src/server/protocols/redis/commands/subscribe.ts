@@ -1,6 +1,6 @@
 /** The subscriber's side of publish/subscribe. */
-import type { KvraftError } from '../../../../base/errors.ts';
-import { limits } from '../../../../base/limits.ts';
+import type { KvraftError } from '../../../../common/errors.ts';
+import { limits } from '../../../../common/limits.ts';
 import { channelBytesMaxAt } from '../../../../state/keys/key-sizes.ts';
 import { rangeOf } from '../../../../state/access/permissions.ts';
 import {

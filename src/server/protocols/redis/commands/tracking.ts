@@ -1,7 +1,7 @@
 /** The commands and messages of client-side caching. */
-import { KvraftError } from '../../../../base/errors.ts';
-import { limits } from '../../../../base/limits.ts';
-import { releaseOf, supports } from '../../../../base/releases.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import { limits } from '../../../../common/limits.ts';
+import { releaseOf, supports } from '../../../../common/releases.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { encodeReply, map, OK, RedisError, set, type Reply } from '../../../../api/redis/reply.ts';
 import { REDIS_PREFIX } from '../../../../api/redis/request.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../../../../base/assert.ts';
-import { limits } from '../../../../base/limits.ts';
+import { limits } from '../../../../common/limits.ts';
 
 /** A key as bytes, one per character ("latin1"). */
 export type TextKey = string;

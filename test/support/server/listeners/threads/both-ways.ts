@@ -2,7 +2,7 @@ import { test, type TestContext } from 'node:test';
 import type { Clock } from '#dist/base/clock.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
-import type { Tls } from '#dist/base/tls/tls.js';
+import type { Tls } from '#dist/common/tls/tls.js';
 import type { TlsAcceptor } from '#dist/server/listeners/tls-acceptor.js';
 import { ClientSockets } from '#dist/server/listeners/threads/client-sockets.js';
 import { ClientThreads } from '#dist/server/listeners/threads/client-threads.js';

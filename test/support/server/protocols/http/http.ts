@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import type { Clock } from '#dist/base/clock.js';
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { Admission } from '#dist/server/listeners/admission.js';

@@ -1,6 +1,6 @@
 import { assert } from '#dist/base/assert.js';
 import type { Clock, Timer } from '#dist/base/clock.js';
-import { KvraftError } from '#dist/base/errors.js';
+import { KvraftError } from '#dist/common/errors.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
 import { textRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';

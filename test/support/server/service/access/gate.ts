@@ -1,5 +1,5 @@
 import type { Clock } from '#dist/base/clock.js';
-import type { PasswordHasher } from '#dist/base/password-hash.js';
+import type { PasswordHasher } from '#dist/common/password-hash.js';
 import { KvStateMachine } from '#dist/state/machine.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';
 import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';

@@ -1,6 +1,6 @@
 import type { Clock } from '#dist/base/clock.js';
-import type { PasswordHash } from '#dist/base/password-hash.js';
-import { makeToken } from '#dist/base/token.js';
+import type { PasswordHash } from '#dist/common/password-hash.js';
+import { makeToken } from '#dist/common/token.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import { AccessScript } from '../../../state/access/access-script.ts';
 import { KvStateMachine } from '#dist/state/machine.js';

@@ -1,4 +1,4 @@
-import { needFor, RELEASE } from '#dist/base/releases.js';
+import { needFor, RELEASE } from '#dist/common/releases.js';
 import { Migration } from '#dist/state/legacy/migration.js';
 import { ClusterRelease } from '#dist/replication/replica/cluster-release.js';
 import { patch } from './patch.ts';

@@ -1,4 +1,4 @@
-import { limits } from '#dist/base/limits.js';
+import { limits } from '#dist/common/limits.js';
 import type { WorldOptions } from '#dist/verification/sim/world-options.js';
 
 /** The fault-heavy three-server simulation in which sabotages are run. Only the random draws differ between seeds. */

@@ -1,7 +1,7 @@
 /** Collects the Redis keys that a state machine changes, whatever the cause, with the old versions of their records and pages. */
 import { REDIS_PREFIX } from '../../../../../api/redis/request.ts';
 import { intersectionOf, type KeyRange } from '../../../../../api/transaction.ts';
-import { redisKeyOf, type RedisKey } from '../../../../../base/collections/commands.ts';
+import { redisKeyOf, type RedisKey } from '../../../../../api/collections/commands.ts';
 import type { StateKey } from '../../../../../replication/store/store.ts';
 import { parseSortableNumber } from '../../../../../state/binary.ts';
 import {

@@ -1,7 +1,7 @@
 /** Converts a batch of tracked changes to the commands of one Redis transaction. */
 import { randomUUID } from 'node:crypto';
 import { textOf } from '../../../../../base/byte-strings.ts';
-import { redisKeyOf, type Commands, type RedisKey } from '../../../../../base/collections/commands.ts';
+import { redisKeyOf, type Commands, type RedisKey } from '../../../../../api/collections/commands.ts';
 import type { StateKey, StateStorage } from '../../../../../replication/store/store.ts';
 import {
   collectionId,

@@ -1,7 +1,7 @@
 /** The Redis commands that turn one version of a hash, set, sorted set or list into another. */
 import { randomUUID } from 'node:crypto';
 import { formatDouble } from '../../../../../api/redis/numbers.ts';
-import type { Commands } from '../../../../../base/collections/commands.ts';
+import type { Commands } from '../../../../../api/collections/commands.ts';
 import { Dictionary, HASH_BYTES } from '../../../../../state/redis/dictionary.ts';
 import { decodeScore } from '../../../../../state/redis/scores.ts';
 import { hunksOf, mapDiff, type Entry, type Hunk, type Versions } from './tree-diff.ts';

@@ -5,7 +5,7 @@
  * entry that Redis never had is added as a placeholder first.
  */
 import { encodeText, Reader } from '../../../../../api/redis/encoding.ts';
-import type { Commands } from '../../../../../base/collections/commands.ts';
+import type { Commands } from '../../../../../api/collections/commands.ts';
 import {
   decodeId,
   formatId,

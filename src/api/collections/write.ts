@@ -1,0 +1,157 @@
+/** Writes a collection from its rows (`read.ts`). */
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { call, type CollectionType, type Commands, type RedisKey, type Send } from './commands.ts';
+import type { Row } from './read.ts';
+
+/** The temporary key of an interrupted write expires after this time. */
+const PARTIAL_TTL_MS = 600_000;
+
+const claimWith =
+  (option: 'IDLE' | 'TIME') =>
+  (key: string, [group, consumer, id, ms, deliveries]: Row): unknown[] => [
+    ...['XCLAIM', key, group, consumer, '0', id],
+    ...[option, ms, 'RETRYCOUNT', deliveries, 'FORCE', 'JUSTID'],
+  ];
+
+/** For each kind of row of a stream: the number of its arguments, and its command. */
+const streamRows: Readonly<Record<string, readonly [number, (key: string, args: Row) => unknown[]]>> = {
+  entry: [1, (key, args) => ['XADD', key].concat(args, args.length === 1 ? ['', ''] : [])],
+  group: [3, (key, [name, id, read]) => ['XGROUP', 'CREATE', key, name, id, 'ENTRIESREAD', read]],
+  consumer: [2, (key, args) => ['XGROUP', 'CREATECONSUMER', key, ...args]],
+  pending: [5, claimWith('IDLE')],
+  delivered: [5, claimWith('TIME')],
+  deleted: [1, (key, [id]) => ['XDEL', key, id]],
+  trim: [1, (key, [length]) => ['XTRIM', key, 'MAXLEN', length]],
+  stream: [
+    3,
+    (key, [id, added, deleted]) => ['XSETID', key, id, 'ENTRIESADDED', added, 'MAXDELETEDID', deleted],
+  ],
+};
+
+export function isRowOf(type: CollectionType, [kind = '', ...args]: Row): boolean {
+  if (type !== 'stream') return args.length === (type === 'hash' || type === 'zset' ? 1 : 0);
+  if (kind === 'entry') return args.length % 2 === 1;
+  return Object.hasOwn(streamRows, kind) && args.length === streamRows[kind]?.[0];
+}
+
+const ADD = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' } as const;
+
+/** The commands that add rows to a key. */
+export function commandsFor(type: CollectionType, key: string, rows: readonly Row[]): Commands {
+  if (type === 'stream')
+    return rows.map(([kind = '', ...args]) => streamRows[kind]?.[1](key, args) as string[]);
+  return [[ADD[type], key].concat(rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row)))];
+}
+
+let partialPrefix: string | undefined;
+let partialCount = 0;
+
+/** Returns a unique temporary key. With the final key as its prefix, it is subject to the same permissions and quotas. */
+export function partialName(name: string): string {
+  partialPrefix ??= Array.from(crypto.getRandomValues(new Uint32Array(2)), (number) =>
+    number.toString(36),
+  ).join('');
+  return `${name.slice(0, limits.keyBytesCeilingOfRelease3 - 64)}:kvraft-partial:${partialPrefix}${partialCount++}`;
+}
+
+/** Builds the collection under a temporary key and then renames it, so that clients see all of it or nothing. */
+export class CollectionWriter {
+  readonly #send: Send;
+  readonly #key: RedisKey;
+  readonly #type: CollectionType;
+  readonly #partial: string;
+  readonly #groups: Row[] = [];
+  #isStarted = false;
+
+  constructor(send: Send, key: RedisKey, type: CollectionType) {
+    this.#send = send;
+    this.#key = key;
+    this.#type = type;
+    this.#partial = partialName(key.name);
+  }
+
+  async add(rows: readonly Row[]): Promise<void> {
+    const partial = this.#partial;
+    const isFirst = !this.#isStarted;
+    this.#isStarted = true;
+    const emptyStream = [
+      ['XGROUP', 'CREATE', partial, '', '0', 'MKSTREAM'],
+      ['XGROUP', 'DESTROY', partial, ''],
+    ];
+    const [existed] = await this.#call(
+      ['EXISTS', partial],
+      ...(isFirst && this.#type === 'stream' ? emptyStream : []),
+      ...commandsFor(this.#type, partial, rows),
+      ...(this.#type === 'stream' ? this.#readCounts(rows) : []),
+      ['PEXPIRE', partial, String(PARTIAL_TTL_MS)],
+    );
+    if (existed === 0 && !isFirst)
+      throw new KvraftError('NOT_FOUND', 'the temporary key of a collection has expired or was deleted');
+  }
+
+  /** Resolves with false if the key exists and is not to be replaced. */
+  finish(ttlMs: number | null, replaces: boolean): Promise<boolean> {
+    return this.#rename([], ttlMs, replaces);
+  }
+
+  /** Replaces the key, and sets the wall-clock time at which it expires. */
+  async finishAt(expiresAtMs: number | null): Promise<void> {
+    const { name } = this.#key;
+    // A time in the past deletes the key, so it is set after the rename.
+    const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', name, String(expiresAtMs)]];
+    await this.#call(['PERSIST', this.#partial], ['RENAME', this.#partial, name], ...expiry);
+  }
+
+  /** Tries to delete the temporary key, which otherwise expires. */
+  async discard(): Promise<void> {
+    await this.#send(this.#key.database, [['DEL', this.#partial]]).catch(() => undefined);
+  }
+
+  /** Like `add` followed by `finish`, but a small collection takes only one request. */
+  async finishWith(rows: readonly Row[], ttlMs: () => number | null, replaces: boolean): Promise<boolean> {
+    // A block continues after an error, so the rename can share it only with a single command that creates the whole key.
+    if (!this.#isStarted && this.#type !== 'stream')
+      return this.#rename(commandsFor(this.#type, this.#partial, rows), ttlMs(), replaces);
+    await this.add(rows);
+    return this.finish(ttlMs(), replaces);
+  }
+
+  /** Redis 8 caps a group's count of read entries at that of the stream's added entries, so it is set again once that is known. */
+  #readCounts(rows: readonly Row[]): Commands {
+    this.#groups.push(...rows.filter(([kind, , , read]) => kind === 'group' && Number(read) > 0));
+    if (rows.at(-1)?.[0] !== 'stream') return [];
+    return this.#groups.map(([, name = '', id = '', read = '']) => [
+      'XGROUP',
+      'SETID',
+      this.#partial,
+      name,
+      id,
+      'ENTRIESREAD',
+      read,
+    ]);
+  }
+
+  async #rename(before: Commands, ttlMs: number | null, replaces: boolean): Promise<boolean> {
+    const partial = this.#partial;
+    const replies = await this.#call(
+      ...before,
+      ttlMs === null ? ['PERSIST', partial] : ['PEXPIRE', partial, String(Math.max(1, Math.round(ttlMs)))],
+      [replaces ? 'RENAME' : 'RENAMENX', partial, this.#key.name],
+      ['DEL', partial],
+    );
+    return replies.at(-2) !== 0;
+  }
+
+  async #call(...commands: Commands): ReturnType<typeof call> {
+    const { database } = this.#key;
+    try {
+      return await call(this.#send, database, ...commands);
+    } catch (error) {
+      // The cluster has answered, so the temporary key can stop counting against quotas now.
+      if (error instanceof KvraftError && error.outcome === 'not-applied' && !error.retryable)
+        await this.discard();
+      throw error;
+    }
+  }
+}

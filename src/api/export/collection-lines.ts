@@ -1,0 +1,101 @@
+/**
+ * A collection in an export file: one line for each part, such as
+ * `{"key":"redis/0/user:1","collection":"hash","part":1,"elements":[["name","Ada"]]}`. All parts but the last have `"more":true`.
+ */
+import { bytesField } from './entry-json.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { lineError } from '../../common/input/text.ts';
+import {
+  redisKeyOf,
+  toJson,
+  type CollectionType,
+  type RedisKey,
+  type Send,
+} from '../collections/commands.ts';
+import { isOvertaken, readParts, type Part } from '../collections/read.ts';
+import { CollectionWriter } from '../collections/write.ts';
+
+export interface CollectionLine extends Part {
+  readonly op: 'collection';
+  /** The key in the store, with one byte per character. */
+  readonly key: string;
+  readonly type: CollectionType;
+  /** Counts from 1. */
+  readonly part: number;
+  readonly ttl: number | null;
+}
+
+/** Yields nothing if the key is no longer such a collection. The last line also gets the fields of `last`. */
+export async function* collectionLines(
+  send: Send,
+  key: string,
+  type: CollectionType,
+  last: { readonly version: number; readonly ttl: number | null },
+): AsyncGenerator<string, undefined> {
+  const name = toJson(key);
+  const head = {
+    ...bytesField('key', name),
+    collection: type,
+  };
+  const end = { version: last.version, ttl: last.ttl ?? undefined };
+  let part = 0;
+  try {
+    for await (const { rows, hasMore } of readParts({ ...(redisKeyOf(key) as RedisKey), type, send })) {
+      const elements = rows.map((row) => row.map(toJson));
+      yield `${JSON.stringify({ ...head, part: ++part, ...(hasMore ? { more: true } : end), elements })}\n`;
+    }
+  } catch (error) {
+    if (!isOvertaken(error)) throw error;
+    if (part > 0)
+      throw new KvraftError(
+        'VERSION_MISMATCH',
+        `${JSON.stringify(name)} was replaced while it was being exported`,
+      );
+  }
+}
+
+/** Checks that each collection of a file is complete. */
+export class PartOrder {
+  readonly #file: string;
+  #open: CollectionLine | null = null;
+  #number = 0;
+
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  /** Takes each line of the file; null stands for any other line. */
+  next(line: CollectionLine | null, number: number): void {
+    const open = this.#open;
+    if (open !== null && (line?.key !== open.key || line.type !== open.type || line.part !== open.part + 1))
+      this.end();
+    if (open === null && line !== null && line.part !== 1)
+      throw lineError(this.#file, number, 'the first part of this collection is missing');
+    this.#open = line?.hasMore === true ? line : null;
+    this.#number = number;
+  }
+
+  end(): void {
+    if (this.#open !== null)
+      throw lineError(this.#file, this.#number, 'the next part of this collection is missing');
+  }
+}
+
+/** Applies lines in the order of a valid file. Lines of different keys can be applied concurrently. */
+export class CollectionLoader {
+  readonly #send: Send;
+  readonly #writers = new Map<string, CollectionWriter>();
+
+  constructor(send: Send) {
+    this.#send = send;
+  }
+
+  async apply({ key, type, rows, hasMore, ttl }: CollectionLine): Promise<void> {
+    const writer =
+      this.#writers.get(key) ?? new CollectionWriter(this.#send, redisKeyOf(key) as RedisKey, type);
+    if (hasMore) this.#writers.set(key, writer);
+    else this.#writers.delete(key);
+    await writer.add(rows);
+    if (!hasMore) await writer.finish(ttl, true);
+  }
+}

@@ -1,0 +1,197 @@
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { parseAddress, type ServerAddress } from '../../client/address.ts';
+import { readConfig } from '../../server/config/config.ts';
+import type { Members } from '../../server/status/description.ts';
+import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import { monitorAddress, serverAddress } from '../../server/config/addresses.ts';
+import { openClusterKeys } from '../../server/security/cluster-secret.ts';
+import { secretOfEnvironment } from '../../server/config/security.ts';
+import { askAt, statusRow } from '../../server/peers/admin-client.ts';
+import { absenceOf } from '../../server/status/status.ts';
+import { namesTlsFault } from '../../common/tls/tls-faults.ts';
+import { outgoingTls } from '../../common/tls/tls-mode.ts';
+import { askDescription, type Described } from './ask-description.ts';
+import { findCredentials, tryLogin } from '../client/credentials.ts';
+import { findCluster, findConfig, tlsOf, type ServerOptions } from '../client/servers.ts';
+import { explainRefusal, refusalIn } from './refusals.ts';
+import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
+
+type MemberAddress = Address & { readonly id: number };
+
+/** The members of a cluster, as discovered by an administrative command. */
+export interface FoundMembers extends Members, ClusterKeys {
+  /** The configuration file, or null if the members were discovered through a client port. */
+  readonly file: string | null;
+  /** Returns the LogPort addresses of all servers, preferring the addresses that the servers report. */
+  locate(rows: readonly StatusRow[]): readonly MemberAddress[];
+  /** Requests the status of all servers and monitors. */
+  ask(): Promise<{ readonly rows: readonly StatusRow[]; readonly monitors: readonly MonitorRow[] }>;
+}
+
+/** Discovers the members of a cluster from a configuration file, or by querying the specified servers. */
+export async function findMembers(options: ServerOptions): Promise<FoundMembers> {
+  const file = findConfig(options, process.env);
+  if (file === null) return askNamed(options);
+  const config = readConfig(file, { environment: process.env });
+  const keys = await openClusterKeys({ ...config, ...tlsOf(options, config.tls) });
+  return found({ ...config, file }, keys, async () => {
+    const rows = await askStatus(config.servers, keys);
+    return askMoved(rows, config.servers, keys);
+  });
+}
+
+/**
+ * Also queries servers that were added or moved since the configuration was written, at the addresses that
+ * the others report.
+ */
+async function askMoved(
+  rows: readonly StatusRow[],
+  configured: Members['servers'],
+  keys: ClusterKeys,
+): Promise<StatusRow[]> {
+  const elsewhere = replicatedServers(rows).filter(({ id, hostname, logPort }) => {
+    const named = configured.find((server) => server.id === id);
+    return named?.hostname !== hostname || named.logPort !== logPort;
+  });
+  const moved = await askStatus(elsewhere, keys);
+  const others = rows.filter(({ id }) => !moved.some((row) => row.id === id));
+  return [...others, ...moved].toSorted((a, b) => a.id - b.id);
+}
+
+const OUTAGES = ['UNREACHABLE', 'TIMEOUT'];
+
+/** Discovers the members through the specified servers, at least one of which must respond. */
+async function askNamed(options: ServerOptions): Promise<FoundMembers> {
+  const location = findCluster(options, process.env);
+  const given = location.servers.map(parseAddress);
+  const secret = secretOfEnvironment(process.env);
+  const keys = await openClusterKeys({ tls: location.tls ?? null, secret });
+  const credentials = await findCredentials(location.servers, process.env);
+  const ask = (address: ServerAddress): Promise<Described> =>
+    tryLogin(credentials, (login) => askDescription(address, keys.tls, login));
+  const answers = await Promise.allSettled(given.map(ask));
+  const described = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+  const [first] = described;
+  if (first === undefined) {
+    const attempt = { addresses: given, usesTls: outgoingTls(keys.tls) !== null };
+    const reasons = await Promise.all(
+      answers.flatMap((answer) =>
+        answer.status === 'rejected' ? [explainRefusal(answer.reason, attempt)] : [],
+      ),
+    );
+    const refusal = reasons.find((reason) => reason instanceof KvraftError && !OUTAGES.includes(reason.code));
+    throw refusal ?? new KvraftError('UNREACHABLE', reasons.map(messageOf).join('; '), { retryable: true });
+  }
+  return found({ ...first.members, file: null }, keys, () =>
+    Promise.all(first.members.servers.map((server) => askServer(server, { first, described, keys, ask }))),
+  );
+}
+
+const found = (
+  members: Members & Pick<FoundMembers, 'file'>,
+  keys: ClusterKeys,
+  askServers: () => Promise<StatusRow[]>,
+): FoundMembers => ({
+  ...members,
+  ...keys,
+  locate(rows) {
+    const moved = replicatedServers(rows);
+    const servers = moved.length > 0 ? moved : members.servers;
+    return servers.map((server) => ({ id: server.id, ...serverAddress(server, keys) }));
+  },
+  async ask() {
+    const [rows, monitors] = await Promise.all([askServers(), askMonitors(members.monitors, keys)]);
+    const addresses = members.monitors.map((monitor) => ({
+      id: monitor.id,
+      ...monitorAddress(monitor, keys),
+    }));
+    return {
+      rows: await markRefusals(rows, this.locate(rows)),
+      monitors: await markRefusals(monitors, addresses),
+    };
+  },
+});
+
+/** Marks the rows of members that refused the connection, and adds the remedy to their reason. */
+const markRefusals = <Row extends StatusRow | MonitorRow>(
+  rows: readonly Row[],
+  addresses: readonly MemberAddress[],
+): Promise<(Row & Pick<StatusRow, 'refused'>)[]> =>
+  Promise.all(
+    rows.map(async (row) => {
+      const address = addresses.find(({ id }) => id === row.id);
+      const { reason } = row as { readonly reason?: string };
+      if (reason === undefined || address === undefined) return row;
+      const refusal = await refusalIn(reason, {
+        addresses: [address],
+        usesTls: outgoingTls(address.tls ?? null) !== null,
+      });
+      return refusal === null ? row : { ...row, refused: true as const, reason: refusal };
+    }),
+  );
+
+/**
+ * Returns the status and the addresses of the members, for a command that sends requests to their peer ports. Throws
+ * with the reason if no server accepts a connection there.
+ */
+export async function reachPeerPorts(
+  members: FoundMembers,
+): Promise<Awaited<ReturnType<FoundMembers['ask']>> & { readonly addresses: readonly MemberAddress[] }> {
+  const { rows, monitors } = await members.ask();
+  const addresses = members.locate(rows);
+  const atPeerPorts =
+    members.file === null
+      ? await markRefusals(await Promise.all(addresses.map((at) => statusRow(at.id, askAt(at)))), addresses)
+      : rows;
+  const absent = atPeerPorts.flatMap((row) => (row.up ? [] : [row]));
+  if (absent.length < atPeerPorts.length) return { rows, monitors, addresses };
+  const refusing = absent.find(({ refused }) => refused);
+  if (refusing !== undefined) {
+    const advice =
+      members.file === null
+        ? "; this command uses the peer ports: pass a server's configuration with --config"
+        : '';
+    throw new KvraftError('INVALID_CONFIG', absenceOf('server', refusing) + advice);
+  }
+  const reasons = absent.flatMap(({ reason }) => reason ?? []).join('; ');
+  const message =
+    members.file === null
+      ? `this command needs the servers' peer port (LogPort), which cannot be reached from here: run it on a server's machine`
+      : 'no server responded';
+  throw new KvraftError('UNREACHABLE', reasons === '' ? message : `${message} (${reasons})`);
+}
+
+/** The responses of the specified servers, and the means to query the others. */
+interface Asked {
+  readonly first: Described;
+  readonly described: readonly Described[];
+  readonly keys: ClusterKeys;
+  readonly ask: (address: ServerAddress) => Promise<Described>;
+}
+
+/**
+ * Returns a server's status from its earlier response or from its client port. Falls back to the LogPort,
+ * which gives the reason for a failure and also works with old servers.
+ */
+async function askServer(
+  server: Members['servers'][number],
+  { first, described, keys, ask }: Asked,
+): Promise<StatusRow> {
+  const known = described.find(({ status }) => status.id === server.id);
+  if (known !== undefined) return { ...known.status, up: true };
+  const address = first.clientAddresses.find(({ id }) => id === server.id);
+  const response = address && (await ask(address).catch((error: unknown) => messageOf(error)));
+  if (typeof response === 'object' && response.status.id === server.id)
+    return { ...response.status, up: true };
+  const [row = { id: server.id, up: false as const }] = await askStatus([server], keys);
+  if (row.up || row.reason === undefined || typeof response !== 'string' || namesTlsFault(response))
+    return row;
+  // A client needs no credentials for the peer port, so a refusal there shows only that the process runs.
+  const attempt = { addresses: [serverAddress(server, keys)], usesTls: outgoingTls(keys.tls) !== null };
+  return (await refusalIn(row.reason, attempt)) === null
+    ? row
+    : {
+        ...row,
+        reason: 'it is running, but does not serve this client: it may be rebuilding, or be overloaded',
+      };
+}

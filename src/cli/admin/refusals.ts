@@ -1,0 +1,108 @@
+/**
+ * Distinguishes a server that refuses a command's certificate or cluster secret from one that is down. Both end a
+ * connection before its first request, so the connection layers report both as `UNREACHABLE`.
+ */
+import { connect, isIP, type Socket } from 'node:net';
+import { KvraftError } from '../../common/errors.ts';
+import { hostOptions } from '../../common/host-options.ts';
+import { addressText, type ServerAddress } from '../../client/address.ts';
+import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '../../api/rpc/rpc-handshake.ts';
+import { namesTlsFault } from '../../common/tls/tls-faults.ts';
+
+/** How a command is given its TLS files. */
+export const CLIENT_TLS = 'use --ca, --cert and --key, or the tls setting of the configuration';
+export const SERVER_TLS = 'set KVRAFT_TLS_CERT, KVRAFT_TLS_KEY and KVRAFT_TLS_CA';
+
+const SECRET_ADVICE = 'set KVRAFT_CLUSTER_SECRET_FILE, or the clusterSecretFile setting of the configuration';
+
+/** How each kind of connection reports that the server closed it without giving a reason. */
+const CLOSED =
+  /closed (the connection )?(without|during)|socket (hang up|disconnected)|ECONNRESET|was lost|if the server uses TLS/;
+
+const PROBE_MS_MAX = 5_000;
+/** The first byte of a TLS alert record. */
+const TLS_ALERT = 21;
+
+export interface Attempt {
+  readonly addresses: readonly ServerAddress[];
+  readonly usesTls: boolean;
+  readonly tlsAdvice?: string;
+}
+
+/** Returns the cause and the remedy if `failure`, the message of a failed connection, is a refusal. Otherwise returns null. */
+export async function refusalIn(
+  failure: string,
+  { addresses, usesTls, tlsAdvice = CLIENT_TLS }: Attempt,
+): Promise<string | null> {
+  // The client joins the failures of all its servers into one message.
+  const parts = failure.replace(/^cannot connect to any server: /, '').split('; ');
+  const ofTls = parts.find(namesTlsFault);
+  if (ofTls !== undefined)
+    return `${ofTls.replace(' is unreachable:', ':')}; to choose the TLS files, ${tlsAdvice}`;
+  if (failure.includes('cluster secret')) return `${failure}; to choose the secret, ${SECRET_ADVICE}`;
+  if (!CLOSED.test(failure)) return null;
+  const diagnose = async (address: ServerAddress): Promise<string | null> => {
+    const server = `the server at ${addressText(address)}`;
+    if (!usesTls)
+      return (await probeTls(address, false)) === 'secured' ? `${server} requires TLS: ${tlsAdvice}` : null;
+    if (await speaksPlaintext(address))
+      return `${server} does not use TLS: remove the TLS files from the options, the environment or the configuration`;
+    return (await probeTls(address, true)) === 'needs-certificate'
+      ? `${server} did not accept the client certificate: ${tlsAdvice}`
+      : null;
+  };
+  return (await Promise.all(addresses.map(diagnose))).find((refusal) => refusal !== null) ?? null;
+}
+
+/** Returns an `INVALID_CONFIG` error in place of an `UNREACHABLE` one that is a refusal. Other errors are returned unchanged. */
+export async function explainRefusal(error: unknown, attempt: Attempt): Promise<unknown> {
+  if (!(error instanceof KvraftError && (error.code === 'UNREACHABLE' || error.code === 'PROTOCOL')))
+    return error;
+  const refusal = await refusalIn(error.message, attempt);
+  return refusal === null ? error : new KvraftError('INVALID_CONFIG', refusal, { cause: error });
+}
+
+/**
+ * Connects with TLS but without a certificate, and returns how far that gets. Nothing is sent, so the server's
+ * certificate does not matter. With `awaitsAlert`, it also waits for the alert that follows a TLS 1.3 handshake.
+ */
+async function probeTls(
+  { host, port }: ServerAddress,
+  awaitsAlert: boolean,
+): Promise<'failed' | 'secured' | 'needs-certificate'> {
+  const tls = await import('node:tls');
+  const name = isIP(host) === 0 ? { servername: host } : {};
+  const socket = tls.connect({ host, port, ...name, ...hostOptions, rejectUnauthorized: false });
+  return probe<'failed' | 'secured' | 'needs-certificate'>(socket, 'failed', (resolve) => {
+    if (!awaitsAlert) socket.once('secureConnect', () => resolve('secured'));
+    socket.resume().once('error', ({ code }: NodeJS.ErrnoException) => {
+      if (code === 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED') resolve('needs-certificate');
+    });
+  });
+}
+
+/** Whether the port responds without TLS. Every client port responds to a client's hello, and a peer port to a peer's. */
+async function speaksPlaintext({ host, port }: ServerAddress): Promise<boolean> {
+  const socket = connect({ host, port, ...hostOptions });
+  socket.write(
+    Buffer.concat([RPC_PREAMBLE, encodeHello({ version: RPC_VERSION, features: 0, clusterId: '' })]),
+  );
+  const responds = probe<boolean>(socket, false, (resolve) => {
+    socket.once('data', ([first]: Buffer) => resolve(first !== TLS_ALERT));
+  });
+  if (await responds) return true;
+  const { askAdmin, Unwelcome } = await import('../../replication/net/admin-client.ts');
+  return askAdmin({ host, port, timeoutMs: PROBE_MS_MAX }, { ask: 'status' }).then(
+    () => true,
+    (error: unknown) => error instanceof Unwelcome,
+  );
+}
+
+/** Resolves with what `listen` reports, or with `fallback` if the socket closes or stays silent. Then closes it. */
+function probe<T>(socket: Socket, fallback: T, listen: (resolve: (result: T) => void) => void): Promise<T> {
+  return new Promise<T>((resolve) => {
+    listen(resolve);
+    socket.setTimeout(PROBE_MS_MAX, () => resolve(fallback));
+    socket.on('error', () => undefined).once('close', () => resolve(fallback));
+  }).finally(() => socket.destroy());
+}

@@ -1,0 +1,58 @@
+import { RELEASE, versionFor } from '../../common/releases.ts';
+import { programVersion } from '../../common/program-version.ts';
+import { unlistedLeader } from '../../server/problems/availability.ts';
+import { absenceOf, LAG_USUAL } from '../../server/status/status.ts';
+import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
+
+/**
+ * Returns one message for each problem that blocks a rolling upgrade to this version. While one server is
+ * being replaced, the others must form a quorum and have all the data.
+ */
+export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonly MonitorRow[]): string[] {
+  const leader = leaderOf(servers);
+  const blockers = [...downMembers('server', servers), ...downMembers('monitor', monitors)];
+  const unlisted = unlistedLeader(servers);
+  if (unlisted !== null)
+    blockers.push(`server ${unlisted} is the leader but is missing from the configuration`);
+  else if (leader === undefined && !servers.some(({ refused }) => refused))
+    blockers.push('there is no leader');
+  for (const row of servers) {
+    if (!row.up) continue;
+    const name = `server ${row.id}`;
+    if ((row.release ?? 1) > RELEASE) {
+      blockers.push(
+        `${name} is at cluster version ${row.release}, but this kvraft supports only up to ${RELEASE}: use a newer kvraft`,
+      );
+    }
+    if (row.waiting !== '') blockers.push(`${name} is waiting: ${row.waiting}`);
+    if (row.refusal !== '') blockers.push(`${name} rejects writes: ${row.refusal}`);
+    const lag = leader?.up === true ? leader.commitIndex - row.lastApplied : 0;
+    if (lag > LAG_USUAL) blockers.push(`${name} is ${lag} entries behind: wait until it has caught up`);
+  }
+  return blockers;
+}
+
+const downMembers = (what: string, rows: readonly (StatusRow | MonitorRow)[]): string[] =>
+  rows.flatMap((row) => (row.up ? [] : [absenceOf(what, row)]));
+
+/** Returns the kvraft version that a server runs. Servers of release 1 do not report it. */
+export const programOf = ({ program }: { readonly program?: string }): string => program ?? versionFor(1);
+
+/**
+ * A leader of an older version reports an upgrade as finished at its own newest release. Returns what the upgrade still waits
+ * for if another member already runs this version, and an empty string otherwise.
+ */
+export function outdatedLeader(release: number, rows: readonly (StatusRow | MonitorRow)[]): string {
+  const isUnfinished = release < RELEASE && rows.some((row) => row.up && row.program === programVersion);
+  return isUnfinished ? `its leader to run kvraft ${versionFor(RELEASE)} or newer` : '';
+}
+
+/** Returns a line with the cluster version that the leader reports, or no line if there is no leader. */
+export function releaseLine(servers: readonly StatusRow[]): string[] {
+  const leader = leaderOf(servers);
+  if (leader?.up !== true) return [];
+  const { release = 1, upgrade = '', migrating = false } = leader;
+  const waits = upgrade === '' ? '' : `; the next upgrade is waiting for ${upgrade}`;
+  const rest = migrating ? '; records are still being migrated to its format' : waits;
+  return [`the cluster version is ${release}${rest}`];
+}

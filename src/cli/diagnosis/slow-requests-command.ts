@@ -1,0 +1,208 @@
+import type { Command } from 'commander';
+import { bytesOf } from '../../base/byte-strings.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Address } from '../../replication/net/tcp-sockets.ts';
+import {
+  durationText,
+  LONG_RUNNING_MS,
+  type SlowRequest,
+  type Step,
+  type StepName,
+} from '../../replication/replica/traces/slow-request.ts';
+import { askAll, askAt } from '../../server/peers/admin-client.ts';
+import {
+  joinRequests,
+  SLOW_QUESTION,
+  withShownKey,
+  type ExplainedRequest,
+  type SlowAnswer,
+  type SlowRequests,
+} from '../../server/cluster/slow-requests.ts';
+import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
+import { AdminLink } from '../admin/admin-link.ts';
+import { jsonBytes } from '../client/output.ts';
+import { clientText, keyText } from './request-text.ts';
+import { tableOf } from '../terminal/table.ts';
+import type { ServerOptions } from '../client/servers.ts';
+import { coloured } from '../terminal/colours.ts';
+import { basicExitCodes, withExitCodes } from '../program/help.ts';
+import { findMembers, reachPeerPorts, type FoundMembers } from '../admin/members.ts';
+import { addClusterOptions, parseCount } from '../program/options.ts';
+
+const SHOWN = 5;
+
+const WIDTH = 40;
+
+interface ExplainOptions extends ServerOptions {
+  readonly limit: number;
+  readonly json?: true;
+}
+
+export function registerSlowRequests(program: Command): void {
+  addClusterOptions(
+    withExitCodes(program.command('slow-requests').alias('explain'), {
+      ...basicExitCodes,
+      4: 'no server responds',
+    }),
+  )
+    .summary('show slow requests')
+    .description('show the slowest requests of the last ten minutes, with a breakdown of their latency')
+    .option('-n, --limit <count>', 'number of requests to show', parseCount, SHOWN)
+    .option('--json', 'print {"requests": […], "longRunning": […]} as JSON')
+    .action(explain);
+}
+
+async function explain(options: ExplainOptions): Promise<void> {
+  const { limit, json } = options;
+  const all = await collect(options);
+  const requests = all.slice(0, limit);
+  // The requests that waited for these can have taken longer in total, and fill the list.
+  const longRunning = all
+    .filter(({ executionMs = 0 }) => executionMs >= LONG_RUNNING_MS)
+    .sort((a, b) => (b.executionMs ?? 0) - (a.executionMs ?? 0))
+    .slice(0, limit);
+  if (json)
+    return console.log(
+      JSON.stringify({ requests: requests.map(jsonOf), longRunning: longRunning.map(jsonOf) }),
+    );
+  if (requests.length === 0) return console.log('no requests in the last ten minutes');
+  if (longRunning.length > 0) console.log(longRunningTable(longRunning));
+  console.log(requests.map(textOf).join('\n\n'));
+}
+
+/**
+ * Collects the slow requests of all servers. Their peer ports need no login, and work with earlier releases. A user who cannot reach
+ * those gets what their permissions allow from a client port.
+ */
+async function collect(options: ServerOptions): Promise<readonly ExplainedRequest[]> {
+  const members = await findMembers(options);
+  const { requests, silent } = await askPeerPorts(members).catch(async (error: unknown) => {
+    if (members.file !== null) throw error;
+    return askClientPort(options).catch((other: unknown) => {
+      throw other instanceof KvraftError && other.code !== 'UNSUPPORTED_VERSION' ? other : error;
+    });
+  });
+  for (const { server, why } of silent)
+    console.error(`server ${server} ${why}: its requests are not included`);
+  return requests;
+}
+
+async function askClientPort(options: ServerOptions): Promise<SlowRequests> {
+  const [{ requests, silent }, link] = await AdminLink.ask<SlowRequests>(options, 'cluster-slow', {});
+  using _ = link;
+  const unescaped = ({ key, ...request }: ExplainedRequest): ExplainedRequest =>
+    key === undefined ? request : { ...request, key: unescapeBytes(key) };
+  return { requests: requests.map(unescaped), silent };
+}
+
+async function askPeerPorts(members: FoundMembers): Promise<SlowRequests> {
+  const reached = await reachPeerPorts(members);
+  const addresses = new Map(reached.addresses.map(({ id, ...address }) => [id, address]));
+  const askOne = (server: number): Promise<unknown> => askAt(addresses.get(server) as Address)(SLOW_QUESTION);
+  const { responses, silent } = await askAll<SlowAnswer>([...addresses.keys()], askOne, 'requests');
+  if (responses.length === 0) {
+    throw reached.rows.some((row) => row.up && row.program === undefined)
+      ? new KvraftError(
+          'UNSUPPORTED_VERSION',
+          'the servers are too old to record slow requests: upgrade them',
+        )
+      : new KvraftError('UNREACHABLE', 'no server responded');
+  }
+  return { requests: joinRequests(responses).map(withShownKey), silent };
+}
+
+const jsonOf = ({ key, ...request }: ExplainedRequest): object => ({
+  ...request,
+  ...(key !== undefined && jsonBytes('key', bytesOf(key))),
+});
+
+function subjectText({ kind, operation = kind, script, key, database }: ExplainedRequest): string {
+  const words = [keyText({ key: operation }), script, key === undefined ? key : keyText({ key, database })];
+  return words.filter(Boolean).join(' ');
+}
+
+function longRunningTable(requests: readonly ExplainedRequest[]): string {
+  const rows = requests.map((request) => {
+    const { executionMs = 0, client, at } = request;
+    const from = client === undefined ? '' : clientText(client);
+    return [durationText(executionMs), subjectText(request), from, new Date(at).toISOString()];
+  });
+  return tableOf([['RAN FOR', 'COMMAND', 'CLIENT', 'AT'], ...rows], (column) => column === 0);
+}
+
+function textOf(request: ExplainedRequest): string {
+  const { at, server, operations = 1, totalMs, cause, client } = request;
+  const what = subjectText(request);
+  const more = operations === 1 ? '' : ` and ${operations - 1} more`;
+  const from = client === undefined ? '' : `, from ${clientText(client)}`;
+  const head = `${durationText(totalMs)}: ${what}${more}${from}, at server ${server}, ${new Date(at).toISOString()}`;
+  return [
+    coloured(process.stdout, 'bold', head),
+    `  ${cause}`,
+    ...waterfall(request).map((line) => `  ${line}`),
+  ].join('\n');
+}
+
+const titles: Readonly<Record<Exclude<StepName, 'log' | 'send' | 'sync' | 'answer'>, string>> = {
+  election: 'no leader',
+  queue: 'queue',
+  leader: 'leader',
+  quorum: 'majority',
+  execution: 'execution',
+  reply: 'reply',
+};
+
+/** One line of the waterfall chart. Each server's steps share a line, with `#` for the disk and `-` for the network. */
+interface Line {
+  readonly title: string;
+  readonly steps: readonly Step[];
+}
+
+/** Renders the steps of a request as a text chart with a horizontal time axis. */
+function waterfall({ steps, totalMs }: Pick<SlowRequest, 'steps' | 'totalMs'>): string[] {
+  const lines = linesOf(steps);
+  const width = Math.max(...lines.map(({ title }) => title.length));
+  return lines.map(
+    ({ title, steps }) => `${title.padEnd(width)}  ${barOf(steps, totalMs)}  ${timeOf(steps)}`,
+  );
+}
+
+function linesOf(steps: readonly Step[]): Line[] {
+  const lines: Line[] = [];
+  const servers = new Set<number | undefined>();
+  for (const step of steps) {
+    const { name, server } = step;
+    if (name !== 'log' && name !== 'send' && name !== 'sync' && name !== 'answer') {
+      lines.push({ title: titles[name], steps: [step] });
+    } else if (!servers.has(server)) {
+      servers.add(server);
+      const own = steps.filter((each) => each.server === server && each.name !== 'leader');
+      lines.push({ title: `server ${server}`, steps: own });
+    }
+  }
+  return lines;
+}
+
+function barOf(steps: readonly Step[], totalMs: number): string {
+  const columnOf = (ms: number): number =>
+    Math.min(WIDTH, Math.round((ms / Math.max(totalMs, 1e-3)) * WIDTH));
+  const cells = Array.from({ length: WIDTH }, () => ' ');
+  for (const { name, fromMs, toMs } of steps) {
+    const from = Math.min(columnOf(fromMs), WIDTH - 1);
+    // Draw at least one cell, so that even the shortest step is visible.
+    cells.fill(
+      name === 'send' || name === 'answer' ? '-' : '#',
+      from,
+      Math.max(from + 1, columnOf(toMs ?? totalMs)),
+    );
+  }
+  return cells.join('');
+}
+
+function timeOf(steps: readonly Step[]): string {
+  const last = steps.at(-1);
+  if (last?.toMs == null) return 'no response yet';
+  const text = durationText(last.toMs - (steps[0]?.fromMs ?? 0));
+  const disk = steps.length > 1 ? steps.find(({ name }) => name === 'sync') : undefined;
+  return disk?.toMs == null ? text : `${text} (disk ${durationText(disk.toMs - disk.fromMs)})`;
+}

@@ -1,0 +1,159 @@
+import type { Command } from 'commander';
+import type { Problem, Severity } from '../../api/http/problems.ts';
+import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
+import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
+import type { ServerStatus } from '../../server/status/status.ts';
+import type { ServerOptions } from '../client/servers.ts';
+import { coloured } from '../terminal/colours.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { withExitCodes } from '../program/help.ts';
+import { findMembers } from '../admin/members.ts';
+import { addClusterOptions } from '../program/options.ts';
+import { clusterOptionsText } from '../terminal/printed-commands.ts';
+import {
+  absenceExitCode,
+  leaderOf,
+  memberAddresses,
+  type MonitorRow,
+  type StatusRow,
+} from '../admin/status-rows.ts';
+import { tableOf } from '../terminal/table.ts';
+import { programOf } from '../admin/upgrade-check.ts';
+
+/** The indexes of the left-aligned text columns. All other columns are numeric. */
+const textColumns = new Set([1, 8, 9]);
+
+export function registerStatus(program: Command): void {
+  addClusterOptions(
+    withExitCodes(program.command('status'), {
+      0: 'no problem is critical',
+      1: 'there is no leader, or the cluster refuses requests for another reason',
+      2: 'invalid usage or configuration, or the servers refused the connection',
+      3: "a server is damaged, or lacks the cluster's data",
+      4: 'no server responds',
+    }),
+  )
+    .summary('show cluster status')
+    .description('show the status of every server and monitor, and each problem with its next step')
+    .option('--json', 'print {"servers": […], "problems": […]} as JSON, with "monitors" if there are any')
+    .action(async (options: ServerOptions & { readonly json?: true }) => {
+      const { rows, monitors } = await (await findMembers(options)).ask();
+      const problems = findProblems({
+        engine: monitors.length > 0 ? 'primary-backup' : 'raft',
+        servers: rows,
+        monitors,
+        nowMs: Date.now(),
+        optionsText: clusterOptionsText(options),
+      });
+      if (options.json)
+        console.log(JSON.stringify({ servers: rows, ...(monitors.length > 0 && { monitors }), problems }));
+      else
+        console.log(
+          [
+            formatStatus(rows),
+            ...formatRelease(rows),
+            ...formatTlsClients(rows),
+            ...formatMonitors(monitors),
+            '',
+            ...(problems.length === 0 ? ['no problems found'] : problems.map(formatProblem)),
+          ].join('\n'),
+        );
+      process.exitCode = exitCodeFor(rows, problems);
+    });
+}
+
+const DATA_PROBLEMS: ReadonlySet<string> = new Set<ProblemCode>([
+  'data-damaged',
+  'states-differ',
+  'server-without-data',
+  'different-clusters',
+]);
+
+function exitCodeFor(rows: readonly StatusRow[], problems: readonly Problem[]): number {
+  if (!rows.some(({ up }) => up)) return absenceExitCode(rows);
+  if (leaderOf(rows) === undefined) return exitCodes.failed;
+  if (problems.some(({ code }) => DATA_PROBLEMS.has(code))) return exitCodes.damaged;
+  return problems.some(({ severity }) => severity === 'critical') ? exitCodes.failed : exitCodes.done;
+}
+
+const COLOURS = { critical: 'red', warning: 'yellow', notice: 'cyan' } as const satisfies Record<
+  Severity,
+  string
+>;
+
+const formatProblem = ({ code, severity, summary, nextStep }: Problem): string =>
+  `${coloured(process.stdout, COLOURS[severity], severity)} [${code}]\n  ${summary}\n  next: ${nextStep}`;
+
+const listens = ({ listeners }: ServerStatus): string =>
+  listeners.map(({ name, port }) => `${name}:${port}`).join(' ');
+
+function formatStatus(rows: readonly StatusRow[]): string {
+  const copies = memberAddresses(rows).flatMap(({ id, copy }) => (copy === true ? [id] : []));
+  const table = [
+    ['server', 'role', 'term', 'leader', 'commit', 'applied', 'keys', 'pid', 'kvraft', 'listens'],
+    ...rows.map((row) =>
+      row.up
+        ? [
+            row.id,
+            copies.includes(row.id) ? 'copy' : row.role,
+            row.term,
+            row.leaderId,
+            row.commitIndex,
+            row.lastApplied,
+            row.keys,
+            row.pid,
+            programOf(row),
+            listens(row),
+          ]
+        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', '', '', ''],
+    ),
+  ];
+  return formatTable(table);
+}
+
+function formatRelease(rows: readonly StatusRow[]): string[] {
+  const leader = leaderOf(rows);
+  return leader?.up === true ? [`the cluster version is ${leader.release ?? 1}`] : [];
+}
+
+/** Shows how clients connect to the servers that accept both TLS and plaintext. */
+const formatTlsClients = (rows: readonly StatusRow[]): string[] =>
+  rows.flatMap((row) => {
+    const clients = row.up ? row.tls?.clients : undefined;
+    if (clients === undefined) return [];
+    return `clients of server ${row.id}: plaintext ${usageText(clients.plaintext)}; TLS ${usageText(clients.tls)}`;
+  });
+
+function usageText({ open, last }: ConnectionUsage): string {
+  if (last === null) return 'none since the start';
+  const from = last.address === '' ? '' : ` from ${last.address}`;
+  return `${open} open, last connected ${Math.floor(last.agoMs / 1_000)} s ago${from}`;
+}
+
+function formatMonitors(rows: readonly MonitorRow[]): string[] {
+  if (rows.length === 0) return [];
+  const table = [
+    ['monitor', 'role', 'term', 'view', 'primary', 'backup', 'in sync', 'pid'],
+    ...rows.map((row) =>
+      row.up
+        ? [row.id, row.role, row.term, row.view, row.primary ?? '-', row.backup ?? '-', row.inSync, row.pid]
+        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', ''],
+    ),
+  ];
+  return ['', formatTable(table)];
+}
+
+function formatTable(rows: readonly (readonly unknown[])[]): string {
+  const table = tableOf(
+    rows.map((row) => row.map(String)),
+    (column) => !textColumns.has(column),
+  );
+  const [head, ...lines] = table.trimEnd().split('\n');
+  return [head, ...lines.map(withRole)].join('\n');
+}
+
+/** Colours the role in a table row, so that the leader and any server that is down stand out. */
+const withRole = (line: string): string =>
+  line.replace(/ (?:(leader)|down|refused)\b/, (role, leads) =>
+    coloured(process.stdout, leads ? 'green' : 'red', role),
+  );

@@ -1,0 +1,32 @@
+import { rmSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { messageOf } from '../../common/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
+import type { RunningServer } from '../../server/runtime/server.ts';
+import { connectAsOwner } from './owner-client.ts';
+
+const USER = 'recovery';
+const TTL_MS = 3_600_000;
+/** How long to wait for the cluster to become available. */
+const PATIENCE_MS = 24 * TTL_MS;
+
+/**
+ * Recovers access after all administrator credentials are lost. Connects as the owner of this server, creates
+ * a user with the admin role, and writes a token for that user to a file.
+ */
+export async function writeAdminToken(server: RunningServer, file: string, logger: Logger): Promise<void> {
+  try {
+    const client = await connectAsOwner(server, PATIENCE_MS);
+    await client.access.setUser(USER, { roles: ['admin'] });
+    const { token } = await client.access.createToken(USER, { ttl: TTL_MS });
+    // Remove an existing file first, because overwriting would keep its mode.
+    rmSync(file, { force: true });
+    writeFileSync(file, `${token}\n`, { mode: PRIVATE_FILE, flag: 'wx' });
+    await client.close();
+    const message = `wrote an admin token for user ${USER} to this file; it is valid for one hour`;
+    logger.warn({ file: resolve(file) }, message);
+  } catch (error) {
+    logger.error({ file }, `cannot create an admin token: ${messageOf(error)}`);
+  }
+}

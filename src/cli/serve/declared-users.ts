@@ -1,0 +1,176 @@
+import { readFileSync } from 'node:fs';
+import { assert } from '../../base/assert.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { passwordLine } from '../../common/input/credentials.ts';
+import { decodeText } from '../../common/input/text.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { AccessManager } from '../../client/access-manager.ts';
+import type { Access, AccessInfo } from '../../client/index.ts';
+import { flag, list, optional, record, text } from '../../server/protocols/http/http-shapes.ts';
+import type { RunningServer } from '../../server/runtime/server.ts';
+import { connectAsOwner } from './owner-client.ts';
+
+const TIMEOUT_MS = 30_000;
+/** Failures are retried at this interval, because each attempt verifies all passwords. */
+const RETRY_MS = 30_000;
+
+const texts = list(text, limits.usersMax);
+const tokens = list(record({ id: text, hash: text }), limits.userTokensMax);
+const usersAndRoles = {
+  roles: list(
+    record({ name: text, read: texts, write: texts, backup: optional(flag), deny: optional(texts) }),
+    limits.rolesMax,
+  ),
+  users: list(
+    record({ name: text, roles: texts, passwordFile: optional(text), tokens: optional(tokens) }),
+    limits.usersMax,
+  ),
+};
+export const declaredAccess = record(usersAndRoles);
+/** `required` says whether authentication is enabled. */
+const declaration = record({ required: flag, ...usersAndRoles });
+
+export type DeclaredAccess = ReturnType<typeof declaredAccess.read>;
+type Declaration = ReturnType<typeof declaration.read>;
+type User = Declaration['users'][number];
+type Server = Pick<RunningServer, 'accept' | 'status'>;
+
+/**
+ * Keeps the users and roles of a cluster as a file declares them. It never removes any, and leaves those that
+ * the file does not name unchanged.
+ */
+export class DeclaredUsers {
+  readonly #file: string;
+  readonly #logger: Logger;
+  /** The input of the last attempt, and when it should be repeated. */
+  #last = { input: '', repeatAtMs: 0 };
+
+  constructor(file: string, logger: Logger) {
+    this.#file = file;
+    this.#logger = logger;
+  }
+
+  /** Whether the file requires authentication. Also true if it cannot be read, which `update` reports. */
+  get isRequired(): boolean {
+    try {
+      return this.#read().required;
+    } catch {
+      return true;
+    }
+  }
+
+  /** Whether a declared password is missing, empty or unreadable. Also true if the file cannot be read. */
+  get lacksPassword(): boolean {
+    try {
+      const passwords = this.#read().users.map(passwordOf);
+      return passwords.some((password) => password === '' || password instanceof Error);
+    } catch {
+      return true;
+    }
+  }
+
+  /**
+   * Applies the files if they have changed, or if another leader may have applied other versions of them.
+   * Rejects with all failures, after it has applied the rest.
+   */
+  async update(server: Server): Promise<void> {
+    const declared = this.#read();
+    const passwords = declared.users.map(passwordOf);
+    const input = JSON.stringify([server.status().term, declared, passwords.map(String)]);
+    const nowMs = nodeClock.monotonicMs();
+    if (input === this.#last.input && nowMs < this.#last.repeatAtMs) return;
+    this.#last = { input, repeatAtMs: nowMs + RETRY_MS };
+    const client = await connectAsOwner(server, TIMEOUT_MS);
+    const failures = await apply(server, client.access, declared, passwords).finally(() => client.close());
+    if (failures.length > 0) throw new KvraftError('INVALID_CONFIG', failures.join('; '));
+    this.#last = { input, repeatAtMs: Infinity };
+    this.#logger.info({ required: declared.required }, 'the declared users and roles are up to date');
+  }
+
+  #read(): Declaration {
+    return declaration.read(JSON.parse(readFileSync(this.#file, 'utf8')), this.#file);
+  }
+}
+
+/** Returns null for a user without a password, and an error if the file cannot be read. */
+function passwordOf({ passwordFile }: User): string | null | Error {
+  if (passwordFile === undefined) return null;
+  try {
+    const password = passwordLine(decodeText(passwordFile, readFileSync(passwordFile)));
+    return password ?? new KvraftError('INVALID_CONFIG', `${passwordFile} has more than one line`);
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+/** Returns the failures. One invalid user must not leave the cluster without authentication. */
+async function apply(
+  server: Server,
+  access: Access,
+  declared: Declaration,
+  passwords: readonly ReturnType<typeof passwordOf>[],
+): Promise<string[]> {
+  const current = await access.list();
+  const failures = await applyUsers(server, access, current, declared, passwords);
+  if (current.isOn !== declared.required)
+    await (declared.required ? access.enable() : access.disable()).catch((error: unknown) =>
+      failures.push(`authentication: ${messageOf(error)}`),
+    );
+  return failures;
+}
+
+/** Creates or changes the roles, users and tokens that differ from the `current` ones. Returns the failures. */
+export async function applyUsers(
+  server: Server,
+  access: Access,
+  current: AccessInfo,
+  { roles, users }: DeclaredAccess,
+  passwords: readonly ReturnType<typeof passwordOf>[] = users.map(passwordOf),
+): Promise<string[]> {
+  assert(access instanceof AccessManager, 'a client has an AccessManager');
+  const failures: string[] = [];
+  const failed = (what: string) => (error: unknown) => void failures.push(`${what}: ${messageOf(error)}`);
+  for (const { name, read, write, backup = false, deny = [] } of roles) {
+    const role = current.roles.find((each) => each.name === name);
+    const isCurrent =
+      role !== undefined &&
+      isSame(
+        [role.read, role.write, role.manage, role.backup ?? false, role.deny ?? []],
+        [read, write, [], backup, deny],
+      );
+    if (!isCurrent) await access.setRole(name, { read, write, backup, deny }).catch(failed(`role ${name}`));
+  }
+  const setUser = async (
+    { name, roles, tokens = [] }: User,
+    password: string | null | Error,
+  ): Promise<void> => {
+    if (password instanceof Error) throw password;
+    const user = current.users.find((each) => each.name === name);
+    // Setting the same password again would end the user's logins.
+    const hasThisPassword =
+      password === null
+        ? user?.hasPassword === false
+        : user?.hasPassword === true && (await canLogIn(server, name, password));
+    if (!hasThisPassword) await access.setUser(name, { roles, password });
+    else if (!isSame(user?.roles.toSorted(), roles.toSorted())) await access.setUser(name, { roles });
+    for (const token of tokens)
+      if (user?.tokens.some(({ id }) => id === token.id) !== true) await access.addToken(name, token);
+  };
+  for (const [at, user] of users.entries())
+    await setUser(user, passwords[at] ?? null).catch(failed(`user ${user.name}`));
+  return failures;
+}
+
+const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
+
+async function canLogIn(server: Server, user: string, password: string): Promise<boolean> {
+  try {
+    await (await connectAsOwner(server, TIMEOUT_MS, { user, password })).close();
+    return true;
+  } catch (error) {
+    if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') return false;
+    throw error;
+  }
+}

@@ -1,0 +1,24 @@
+import { containUncaught } from '../../server/integrity/uncaught.ts';
+import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts';
+import { createLogger } from '../terminal/logger.ts';
+import { manageHeap } from '../memory/heap.ts';
+import { die, stopOnSignals, type Running } from './process-lifecycle.ts';
+
+/** The logger and fatal-error handler that the process provides to its server. */
+export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
+
+type Served = Running & Pick<RunningServer, 'heldBytes' | 'memory'>;
+
+/** Runs a server in this process until it receives a stop signal or fails. */
+export async function serve(
+  id: number,
+  logLevel: string,
+  start: (incarnation: ServerIncarnation) => Promise<Served>,
+): Promise<void> {
+  const logger = await createLogger({ server: id, level: logLevel });
+  process.on('uncaughtException', (error) => containUncaught(error) || die(logger, error));
+  const runs = stopOnSignals(logger);
+  const server = await start({ logger, onFatal: (error) => die(logger, error) });
+  runs(server);
+  manageHeap(server.memory.uncollectedBytesMax, () => server.heldBytes);
+}

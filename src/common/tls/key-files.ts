@@ -1,0 +1,190 @@
+import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import type { Clock } from '../../base/clock.ts';
+import { KvraftError, messageOf } from '../errors.ts';
+import { readPem } from '../input/files.ts';
+import type { Logger } from '../../base/logger.ts';
+import { ReasonLog } from '../../base/reason-log.ts';
+import type { TlsFiles } from './tls-files.ts';
+
+/** The last valid contents of the TLS files. */
+export interface Keys {
+  readonly pems: Pems;
+  readonly context: SecureContext;
+  /** The local certificate, if there is one. */
+  readonly certificate: X509Certificate | null;
+  /** Those of the local certificate, and of the CA certificate that has issued it. */
+  readonly validities: readonly Validity[];
+}
+
+/** The wall-clock times between which a certificate is valid. `file` is the setting that names its file. */
+export interface Validity {
+  readonly file: 'cert' | 'ca';
+  readonly validFromMs: number;
+  readonly validToMs: number;
+}
+
+type Pems = { readonly [Name in keyof TlsFiles]: Buffer };
+
+const names = ['ca', 'cert', 'key'] as const;
+
+/** The minimum interval between checks for changed files. */
+const READ_EVERY_MS = 1_000;
+
+const DAY_MS = 86_400_000;
+/** Warn when no more than this fraction of a certificate's lifetime remains. */
+const LAST_PART = 1 / 10;
+
+/**
+ * Certificates and keys that can be renewed at run time. The files are reread when a connection is opened.
+ * While they are invalid, the previous contents stay in use.
+ */
+export class KeyFiles {
+  readonly #files: TlsFiles;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #reasons: ReasonLog;
+  #keys: Keys;
+  #readMs: number;
+
+  /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
+  constructor(files: TlsFiles, clock: Clock, logger: Logger) {
+    this.#files = files;
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#reasons = new ReasonLog(clock);
+    this.#keys = this.#load(readAll(files));
+    this.#readMs = clock.monotonicMs();
+    this.#watchExpiry();
+  }
+
+  /** The wall-clock time at which the local certificate expires, or null if there is none. */
+  get expiresAtMs(): number | null {
+    const { certificate } = this.current();
+    return certificate && msOf(certificate.validTo);
+  }
+
+  /** Returns the keys to use for a new connection. */
+  current(): Keys {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#readMs >= READ_EVERY_MS) {
+      this.#readMs = nowMs;
+      this.#renew();
+      this.#watchExpiry();
+    }
+    return this.#keys;
+  }
+
+  #renew(): void {
+    try {
+      const pems = readAll(this.#files);
+      if (names.some((name) => !isSame(pems[name], this.#keys.pems[name]))) {
+        this.#keys = this.#load(pems);
+        this.#logger.info({}, 'reloaded the TLS files: new connections use them');
+      }
+      this.#reasons.settle('files');
+    } catch (error) {
+      const reason = messageOf(error);
+      if (!this.#reasons.shouldLog('files', reason)) return;
+      this.#logger.warn({}, `the changed TLS files are invalid, keeping the previous ones: ${reason}`);
+    }
+  }
+
+  #load(pems: Pems): Keys {
+    const certificate = check(this.#files, pems);
+    return { pems, context: contextOf(pems), certificate, validities: validitiesOf(pems) };
+  }
+
+  /** Warns once a day if the local certificate has expired or is about to. */
+  #watchExpiry(): void {
+    const { certificate } = this.#keys;
+    if (certificate === null) return;
+    const { validFrom, validTo } = certificate;
+    const leftMs = msOf(validTo) - this.#clock.wallMs();
+    if (leftMs > LAST_PART * (msOf(validTo) - msOf(validFrom))) return;
+    const fault = leftMs < 0 ? 'has expired and will be rejected' : 'expires soon';
+    const message = `tls.cert: ${this.#files.cert}, valid until ${validTo}, ${fault}: renew it`;
+    const daysLeft = Math.floor(leftMs / DAY_MS);
+    if (this.#reasons.shouldLog('expiry', `${message} ${daysLeft}`)) this.#logger.warn({}, message);
+  }
+}
+
+function readAll(files: TlsFiles): Pems {
+  const read = (name: keyof TlsFiles): Pems => {
+    const file = files[name];
+    if (file === undefined) return {};
+    try {
+      return { [name]: readPem(file) };
+    } catch (cause) {
+      throw invalid(`tls.${name}: ${messageOf(cause)}`, cause);
+    }
+  };
+  return { ...read('ca'), ...read('cert'), ...read('key') };
+}
+
+/**
+ * Validates the files and returns the local certificate. Throws `INVALID_CONFIG` with a clearer message than OpenSSL's.
+ */
+function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null {
+  if (ca !== undefined) certificateIn(ca, `tls.ca: ${files.ca}`);
+  if (cert === undefined && key === undefined) return null;
+  if (cert === undefined || key === undefined) throw invalid('tls.cert and tls.key must be set together');
+  const certificate = certificateIn(cert, `tls.cert: ${files.cert}`);
+  if (certificate.checkPrivateKey(keyIn(key, `tls.key: ${files.key}`))) return certificate;
+  throw invalid(`tls.key: ${files.key} does not match the certificate in ${files.cert}`);
+}
+
+/** Matches a PEM certificate, even a truncated one. */
+const pemCertificate = /-----BEGIN (?:\w+ )?CERTIFICATE-----[^-]*(?:-----END (?:\w+ )?CERTIFICATE-----)?/g;
+
+const certificatesIn = (pem: Buffer): X509Certificate[] =>
+  (pem.toString('latin1').match(pemCertificate) ?? ['']).map((text) => new X509Certificate(text));
+
+/** The files must have passed `check`. Of several issuers, as after the renewal of a CA, the one that lasts longest counts. */
+function validitiesOf({ ca, cert }: Pems): Validity[] {
+  const chain = cert === undefined ? [] : certificatesIn(cert);
+  const validity = (file: Validity['file'], { validFrom, validTo }: X509Certificate): Validity => ({
+    file,
+    validFromMs: msOf(validFrom),
+    validToMs: msOf(validTo),
+  });
+  const issuers = (ca === undefined ? [] : certificatesIn(ca))
+    .filter((issuer) => issuer.ca && chain.some((certificate) => certificate.checkIssued(issuer)))
+    .map((issuer) => validity('ca', issuer))
+    .toSorted((a, b) => b.validToMs - a.validToMs);
+  return [...chain.slice(0, 1).map((own) => validity('cert', own)), ...issuers.slice(0, 1)];
+}
+
+/** Returns the first certificate, but parses all of them, because OpenSSL silently skips truncated CA certificates. */
+function certificateIn(pem: Buffer, source: string): X509Certificate {
+  try {
+    return certificatesIn(pem)[0] as X509Certificate;
+  } catch (cause) {
+    throw invalid(`${source} contains no PEM certificate, or a truncated one`, cause);
+  }
+}
+
+function keyIn(pem: Buffer, source: string): KeyObject {
+  try {
+    return createPrivateKey(pem);
+  } catch (cause) {
+    throw invalid(`${source} contains no unencrypted PEM private key`, cause);
+  }
+}
+
+function contextOf(pems: Pems): SecureContext {
+  try {
+    return createSecureContext(pems);
+  } catch (cause) {
+    throw invalid(`tls: the certificates cannot be used: ${messageOf(cause)}`, cause);
+  }
+}
+
+// oxlint-disable-next-line no-restricted-globals -- reads a date, and not the time
+const msOf = (date: string): number => Date.parse(date);
+
+const isSame = (a: Buffer | undefined, b: Buffer | undefined): boolean =>
+  a === undefined || b === undefined ? a === b : a.equals(b);
+
+const invalid = (message: string, cause?: unknown): KvraftError =>
+  new KvraftError('INVALID_CONFIG', message, { cause });

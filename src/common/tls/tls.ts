@@ -1,0 +1,156 @@
+import { constants } from 'node:crypto';
+import { isIP, type Server, type ServerOpts, type Socket, type TcpNetConnectOpts } from 'node:net';
+import {
+  checkServerIdentity,
+  connect,
+  createServer,
+  type PeerCertificate,
+  type SecureContextOptions,
+  type Server as TlsServer,
+  type TLSSocket,
+  type TlsOptions,
+} from 'node:tls';
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { guardHandshakes, type Handshakes } from './handshakes.ts';
+import { KeyFiles, type Keys, type Validity } from './key-files.ts';
+import { createMixedServer } from './mixed-server.ts';
+import { explainFault, silenceFaults, tlsFault } from './tls-faults.ts';
+import type { TlsMode, TlsSettings } from './tls-mode.ts';
+import { unbufferedStream } from './unbuffered-tls.ts';
+
+/** Server options. `ALPNProtocols` lists the protocols advertised to clients. */
+export type TlsServerOpts = ServerOpts & Pick<TlsOptions, 'ALPNProtocols'>;
+
+/** Creates TLS sockets and servers with the same options as `node:net`. */
+export class Tls {
+  readonly mode: TlsMode;
+  readonly #files: KeyFiles;
+
+  /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
+  constructor({ mode = 'require', ...files }: TlsSettings, clock: Clock, logger: Logger) {
+    this.mode = mode;
+    this.#files = new KeyFiles(files, clock, logger);
+    if (mode === 'require') return;
+    const peers = mode === 'allow' ? ', and connections to peers are not encrypted' : '';
+    logger.warn(
+      {},
+      `tls.mode is "${mode}": all ports accept plaintext connections, which need no certificate${peers}. ` +
+        'Use this mode only while you switch TLS on or off (see docs/tls.md)',
+    );
+  }
+
+  /** The wall-clock time at which the local certificate expires, or null if there is none. */
+  get expiresAtMs(): number | null {
+    return this.#files.expiresAtMs;
+  }
+
+  get validities(): readonly Validity[] {
+    return this.#files.current().validities;
+  }
+
+  /** Checks the files for changes and logs the result. Other threads read the same files but do not log. */
+  look(): void {
+    this.#files.current();
+  }
+
+  /**
+   * Like `connect` in `node:net`. Data written before the handshake is sent after it, and only if the
+   * server's certificate is trusted and matches the host. For `isUnbuffered`, see `unbuffered-tls.ts`.
+   */
+  connect(options: TcpNetConnectOpts, isUnbuffered = false): Socket {
+    const { host = 'localhost', noDelay, keepAlive, keepAliveInitialDelay } = options;
+    const { context: secureContext } = this.#files.current();
+    const servername = isIP(host) === 0 ? { servername: host } : {};
+    const stream = isUnbuffered ? { socket: unbufferedStream(options, () => socket.emit('connect')) } : {};
+    const socket: TLSSocket = connect({
+      ...options,
+      ...servername,
+      ...stream,
+      secureContext,
+      checkServerIdentity: identityFault,
+    });
+    // Node applies these two options only to plain sockets.
+    socket.once('connect', () => {
+      socket.setNoDelay(noDelay === true);
+      socket.setKeepAlive(keepAlive, keepAliveInitialDelay);
+    });
+    explainFaults(socket);
+    return socket;
+  }
+
+  /**
+   * Creates a server that calls `onSocket` after each successful handshake. Unless the mode is `require`, it
+   * also does so for plaintext connections.
+   */
+  createServer(options: TlsServerOpts, handshakes: Handshakes, onSocket: (socket: Socket) => void): Server {
+    const secure = createServer({ ...options, ...this.#serverOptions(handshakes) });
+    this.#guard(secure, handshakes);
+    // After the guard's listener, which releases the slot of the handshake for the connection to take.
+    secure.on('secureConnection', onSocket);
+    return this.mode === 'require' ? secure : createMixedServer(options, handshakes, secure, onSocket);
+  }
+
+  /** Whether the peer presented a certificate for one of these hosts. */
+  isOneOf(hosts: Iterable<string>, socket: Socket): boolean {
+    const certificate = (socket as TLSSocket).getPeerCertificate();
+    return [...hosts].some((host) => identityFault(host, certificate) === undefined);
+  }
+
+  #serverOptions({ wantsCertificate }: Handshakes): TlsOptions {
+    return {
+      ...contextOptions(this.#files.current()),
+      requestCert: wantsCertificate,
+      rejectUnauthorized: wantsCertificate,
+    };
+  }
+
+  #guard(server: TlsServer, handshakes: Handshakes): void {
+    let keys = this.#files.current();
+    server.prependListener('connection', () => {
+      const current = this.#files.current();
+      if (current === keys) return;
+      keys = current;
+      server.setSecureContext(contextOptions(keys));
+    });
+    guardHandshakes(server, handshakes);
+  }
+}
+
+/**
+ * Server context options. Session resumption is disabled because it skips the check of a certificate that may
+ * have expired since.
+ */
+const contextOptions = ({ pems }: Keys): SecureContextOptions => ({
+  ...pems,
+  secureOptions: constants.SSL_OP_NO_TICKET,
+});
+
+/**
+ * Checks a certificate against a host, using only its subjectAltName. Node would fall back to the subject,
+ * which would let a client that is named after its machine impersonate the server there.
+ */
+const identityFault = (host: string, certificate: PeerCertificate): Error | undefined =>
+  checkServerIdentity(host, { ...certificate, subject: {} });
+
+/**
+ * Replaces OpenSSL's messages in the socket's errors with ones that say what to do. A server that rejects the
+ * client certificate closes the connection after the client has finished its handshake, so that case is
+ * turned into an error too.
+ */
+function explainFaults(socket: TLSSocket): void {
+  let silence = '';
+  let hasFailed = false;
+  socket.once('connect', () => (silence = silenceFaults.handshake));
+  socket.once('secureConnect', () => (silence = silenceFaults.secured));
+  socket.once('end', () => {
+    if (socket.bytesRead === 0 && !socket.writableEnded && !hasFailed)
+      socket.destroy(new Error('end of stream'));
+  });
+  socket.once('error', (error) => {
+    hasFailed = true;
+    const isSilent = tlsFault(error) === null && silence !== '' && socket.bytesRead === 0;
+    explainFault(error);
+    if (isSilent) error.message = `${silence} (${error.message})`;
+  });
+}

@@ -1,0 +1,164 @@
+/** Sends the LogPort requests of `requests.ts`, for the command line and for servers. */
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { askAdmin } from '../../replication/net/admin-client.ts';
+import { isRefusedByMachine, type Address } from '../../replication/net/tcp-sockets.ts';
+import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
+import type { Survivor } from '../recovery/survivor.ts';
+import type { ServerStatus, StatusRow } from '../status/status.ts';
+
+const ASK_MS_MAX = 2_000;
+const ASK_EVERY_MS = 100;
+/** The timeout of a membership change: long enough for an election, or for a server to finish starting. */
+const CHANGE_MS_MAX = 5_000;
+
+/** Sends a request to one member. Rejects as `askAdmin` does. */
+export type Ask = (message: object) => Promise<unknown>;
+
+export const askAt =
+  (address: Address): Ask =>
+  (message) =>
+    askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, message);
+
+/** Whether a response has this field. An older server answers an unknown request with its status, which does not. */
+const has = (response: unknown, field: string): boolean => field in Object(response);
+
+const pause = (): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ASK_EVERY_MS, resolve));
+
+/** The status of a server or a monitor. Never rejects. */
+export async function statusRow<Status = ServerStatus>(id: number, ask: Ask): Promise<StatusRow<Status>> {
+  try {
+    const status = await ask({ ask: 'status' });
+    return status === null ? { id, up: false } : { ...(status as Status), up: true };
+  } catch (error) {
+    const { cause } = error as Error;
+    // A refused connection needs no explanation: the process is not running.
+    const isGone = cause instanceof Error && isRefusedByMachine(cause);
+    return { id, up: false, ...(!isGone && { reason: messageOf(error) }) };
+  }
+}
+
+const responsesOf = (members: readonly Address[], message: object): Promise<unknown[]> =>
+  Promise.all(members.map((address) => askAt(address)(message).catch(() => null)));
+
+/** The status of each member that responds and has opened its data. */
+export const statusesOf = async <Status>(members: readonly Address[]): Promise<Status[]> =>
+  (await responsesOf(members, { ask: 'status' })).filter((status) => status !== null) as Status[];
+
+/** Whether at least one of these members can reach a quorum. */
+export const majorityServes = async (members: readonly Address[]): Promise<boolean> =>
+  (await responsesOf(members, { ask: 'serving' })).includes(true);
+
+/** Describes the data of each server that responds and runs version 0.4.0 or later. */
+export const survivorsOf = async (servers: readonly Address[]): Promise<Survivor[]> =>
+  (await responsesOf(servers, { ask: 'survivor' })).filter((each) => has(each, 'firstView')) as Survivor[];
+
+export interface ServerResponse<T> {
+  readonly server: number;
+  readonly answer: T;
+}
+
+/** A server whose part of a response is missing. */
+export interface Silent {
+  readonly server: number;
+  /** The reason, worded to complete a sentence that starts with the server's name. */
+  readonly why: string;
+}
+
+/** Sends a request to all servers. A response that lacks `field` comes from an older version. */
+export async function askAll<T>(
+  servers: readonly number[],
+  ask: (server: number) => Promise<unknown>,
+  field: keyof T & string,
+): Promise<{ readonly responses: readonly ServerResponse<T>[]; readonly silent: readonly Silent[] }> {
+  const all = await Promise.all(
+    servers.map(async (server) => ({ server, answer: await ask(server).catch(() => null) })),
+  );
+  const silent = all
+    .filter(({ answer }) => !has(answer, field))
+    .map(({ server, answer }) => {
+      return { server, why: answer === null ? 'does not answer' : 'runs an older version of kvraft' };
+    });
+  return { responses: all.filter(({ answer }) => has(answer, field)) as ServerResponse<T>[], silent };
+}
+
+export interface FinishResponse {
+  readonly leads: boolean;
+  readonly release: number;
+  /** What the upgrade waits for; empty when it is finished. */
+  readonly waiting: string;
+}
+
+/** Repeats `finish-upgrade` until it is finished or the time is up. Returns the leader's last response, or null if there was none. */
+export async function askToFinish(
+  members: readonly Address[],
+  msMax: number,
+): Promise<FinishResponse | null> {
+  const endMs = nodeClock.monotonicMs() + msMax;
+  let last: FinishResponse | null = null;
+  while (last?.waiting !== '' && nodeClock.monotonicMs() < endMs) {
+    const responses = (await responsesOf(members, { ask: 'finish-upgrade' })) as (FinishResponse | null)[];
+    last = responses.find((response) => response?.leads === true) ?? last;
+    if (last?.waiting !== '') await pause();
+  }
+  return last;
+}
+
+/**
+ * Requests a membership change at the LogPorts of these servers. The affected server is asked last, because
+ * it is often down.
+ */
+export const askServers = (
+  change: MemberChange,
+  servers: readonly (Address & { readonly id: number })[],
+): Promise<readonly number[]> =>
+  askLeader(
+    change,
+    servers.toSorted((a, b) => Number(a.id === change.server) - Number(b.id === change.server)).map(askAt),
+  );
+
+/**
+ * Sends a change to each server in turn until the leader has committed or refused it. Returns the remaining voters after a removal.
+ * Rejects with `INVALID_ARGUMENT`, `UNREACHABLE` or `TIMEOUT`.
+ */
+export async function askLeader(change: MemberChange, asks: readonly Ask[]): Promise<readonly number[]> {
+  const { kind, server } = change;
+  const message = kind === 'remove' ? { ask: 'remove', server } : { ask: 'change-members', change };
+  const endMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
+  let reason = '';
+  let mayHappen = false;
+  let silent = 0;
+  for (let turn = 0; nodeClock.monotonicMs() < endMs && silent < asks.length; turn++) {
+    const answer = await attempt(asks[turn % asks.length] as Ask, message);
+    silent = answer === null ? silent + 1 : 0;
+    if (answer?.state === 'removed') return answer.voters;
+    if (answer?.state === 'done') return [];
+    if (answer?.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
+    if (answer?.state === 'not-yet') ({ reason } = answer);
+    // A leader's reason takes precedence, because a removed server, for example, always reports that there is no leader.
+    if (answer?.state === 'no-leader')
+      reason ||= 'the cluster has no leader: a majority of the voters must be running';
+    mayHappen ||= answer?.state === 'begun';
+    await pause();
+  }
+  if (mayHappen) {
+    const message = `the outcome of the change to server ${server} is unknown: repeat the command to find out`;
+    throw new KvraftError('TIMEOUT', message, { outcome: 'unknown' });
+  }
+  if (reason === '') throw new KvraftError('UNREACHABLE', 'no server is responding');
+  const nothingDone = kind === 'remove' ? `server ${server} was not removed` : 'nothing was changed';
+  throw new KvraftError('TIMEOUT', `${nothingDone}: ${reason}`);
+}
+
+/** Returns null if the server did not respond and certainly changed nothing. */
+async function attempt(ask: Ask, message: object): Promise<ChangeAnswer | null> {
+  try {
+    const answer = await ask(message);
+    if (answer === null || has(answer, 'state')) return answer as ChangeAnswer | null;
+    const reason =
+      'a server runs a kvraft version that does not support this change: upgrade all servers first';
+    return { state: 'refused', reason };
+  } catch (error) {
+    return error instanceof KvraftError && error.outcome === 'unknown' ? { state: 'begun' } : null;
+  }
+}

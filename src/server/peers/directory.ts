@@ -1,0 +1,126 @@
+import type { Clock } from '../../base/clock.ts';
+import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import type { Peers } from '../../replication/net/tcp-transport.ts';
+import type { AddressBook } from '../../replication/replica/members/address-book.ts';
+import { monitorAddress, serverAddress } from '../config/addresses.ts';
+import type { ClusterConfig } from '../config/config.ts';
+import { monitorNode } from '../config/monitors.ts';
+import { endpointsOf, serverAt, type NamedServer } from '../config/configured-address.ts';
+import type { KnownAddress } from '../status/status.ts';
+
+export interface DirectoryOptions {
+  readonly config: ClusterConfig;
+  readonly keys: ClusterKeys;
+  readonly clock: Pick<Clock, 'defer'>;
+  /** Null under the primary-backup engine, which takes all addresses from the configuration. */
+  readonly addressBook: AddressBook | null;
+}
+
+/**
+ * The current addresses of all servers, shared by all components of a server. Servers can be added, removed
+ * or moved at any time.
+ */
+export class Directory {
+  readonly #options: DirectoryOptions;
+  #servers: readonly NamedServer[];
+  #isOutdated = false;
+  readonly #watchers: (() => void)[] = [];
+
+  constructor(options: DirectoryOptions) {
+    this.#options = options;
+    this.#servers = this.#read();
+    const { addressBook, clock } = options;
+    if (addressBook === null) return;
+    addressBook.onChange = () => {
+      if (this.#isOutdated) return;
+      this.#isOutdated = true;
+      // Defer the update: changes arrive one at a time, some in the middle of a connection's handshake check.
+      clock.defer(() => {
+        this.#isOutdated = false;
+        this.#servers = this.#read();
+        for (const watcher of this.#watchers) watcher();
+      });
+    };
+  }
+
+  /** The servers with the addresses that clients and the command line use. */
+  get servers(): readonly NamedServer[] {
+    return this.#servers;
+  }
+
+  /** All candidate addresses of the other servers and the monitors, for the transport. */
+  get peers(): Peers {
+    const { config, keys, addressBook } = this.#options;
+    return peersOf(config, keys, addressBook?.addresses);
+  }
+
+  /** The addresses of all servers for status output, including pending additions and moves. */
+  get addresses(): KnownAddress[] {
+    const { addressBook } = this.#options;
+    if (addressBook?.isReplicated === true)
+      return [...addressBook.entries].map(([id, entry]) => ({ id, ...entry }));
+    return this.#servers.map((server) => ({ id: server.id, at: endpointsOf(server) }));
+  }
+
+  /** Whether the addresses come from the replicated state instead of the configuration. */
+  get isReplicated(): boolean {
+    return this.#options.addressBook?.isReplicated === true;
+  }
+
+  /** The LogPort of a server. */
+  addressOf(server: number | null): Address | undefined {
+    const named = this.#servers.find(({ id }) => id === server);
+    return named && serverAddress(named, this.#options.keys);
+  }
+
+  /** One message for each server whose configured address differs from the address that the cluster has recorded. */
+  get differences(): string[] {
+    const { config, addressBook } = this.#options;
+    if (addressBook?.isReplicated !== true) return [];
+    return config.servers.flatMap((configured) => {
+      const server = this.#servers.find(({ id }) => id === configured.id);
+      if (server === undefined) return [];
+      const [known, configuredText] = [server, configured].map(textOf);
+      return known === configuredText
+        ? []
+        : [
+            `config.json has server ${server.id} at ${configuredText}, but the cluster uses its recorded address ${known}`,
+          ];
+    });
+  }
+
+  /** Registers a callback that runs after every change of the addresses. */
+  watch(watcher: () => void): void {
+    this.#watchers.push(watcher);
+  }
+
+  #read(): readonly NamedServer[] {
+    const { config, addressBook } = this.#options;
+    return addressBook === null
+      ? config.servers
+      : [...addressBook.servers].map(([id, endpoints]) => serverAt(id, endpoints));
+  }
+}
+
+/** The transport's peers. `addresses` comes from the replicated state, and defaults to the configuration. */
+export function peersOf(
+  config: ClusterConfig,
+  keys: ClusterKeys,
+  addresses: AddressBook['addresses'] = new Map(
+    config.servers.map((server) => [server.id, [endpointsOf(server)]]),
+  ),
+): Peers {
+  const peers = new Map<number, readonly Address[]>();
+  for (const [server, all] of addresses)
+    peers.set(
+      server,
+      all.map(({ host, logPort }) => serverAddress({ hostname: host, logPort }, keys)),
+    );
+  for (const monitor of config.monitors) peers.set(monitorNode(monitor.id), [monitorAddress(monitor, keys)]);
+  return peers;
+}
+
+const textOf = (server: NamedServer): string => {
+  const { host, logPort, clients } = endpointsOf(server);
+  return `${host} (LogPort ${logPort}, ${clients.join(' ')})`;
+};

@@ -1,0 +1,202 @@
+import type { Logger } from '../../base/logger.ts';
+import { refusedPart } from '../listeners/admission.ts';
+import { HttpHosts } from '../protocols/http/http-hosts.ts';
+import { excessConnectionsMax, HttpListener } from '../protocols/http/http-listener.ts';
+import { LoginCookie } from '../protocols/http/http-login-cookie.ts';
+import { LeaderWatch } from '../listeners/leader-watch.ts';
+import { LazyListener, type Listener } from '../listeners/listener.ts';
+import { memcachedListener } from '../protocols/memcached/memcached-listener.ts';
+import { Redirects } from '../listeners/redirects.ts';
+import type { RequestListenerOptions } from '../listeners/request-connection.ts';
+import { rpcListener } from '../protocols/rpc/rpc-listener.ts';
+import { textListener } from '../protocols/text/text-listener.ts';
+import { ClientThreads } from '../listeners/threads/client-threads.ts';
+import { checkClientThreads, portSharing } from '../listeners/threads/shared-ports.ts';
+import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
+import type { TlsUsage } from '../listeners/tls-usage.ts';
+import { textDialects, type TextDialect } from '../protocols/text/wire/text-dialects.ts';
+import { listenerName, type ListenerConfig, type Protocol } from '../config/listeners.ts';
+import type { ClusterConfig } from '../config/config.ts';
+import { consolePage, labPage } from './web-pages.ts';
+import type { Directory } from '../peers/directory.ts';
+import { adminRoutes } from '../admin/http-routes.ts';
+import { httpPages } from './http-pages.ts';
+import { etcdBackend } from './etcd-backend.ts';
+import type { ListenerContext } from './listener-context.ts';
+import { memcachedFacts } from './memcached-facts.ts';
+import { redisCluster } from './redis-cluster.ts';
+import type { ListenerStatus } from '../status/status.ts';
+
+/** The context passed to the listener factories. */
+interface FactoryContext extends ListenerContext {
+  /** Tracks the leader for all listeners of the server. */
+  readonly watch: LeaderWatch;
+}
+
+type ListenerFactory<P extends Protocol> = (
+  listener: Extract<ListenerConfig, { readonly protocol: P }>,
+  options: RequestListenerOptions,
+  context: FactoryContext,
+) => Listener;
+
+/** The listener factory of each protocol. */
+const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
+  text: ({ dialect: name }, options, context) => {
+    const dialect = textDialects[name];
+    return textListener({ ...options, dialect, redirects: redirectsOf(dialect, context), rpc: context.rpc });
+  },
+  rpc: (_listener, options, { rpc }) => rpcListener(options, rpc),
+  memcached: ({ port }, options, context) =>
+    memcachedListener({ ...options, facts: memcachedFacts(port, context) }),
+  http: (_listener, options, context) => {
+    const { config, directory, replicator } = context;
+    return new HttpListener({
+      ...options,
+      redisValueBytesMax: config.redisValueBytesMax,
+      isDraining: context.isDraining,
+      cookie: new LoginCookie(() => replicator.status().clusterId),
+      hosts: new HttpHosts(() => namesOf(config, directory)),
+      routes: [...httpPages(context), ...adminRoutes(context), ...consolePage(), labPage()],
+    });
+  },
+  etcd: (_listener, options, context) => {
+    const hosts = new HttpHosts(() => namesOf(context.config, context.directory));
+    return new LazyListener(async () => {
+      const [{ etcdListener }, { GrpcCounts }, { etcdPages }] = await Promise.all([
+        import('../protocols/etcd/etcd-listener.ts'),
+        import('../protocols/etcd/grpc/grpc-counts.ts'),
+        import('./etcd-pages.ts'),
+      ]);
+      const counts = new GrpcCounts();
+      const served = { backend: etcdBackend(context), counts, pages: etcdPages(context, counts), hosts };
+      return etcdListener({ ...options, ...served });
+    });
+  },
+  redis: redisListener,
+  sentinel: redisListener,
+};
+
+function redisListener(
+  listener: ListenerConfig,
+  options: RequestListenerOptions,
+  context: FactoryContext,
+): Listener {
+  return new LazyListener(async () => {
+    const { RedisListener } = await import('../protocols/redis/redis-listener.ts');
+    const valueBytesMax = context.config.redisValueBytesMax;
+    return new RedisListener({ ...options, valueBytesMax, cluster: redisCluster(listener, context) });
+  });
+}
+
+/** The host names that clients may use for the servers. */
+const namesOf = ({ httpHosts }: ClusterConfig, { servers }: Directory): string[] => [
+  ...servers.map(({ hostname }) => hostname),
+  ...httpHosts,
+];
+
+/**
+ * Builds the redirects for a dialect that has them. Each points to the server's port for the same dialect, or
+ * else to its ClientPort.
+ */
+function redirectsOf(dialect: TextDialect, { directory, own, watch }: FactoryContext): Redirects | null {
+  const { redirect } = dialect;
+  if (redirect === null) return null;
+  const linesOf = (): Map<number, string> =>
+    new Map(
+      directory.servers.map(({ id, hostname: host, clientPort, listeners }) => {
+        const same = listeners.find((listener) => listenerName(listener) === dialect.name);
+        return [id, redirect({ id, host, port: same?.port ?? clientPort })];
+      }),
+    );
+  const redirects = new Redirects({ watch, ownId: own.id, lines: linesOf() });
+  directory.watch(() => (redirects.lines = linesOf()));
+  return redirects;
+}
+
+/** All listeners of one server, with shared admission control. */
+export class Listeners {
+  readonly #logger: Logger;
+  readonly #acceptor: TlsAcceptor | null;
+  readonly #threads: ClientThreads | null;
+  #stopped: Promise<unknown> | null = null;
+  readonly #listeners: readonly { readonly config: ListenerConfig; readonly listener: Listener }[];
+
+  constructor(context: ListenerContext) {
+    this.#logger = context.logger;
+    const { config, clock, logger, admission, replicator, tls } = context;
+    const wantsCertificate = config.tls?.clientCertAuth === true;
+    const acceptor = tls && new TlsAcceptor({ tls, clock, logger, admission, wantsCertificate });
+    this.#acceptor = acceptor;
+    const count = config.clientThreads;
+    const sharing = portSharing();
+    checkClientThreads(count, sharing);
+    const setup = { tls: config.tls, wantsCertificate };
+    const socketsMax = Math.floor(admission.connectionsMax * (1 + refusedPart)) + excessConnectionsMax;
+    const threads =
+      count === 0 ? null : new ClientThreads({ count, sharing, socketsMax, clock, logger, acceptor, setup });
+    this.#threads = threads;
+    const watch = new LeaderWatch({
+      clock,
+      leader: () => replicator.leaderServer(),
+      isVain: () => replicator.isRefusing,
+    });
+    const { keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
+    const shared = {
+      ...{
+        service: context.service,
+        clock,
+        logger,
+        admission,
+        host: context.own.bind,
+        tls: acceptor,
+        threads,
+      },
+      ...{ keyBytesMax, valueBytesMax, requestTimeoutMs },
+    };
+    this.#listeners = context.own.listeners.map((config) => {
+      const make = factories[config.protocol] as ListenerFactory<Protocol>;
+      return { config, listener: make(config, { ...shared, port: config.port }, { ...context, watch }) };
+    });
+  }
+
+  /** Resolves once all ports accept connections. Rejects with `INVALID_CONFIG` if a port cannot be bound. */
+  async start(): Promise<void> {
+    for (const { config, listener } of this.#listeners) {
+      await listener.start();
+      this.#logger.debug({ port: listener.port }, `listening for ${listenerName(config)}`);
+    }
+    await this.#threads?.share();
+  }
+
+  /**
+   * Makes the etcd ports of a removed server look closed. A removed etcd member exits, so its clients send a share of
+   * their requests to every server that accepts connections, and keep their watches there.
+   */
+  setRemoved(isRemoved: boolean): void {
+    for (const { config, listener } of this.#listeners)
+      if (config.protocol === 'etcd') listener.suspend?.(isRemoved);
+  }
+
+  /** Stops all listeners. Safe to call more than once. */
+  stop(): Promise<unknown> {
+    this.#acceptor?.close();
+    this.#stopped ??= Promise.all(
+      this.#listeners.map(({ listener }) => new Promise<void>((resolve) => listener.stop(resolve))),
+    ).then(() => this.#threads?.stop());
+    return this.#stopped;
+  }
+
+  /** Null unless the ports accept both TLS and plaintext. */
+  get tlsUsage(): TlsUsage | null {
+    return this.#acceptor?.usage ?? null;
+  }
+
+  /** The status of each listener, in configuration order. */
+  status(): ListenerStatus[] {
+    return this.#listeners.map(({ config, listener }) => ({
+      name: listenerName(config),
+      port: config.port,
+      connections: listener.connections,
+    }));
+  }
+}

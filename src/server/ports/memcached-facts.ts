@@ -1,0 +1,61 @@
+import type { MemcachedFacts } from '../protocols/memcached/memcached-stats.ts';
+import { memcachedVersion } from '../protocols/memcached/wire/memcached-requests.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import type { Admission } from '../listeners/admission.ts';
+import type { ClusterConfig } from '../config/config.ts';
+
+const MS_PER_S = 1_000;
+const US_PER_S = 1_000_000;
+
+/** Formats CPU time as memcached does: seconds with six decimals. */
+const seconds = (us: number): string => (us / US_PER_S).toFixed(6);
+
+interface FactsContext {
+  readonly config: ClusterConfig;
+  readonly clock: Clock;
+  readonly admission: Admission;
+  readonly machine: KvStateMachine;
+}
+
+/** The server statistics that the memcached `stats` command reports, under memcached's names. */
+export function memcachedFacts(port: number, context: FactsContext): MemcachedFacts {
+  const { config, clock, admission, machine } = context;
+  const startedMs = clock.monotonicMs();
+  return {
+    items: () => machine.keyCount,
+    general() {
+      const { userCPUTime, systemCPUTime } = process.resourceUsage();
+      return [
+        ['pid', process.pid],
+        ['uptime', Math.floor((clock.monotonicMs() - startedMs) / MS_PER_S)],
+        ['time', Math.floor(clock.wallMs() / MS_PER_S)],
+        ['version', memcachedVersion],
+        ['implementation', 'kvraft'],
+        ['pointer_size', 64],
+        ['rusage_user', seconds(userCPUTime)],
+        ['rusage_system', seconds(systemCPUTime)],
+        ['max_connections', admission.connectionsMax],
+        ['curr_connections', admission.connections],
+        ['limit_maxbytes', 0],
+        ['accepting_conns', 1],
+        ['threads', 1],
+      ];
+    },
+    settings: () => [
+      ['maxbytes', 0],
+      ['maxconns', admission.connectionsMax],
+      ['tcpport', port],
+      ['udpport', 0],
+      ['inter', 'NULL'],
+      ['verbosity', 0],
+      ['evictions', 'off'],
+      ['cas_enabled', 'yes'],
+      ['item_size_max', config.valueBytesMax],
+      ['maxconns_fast', 'yes'],
+      ['flush_enabled', 'yes'],
+      ['dump_enabled', 'yes'],
+      ['shutdown_command', 'no'],
+    ],
+  };
+}

@@ -1,0 +1,56 @@
+/** Opens a damaged server as a new member, exactly as `--rebuild` does, once the others do not need its data. */
+import { isDamage } from '../../common/damage.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { Identity } from '../../replication/replica/members/identity.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { serverDirectory } from '../config/config.ts';
+import { openServer, type OpenServer, type OpenSetup } from './server.ts';
+import { findObstacle, RETRY_MS, type FoundDamage } from '../integrity/integrity.ts';
+
+/** How many election timeouts a server that cannot start waits for the others, which may be starting too. */
+const WAIT_TIMEOUTS = 60;
+
+/** Like `openServer`, but repairs damage that prevents the start. If that is unsafe, it throws and leaves the data in place. */
+export async function openOrRepair(setup: OpenSetup): Promise<OpenServer> {
+  try {
+    return await openServer(setup);
+  } catch (error) {
+    if (!isDamage(error) || setup.config.servers.length === 1) throw error;
+    setup.logger.error({}, `the data of this server is damaged: ${error.message}`);
+    return repairAtStart(setup, error);
+  }
+}
+
+/** Repairs a server that was stopped for it. If the others have lost their quorum meanwhile, it returns with its old data. */
+export async function repairStopped(setup: OpenSetup, damage: FoundDamage): Promise<OpenServer> {
+  const rebuilt = await rebuild(setup, damage.error);
+  return typeof rebuilt === 'string'
+    ? openOrRepair({ ...setup, rebuild: false, knownDamage: damage })
+    : rebuilt;
+}
+
+async function repairAtStart(setup: OpenSetup, damage: KvraftError): Promise<OpenServer> {
+  const { config, serverId } = setup;
+  const identity = Identity.peek(nodeVfs, serverDirectory(config, serverId));
+  const endMs = nodeClock.monotonicMs() + WAIT_TIMEOUTS * config.replica.electionTimeoutMs;
+  for (;;) {
+    const result = (await findObstacle(setup, identity)) || (await rebuild(setup, damage));
+    if (typeof result !== 'string') return result;
+    if (nodeClock.monotonicMs() >= endMs) {
+      const message = `${damage.message} (this server keeps its files and cannot repair itself: ${result})`;
+      throw new KvraftError(damage.code, message, { cause: damage });
+    }
+    await new Promise<void>((resolve) => nodeClock.setTimer(RETRY_MS, resolve));
+  }
+}
+
+/** Returns the reason if the rebuild was refused, which changes nothing. */
+async function rebuild(setup: OpenSetup, damage: KvraftError): Promise<OpenServer | string> {
+  try {
+    return await openServer({ ...setup, rebuild: true, repairs: damage.message, knownDamage: undefined });
+  } catch (error) {
+    if (error instanceof KvraftError && error.code === 'UNREACHABLE') return error.message;
+    throw error;
+  }
+}

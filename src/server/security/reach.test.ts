@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '../../base/logger.ts';
+import { ManualClock } from '#test/support/replication/net/transport.js';
+import type { ReadOutcome } from '../../replication/replica/replicator.ts';
+import { parseConfig } from '../config/config.ts';
+import { describeReach, logReach, serverPortWarnings, type Reach } from './reach.ts';
+
+const SECRET = 'x'.repeat(32);
+const tls = { cert: 'a.pem', key: 'a.key', ca: 'ca.pem' };
+
+function reachOf(fields: object, hasUsers = false, Hostname = '10.0.0.1'): Reach {
+  const server = { Id: 0, Hostname, ClientPort: 8000, LogPort: 9000, HttpPort: 8100 };
+  const { servers, ...config } = parseConfig(JSON.stringify({ servers: [server], ...fields }), 'config.json');
+  return { ...config, ...servers[0]!, hasUsers };
+}
+
+test('one log line describes who can connect to a server, how, and with what access', () => {
+  const lines: [Reach, string][] = [
+    [
+      reachOf({}),
+      'reachable from any machine: port 9000 for servers without authentication; kvraft:8000 http:8100 for clients, which connect without TLS and can read and write all keys',
+    ],
+    [
+      reachOf({ clusterSecret: SECRET, bind: 'localhost' }, true),
+      'reachable from this machine only: port 9000 for servers with the cluster secret; kvraft:8000 http:8100 for clients, which connect without TLS and must authenticate',
+    ],
+    [
+      reachOf({ tls: { ...tls, clientCertAuth: true }, clusterSecret: SECRET, bind: '10.0.0.1' }),
+      'reachable at 10.0.0.1: port 9000 for servers with a certificate and with the cluster secret; kvraft:8000 http:8100 for clients, which connect with mutual TLS and can read and write all keys',
+    ],
+  ];
+  for (const [reach, line] of lines) assert.equal(describeReach(reach), line);
+});
+
+test('an unauthenticated peer port causes a warning unless it is bound to loopback', () => {
+  const open = /any process that can reach port 9000 can act as a server .* clusterSecretFile/;
+  assert.match(serverPortWarnings(reachOf({})).join(), open);
+  assert.match(serverPortWarnings(reachOf({ bind: '*' }, true, 'localhost')).join(), open);
+  const notYet = reachOf({ clusterSecret: SECRET, clusterSecretRequired: false });
+  assert.match(serverPortWarnings(notYet).join(), /until "clusterSecretRequired": false is removed/);
+  const closed = [{ clusterSecret: SECRET }, { tls }, { bind: 'localhost' }, { bind: '127.0.0.1' }];
+  for (const fields of closed) assert.deepEqual(serverPortWarnings(reachOf(fields)), []);
+  assert.deepEqual(serverPortWarnings(reachOf({}, false, 'localhost')), []);
+});
+
+test('a server logs whether clients must authenticate only when it has caught up', () => {
+  const clock = new ManualClock();
+  const lines: string[] = [];
+  const note = (_: object, message: string): void => void lines.push(message);
+  const barriers: ((outcome: ReadOutcome) => void)[] = [];
+  let leader: number | null = null;
+  let hasUsers = false;
+  logReach({
+    replica: {
+      leaderServer: () => leader,
+      readBarrier: (_deadlineMs, done) => void barriers.push(done),
+      status: () => ({ commitIndex: 1, lastApplied: 1 }),
+    },
+    isBlank: false,
+    clock,
+    logger: { ...silentLogger, info: note, warn: note },
+    reach: () => ({ ...reachOf({ clusterSecret: SECRET }, hasUsers), isOpenByDefault: true }),
+    warnings: () => [],
+  });
+  clock.advance(1_000);
+  leader = 1;
+  clock.advance(1_000);
+  barriers.pop()?.({ ok: false } as ReadOutcome);
+  clock.advance(1_000);
+  assert.equal(lines.length, 0);
+  hasUsers = true;
+  barriers.pop()?.({ ok: true } as ReadOutcome);
+  assert.match(lines.join('\n'), /^reachable .* must authenticate$/);
+});
+
+test('certificates do not count as protection while plaintext is accepted', () => {
+  for (const mode of ['allow', 'prefer']) {
+    const reach = reachOf({ tls: { ...tls, clientCertAuth: true, mode } });
+    assert.match(
+      describeReach(reach),
+      /servers without authentication; .* with mutual TLS or without TLS and/,
+    );
+    assert.deepEqual(serverPortWarnings(reach), serverPortWarnings(reachOf({})));
+  }
+});

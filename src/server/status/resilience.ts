@@ -1,0 +1,61 @@
+import type { StatusRow } from './status.ts';
+
+type Up = Extract<StatusRow, { readonly up: true }>;
+
+/** The quorum size for this number of voters. */
+export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1;
+
+/** Describes the fault tolerance of a cluster with this number of voters, all of them up. */
+export function describeTolerance(voters: number): string {
+  const votes = voters === 1 ? '1 voter' : `${voters} voters`;
+  return `the cluster has ${votes} and ${mayFail(voters - majorityOf(voters))}`;
+}
+
+const mayFail = (count: number): string =>
+  count === 0 ? 'tolerates no failure' : count === 1 ? 'tolerates 1 failure' : `tolerates ${count} failures`;
+
+/** The servers that are up, most up-to-date first. */
+export const newestFirst = (servers: readonly StatusRow[]): readonly Up[] =>
+  servers.filter((server) => server.up).toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex);
+
+/**
+ * Whether a server runs without the data that it had in this cluster, because its data directory was lost or
+ * replaced. The other servers reject it, and it cannot vote until it is rebuilt.
+ */
+export function isEmptied(server: StatusRow, servers: readonly StatusRow[]): boolean {
+  const [newest] = newestFirst(servers);
+  const isOfNone = server.up && server.clusterId === '' && server.voters.includes(server.id);
+  return isOfNone && newest !== undefined && newest.clusterId !== '';
+}
+
+/** The voters that are up and have their data. */
+export function votersNow(servers: readonly StatusRow[]): readonly number[] {
+  const [newest] = newestFirst(servers);
+  const able = servers.filter((server) => server.up && !isEmptied(server, servers)).map(({ id }) => id);
+  return newest?.voters.filter((id) => able.includes(id)) ?? [];
+}
+
+/** Describes the remaining fault tolerance when only `running` of the voters are available. */
+export function describeToleranceWith(running: number, voters: number): string {
+  if (running === voters) return describeTolerance(running);
+  const spare = running - majorityOf(voters);
+  const answering = `${running} of ${voters} voters ${running === 1 ? 'is' : 'are'} up`;
+  if (spare >= 0) return `${answering}, so the cluster ${mayFail(spare)}`;
+  return `${answering}, but a quorum needs ${majorityOf(voters)}: writes fail, and only stale reads work`;
+}
+
+/** Describes the current fault tolerance of the cluster. */
+export function describeCurrentTolerance(
+  servers: readonly StatusRow[],
+  engine: 'raft' | 'primary-backup',
+): string {
+  const [newest] = newestFirst(servers);
+  if (newest === undefined) return 'no server is responding';
+  const running = votersNow(servers).length;
+  if (engine === 'primary-backup') {
+    return running === 2
+      ? 'the primary and the backup have all data, so the cluster tolerates 1 failure'
+      : 'only the primary has all data, so the cluster tolerates no failure';
+  }
+  return describeToleranceWith(running, newest.voters.length);
+}

@@ -1,0 +1,259 @@
+import { databasePrefix } from '../../api/redis/request.ts';
+import type { Alarm } from '../../api/access-change.ts';
+import type { ConnectionUsage } from '../listeners/tls-usage.ts';
+import type { ServerEntry } from '../../replication/replica/envelope.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import type { Principal } from '../service/access/principal.ts';
+import type { RecentRefusal } from '../service/refusals.ts';
+import type { SpaceLevel } from '../../common/state-machine.ts';
+import type { Validity } from '../../common/tls/key-files.ts';
+import type { BackupSchedule } from '../../state/backup/restore.ts';
+import type { TlsMode } from '../../common/tls/tls-mode.ts';
+
+/** The lag, in log entries, that is still normal in a cluster under load. */
+export const LAG_USUAL = 10_000;
+
+/** The status of one client port. */
+export interface ListenerStatus {
+  /** The listener's name as in `listen`: the dialect for the text protocol, otherwise the protocol. */
+  readonly name: string;
+  readonly port: number;
+  readonly connections: number;
+}
+
+export interface TlsStatus {
+  readonly mode: TlsMode;
+  /** Absent before version 0.4.0. */
+  readonly certificates?: readonly Validity[];
+  /** Present while the client ports accept both TLS and plaintext. */
+  readonly clients?: Readonly<Record<'tls' | 'plaintext', ConnectionUsage>>;
+}
+
+/** What a server knows about damage to its data (see docs/operations.md). Times are Unix times in milliseconds. */
+export interface IntegrityStatus {
+  /** The damage that awaits repair, or empty. */
+  readonly damage: string;
+  /** Whether the server refuses requests because of the damage. */
+  readonly isQuarantined: boolean;
+  /** Why the server cannot repair itself yet, or empty. */
+  readonly repairObstacle: string;
+  readonly lastRepair: { readonly at: number; readonly damage: string } | null;
+  /** When a scrub last verified all files, or null if none has since the server started. */
+  readonly lastScrubAt: number | null;
+  readonly scrubbedBytes: number;
+  /** The last index at which a majority of the servers had this server's state hash. */
+  readonly confirmedIndex: number;
+  /** An index at which another server has a different state hash and no majority agrees, or null. */
+  readonly disputedIndex: number | null;
+}
+
+/** A limit of a storage quota that is more than 90% used. The prefix has one character per byte. */
+export interface NearlyUsedQuota {
+  readonly prefix: string;
+  readonly unit: 'keys' | 'bytes';
+  readonly used: number;
+  readonly limit: number;
+}
+
+/** A server's current address and the target of its pending addition or move. */
+export interface KnownAddress extends ServerEntry {
+  readonly id: number;
+}
+
+/** The status that a server reports. Indexes refer to log entries, and ids are those in the configuration. */
+export interface ServerStatus {
+  readonly id: number;
+  readonly role: string;
+  readonly term: number;
+  /** Null while no leader is known. */
+  readonly leaderId: number | null;
+  readonly commitIndex: number;
+  readonly lastApplied: number;
+  readonly keys: number;
+  readonly pid: number;
+  readonly clusterId: string;
+  /** The clusters that this one has replaced through `kvraft recover`, oldest first. Absent if there are none. */
+  readonly formerClusterIds?: readonly string[];
+  /** A digest of the state at `lastApplied`. Servers with the same `lastApplied` have the same digest. */
+  readonly stateHash: string;
+  readonly voters: readonly number[];
+  readonly learners: readonly number[];
+  /** The ids of all members, including earlier incarnations of rebuilt servers: 65536 × generation + server id. */
+  readonly members: readonly number[];
+  readonly version: number;
+  readonly logBytes: number;
+  readonly walBytesOnDisk: number;
+  readonly unflushedBytes: number;
+  /** The number of client connections on all listeners. */
+  readonly connections: number;
+  /** The number of sessions in the whole cluster, held by typed clients and by servers. */
+  readonly sessions: number;
+  readonly listeners: readonly ListenerStatus[];
+  readonly rssBytes: number;
+  /** Free space on the data disk, or null if the system does not report it. Absent before version 0.2.0. */
+  readonly diskFreeBytes?: number | null;
+  /** How the free space compares with the server's reserve (see docs/operations.md). Absent before version 0.4.0. */
+  readonly diskSpace?: SpaceLevel;
+  /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */
+  readonly refusesNewData?: boolean;
+  /** The alarms that etcd clients have activated. Absent before version 0.4.0. */
+  readonly alarms?: readonly Alarm[];
+  /** The limits that requests to this server have exceeded in the last ten minutes. Absent before version 0.4.0. */
+  readonly recentRefusals?: readonly RecentRefusal[];
+  /** Absent before version 0.4.0. */
+  readonly integrity?: IntegrityStatus;
+  /** Absent before version 0.4.0. */
+  readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
+  /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
+  readonly importedDatabases?: readonly number[];
+  /** Why the server refuses clients until authentication is enabled, or empty. Absent before version 0.4.0. */
+  readonly closed?: string;
+  readonly uptimeMs: number;
+  /**
+   * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.
+   */
+  readonly refusal: string;
+  /** What must happen before this server can serve, or before the next view can start. Empty if nothing is blocking. */
+  readonly waiting: string;
+  /** The kvraft version that the server runs. Absent before version 0.2.0. */
+  readonly program?: string;
+  /** The cluster version, as applied by this server (see docs/operations.md). Absent means 1. */
+  readonly release?: number;
+  /**
+   * What the cluster is waiting for before it upgrades to the newest release that this server supports. Empty
+   * once it has.
+   */
+  readonly upgrade?: string;
+  /** Whether records of an earlier release are still being migrated to the current format. */
+  readonly migrating?: boolean;
+  /**
+   * How far this server's wall clock is ahead of the cluster's clock; negative if it is behind. Null while that is unknown, as without
+   * a leader. Absent before version 0.4.0.
+   */
+  readonly clockSkewMs?: number | null;
+  /** When the cluster's last backup was taken, as Unix time in milliseconds, or null. Absent before version 0.3.0. */
+  readonly lastBackupAt?: number | null;
+  /** See `backupLagMs`. Absent before version 0.4.0. */
+  readonly backupLagMs?: number | null;
+  /** The last backup that `kvraft backup --every` has taken, or null. Absent before version 0.4.0. */
+  readonly backupSchedule?: BackupSchedule | null;
+  /** The addresses of all servers, as known to this server. */
+  readonly places?: readonly KnownAddress[];
+  /** True if all servers use the replicated addresses; false if each uses its own configuration. */
+  readonly arePlacesReplicated?: boolean;
+  /** One message for each server whose address in this server's configuration differs from the cluster's record. */
+  readonly differences?: readonly string[];
+  /** True in a terminating Kubernetes pod that still serves. Otherwise absent. */
+  readonly isDraining?: boolean;
+  /** Absent without TLS, and before version 0.3.0. */
+  readonly tls?: TlsStatus;
+}
+
+/** The time since the last moment that the continuous backup has confirmed as restorable, or else since its start. Null without one. */
+export const backupLagMs = (
+  { archived, epochMs }: Pick<KvStateMachine, 'archived' | 'epochMs'>,
+  logTimeMs: number,
+): number | null =>
+  archived === null
+    ? null
+    : Math.max(0, logTimeMs + (epochMs ?? 0) - (archived.timeMs || archived.startedMs));
+
+/** A scheduled backup can be late by its interval, within these bounds, because it takes time and may be retried. */
+const BACKUP_DELAY_MS_MIN = 120_000;
+const BACKUP_DELAY_MS_MAX = 2 * 3_600_000;
+
+/** The wall-clock time after which the next scheduled backup is overdue. */
+export const backupDueAt = ({ takenAtMs, everyMs }: BackupSchedule): number =>
+  takenAtMs + everyMs + Math.min(Math.max(everyMs, BACKUP_DELAY_MS_MIN), BACKUP_DELAY_MS_MAX);
+
+/** The threshold of the alert in deploy/alerts.yaml. */
+const QUOTA_SHARE_MAX = 0.9;
+
+export const nearlyUsedQuotas = ({ quotas }: Pick<KvStateMachine, 'quotas'>): NearlyUsedQuota[] =>
+  [...quotas].flatMap(({ prefix, limits, used }) =>
+    (['keys', 'bytes'] as const).flatMap((unit) => {
+      const limit = limits[unit] ?? Infinity;
+      return used[unit] > QUOTA_SHARE_MAX * limit ? { prefix, unit, used: used[unit], limit } : [];
+    }),
+  );
+
+/** A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down. */
+export type StatusRow<Status = ServerStatus> =
+  | { readonly id: number; readonly up: false; readonly reason?: string }
+  | ({ readonly up: true } & Status);
+
+/** Describes why a member returned no status. `what` is `server` or `monitor`. */
+export function absenceOf(
+  what: string,
+  row: { readonly id: number; readonly reason?: string; readonly refused?: true },
+): string {
+  const state = row.refused ? 'refused the connection' : 'is not responding';
+  return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
+}
+
+/**
+ * Only administrators see the addresses of clients and the state hash. Comparing the hash before and after a write lets a user
+ * test guesses of any key and value. The description of damage can name a key. Other users see only the quotas and databases
+ * of keys that they can read.
+ */
+export const visibleStatus = <S extends ServerStatus>(
+  status: S,
+  { enforcedPermissions: permissions }: Pick<Principal, 'enforcedPermissions'>,
+): S =>
+  permissions === null || permissions.mayAll('manage')
+    ? status
+    : {
+        ...status,
+        stateHash: '',
+        ...(status.tls && { tls: withoutClients(status.tls) }),
+        ...(status.nearlyUsedQuotas && {
+          nearlyUsedQuotas: status.nearlyUsedQuotas.filter(({ prefix }) => permissions.mayReadSome(prefix)),
+        }),
+        ...(status.importedDatabases && {
+          importedDatabases: status.importedDatabases.filter((index) =>
+            permissions.mayReadSome(databasePrefix(index)),
+          ),
+        }),
+        ...(status.integrity && { integrity: withoutDetails(status.integrity) }),
+      };
+
+const withoutClients = ({ mode, certificates = [] }: TlsStatus): TlsStatus => ({ mode, certificates });
+
+const HIDDEN_DAMAGE = 'only administrators see the details';
+
+const withoutDetails = (integrity: IntegrityStatus): IntegrityStatus => ({
+  ...integrity,
+  damage: integrity.damage && HIDDEN_DAMAGE,
+  lastRepair: integrity.lastRepair && { ...integrity.lastRepair, damage: HIDDEN_DAMAGE },
+});
+
+/** The status that a monitor reports. Ids are those in the configuration. */
+export interface MonitorStatus {
+  readonly id: number;
+  /** The monitor's role in the Raft group of the monitors. */
+  readonly role: string;
+  readonly term: number;
+  readonly leaderId: number | null;
+  readonly commitIndex: number;
+  readonly clusterId: string;
+  /**
+   * The ids of all members, including earlier incarnations of rebuilt monitors: 65536 × generation + 64000 +
+   * monitor id.
+   */
+  readonly members: readonly number[];
+  /** The number of the current view, 0 before the first. */
+  readonly view: number;
+  readonly primary: number | null;
+  readonly backup: number | null;
+  readonly acknowledged: boolean;
+  readonly inSync: boolean;
+  /** Why the next view cannot start, as known to the leading monitor. Empty if nothing is blocking. */
+  readonly waiting: string;
+  readonly pid: number;
+  readonly uptimeMs: number;
+  /** As in `ServerStatus`. The monitors upgrade their group independently of the servers. */
+  readonly program?: string;
+  readonly release?: number;
+  readonly upgrade?: string;
+  readonly tls?: TlsStatus;
+}
