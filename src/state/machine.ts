@@ -6,6 +6,7 @@ import type { ClockReading, Outage, StateMachine } from '../common/state-machine
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
+import { ChangeFeed, type ChangeListener } from './change-feed.ts';
 import { decodeCommand, encodeCommand, SERVER, type Command, type ManagingCommand } from './commands.ts';
 import { describeCommand } from './describe.ts';
 import type { HistoryLimits } from './history/history.ts';
@@ -84,6 +85,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     | 'onException'
   >;
   readonly pubsub: PubSubView;
+  /** Reads keys as encoded records (`keys/records.ts`), without the policy of a server. */
+  readonly records: Pick<KeySpace, 'stored' | 'storedIn' | 'visible' | 'visibleIn'>;
   readonly revisions: Revisions;
   /** The disk space of the history and the value files. */
   readonly space: FileSpace;
@@ -101,6 +104,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.quotas = parts.quotas;
     this.alarms = parts.alarms;
     this.redis = parts.redisExecutor;
+    this.records = parts.keys;
     this.revisions = new Revisions(parts.past, this);
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
     this.space = parts.space;
@@ -131,6 +135,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.redis.observer = observer;
   }
 
+  /** Opens the only change feed, for the keys with this prefix. Call this after `load`. */
+  openChangeFeed(prefix: string, listener: ChangeListener): ChangeFeed {
+    return new ChangeFeed(this.#parts, prefix, listener);
+  }
+
   upgrade(release: number, stampMs: number): void {
     const gains = (feature: Feature): boolean =>
       !supports(this.#release, feature) && supports(release, feature);
@@ -154,8 +163,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     recoverState(this.#parts, version, stampMs);
   }
 
-  /** Direct access to the stored data, for a replay outside the cluster. */
-  get internals(): Pick<Parts, 'storage' | 'keys' | 'leases' | 'redis' | 'restore'> {
+  /** Direct access to the storage and the caches, only for tests. */
+  get internals(): Pick<Parts, 'storage' | 'redis'> {
     return this.#parts;
   }
 
@@ -187,6 +196,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** True while a backup is only partly restored, and the state must not be read. */
   get isHalfRestored(): boolean {
     return this.#parts.restore.isInFlight;
+  }
+
+  /** Identifies the last restore; 0 if there has been none. */
+  get restoreAttempt(): number {
+    return this.#parts.restore.attempt;
   }
 
   /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
@@ -347,6 +361,11 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   get keyCount(): number {
     return this.#parts.keys.count;
+  }
+
+  /** The number of keys in a Redis database, including expired ones that are still stored. Null while they are not counted. */
+  redisKeyCount(database: number): number | null {
+    return this.#parts.redis.keyCount(database);
   }
 
   /** The number of keys that `range` would return, or null if finding it out needs a scan. */

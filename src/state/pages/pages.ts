@@ -131,7 +131,7 @@ export class PageStore {
   discardedCount = 0;
   history: PageHistory | null = null;
   /** The memory that unwritten pages can take between batches. With 0, the storage has all pages after each batch. */
-  unwrittenBytesMax: number;
+  #unwrittenBytesMax: number;
   /** A lower limit while a checkpoint is being prepared, so that new writes cannot keep `save` from finishing. */
   #savingBytesMax = Infinity;
   #cache = new PageCache();
@@ -143,7 +143,7 @@ export class PageStore {
     hash: StateHash,
     { release, workingSetBytes, unwrittenPageBytesMax } = LATEST,
   ) {
-    this.unwrittenBytesMax = unwrittenPageBytesMax;
+    this.#unwrittenBytesMax = unwrittenPageBytesMax;
     this.#storage = storage;
     this.#hash = hash;
     this.#release = release;
@@ -209,13 +209,19 @@ export class PageStore {
   /** Stores the pages that exceed the cache. Nodes that were loaded before this call must not be used after it. */
   endBatch(): void {
     if (this.#due.length > 0) for (const [id, page] of this.#due.splice(0)) this.#flushPage(id, page);
-    this.#writeDownTo(this.#isCaching ? Math.min(this.unwrittenBytesMax, this.#savingBytesMax) : 0);
+    this.#writeDownTo(this.#isCaching ? Math.min(this.#unwrittenBytesMax, this.#savingBytesMax) : 0);
     this.#cache.recycle();
   }
 
   /** Stores all committed pages. */
   flush(): void {
     this.#writeDownTo(0);
+  }
+
+  /** Stores all committed pages, now and at the end of every later batch. */
+  writeThrough(): void {
+    this.#unwrittenBytesMax = 0;
+    this.flush();
   }
 
   /** Stores about `bytesMax` of the committed pages, and returns true if none remain. Call `endSave` once the whole state is saved. */

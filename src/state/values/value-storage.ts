@@ -59,7 +59,7 @@ export class ValueStorage implements StateStorage {
   isOn = false;
   /** True if the cluster version lets the history store the head of a retained value. */
   retainsHeads = false;
-  /** Called while a key still has its old value; `value` is null for a deletion. Only a replay outside the cluster sets this. */
+  /** Called while a key still has its old value; `value` is null for a deletion. Only a `ChangeFeed` sets this. */
   beforeWrite: ((key: StateKey, value: Uint8Array | null) => void) | null = null;
   /** The files of other components. */
   readonly files: StateFiles;

@@ -29,7 +29,7 @@ export function sendTo(machine: KvStateMachine, nowMs: number): Send {
     return (replies as readonly RedisReply[]).map((reply, at) => {
       const [name, key] = commands[at] as readonly string[];
       if (name !== 'PEXPIRETIME' || machine.leaseCount === 0) return reply;
-      const record = machine.internals.keys.visible(databasePrefix(database) + key);
+      const record = machine.records.visible(databasePrefix(database) + key);
       return (record && expiryOf(machine, record)) ?? reply;
     });
   };

@@ -69,17 +69,14 @@ export class Mirror implements AsyncDisposable {
   }
 
   get position(): ClusterPosition {
-    const { internals, version, stampMs, epochMs } = this.machine;
+    const { restoreAttempt, version, stampMs, epochMs } = this.machine;
     const time = new Date(Math.max(this.#timeMs, stampMs + (epochMs ?? 0))).toISOString();
-    return { source: `${this.#clusterId}/${internals.restore.attempt}`, version, time };
+    return { source: `${this.#clusterId}/${restoreAttempt}`, version, time };
   }
 
   /** Includes expired keys that are still stored. */
   keyCount(databases: readonly number[]): number {
-    return databases.reduce(
-      (sum, database) => sum + (this.machine.internals.redis.keyCount(database) ?? 0),
-      0,
-    );
+    return databases.reduce((sum, database) => sum + (this.machine.redisKeyCount(database) ?? 0), 0);
   }
 
   /** Applies the next batch of log entries, which can be empty. Throws like `LogSpool.wait`. */
@@ -88,8 +85,7 @@ export class Mirror implements AsyncDisposable {
     if (this.#current === null && !changes.hasBacklog) await this.spool?.wait();
     this.#diskFault = await this.#state.prepareToApply();
     if (this.#diskFault !== null) await sleep(DISK_RETRY_MS);
-    const { restore } = this.machine.internals;
-    const { attempt } = restore;
+    const { restoreAttempt } = this.machine;
     changes.clear();
     const endMs = performance.now() + BATCH_MS_MAX;
     while (this.#diskFault === null && !changes.isFull && performance.now() < endMs) {
@@ -98,7 +94,7 @@ export class Mirror implements AsyncDisposable {
       // The spool starts before the snapshot.
       if (entry !== undefined && entry.index > this.#state.index) this.#state.apply(entry);
     }
-    if (restore.attempt !== attempt) throw replacedCluster();
+    if (this.machine.restoreAttempt !== restoreAttempt) throw replacedCluster();
     changes.finish();
   }
 

@@ -121,7 +121,7 @@ function refuseNewerData({ stored, count }: Survey, target: Target, mirror: Mirr
 /** A note matches by the process or by the address, because a server can have several addresses, and can restart. */
 function hasWritesSinceNote({ machine }: Mirror, address: string, now: WriteCount): boolean {
   const notes = Array.from(
-    machine.internals.keys.visibleIn(prefixRange(NOTE_PREFIX), () => true),
+    machine.records.visibleIn(prefixRange(NOTE_PREFIX), () => true),
     ([key, record]) => {
       const [runId = '', writes] = textOf(recordValue(record)).split(' ');
       return { key, runId, writes: Number(writes) };

@@ -1,9 +1,9 @@
 /** Collects the Redis keys that a state machine changes, whatever the cause, with the old versions of their records and pages. */
 import { REDIS_PREFIX } from '../../../../../api/redis/request.ts';
-import { intersectionOf, type KeyRange } from '../../../../../api/transaction.ts';
+import type { KeyRange } from '../../../../../api/transaction.ts';
 import { redisKeyOf, type RedisKey } from '../../../../../api/collections/commands.ts';
 import type { StateKey } from '../../../../../replication/store/store.ts';
-import { parseSortableNumber } from '../../../../../state/binary.ts';
+import type { ChangeFeed } from '../../../../../state/change-feed.ts';
 import {
   collectionId,
   collectionType,
@@ -12,11 +12,9 @@ import {
   recordTimeBase,
   storedExpiryMs,
   timeBase,
-  type TimeOffsets,
 } from '../../../../../state/keys/records.ts';
-import { leaseMemberKey } from '../../../../../state/leases/leases.ts';
 import type { KvStateMachine } from '../../../../../state/machine.ts';
-import { namespaces, prefixRange } from '../../../../../state/namespaces.ts';
+import { prefixRange } from '../../../../../state/namespaces.ts';
 import { wholeOf } from '../../../../../state/values/stand-in.ts';
 
 /** The size above which changes cannot be one transaction. By default, Redis closes a connection that has queued 1 GB. */
@@ -46,6 +44,7 @@ export interface Base extends RedisKey {
 
 export class ChangeTracker {
   readonly machine: KvStateMachine;
+  readonly feed: ChangeFeed;
   /** The changed keys of the store. */
   readonly keys = new Map<string, Base | null>();
   /** The old contents of the written pages; undefined for a new page. */
@@ -53,23 +52,17 @@ export class ChangeTracker {
   /** Whether a client caused one of the changes, as opposed to expiry or the removal of hidden records. */
   hasWrites = false;
   readonly #isExported: (key: RedisKey) => boolean;
-  readonly #leases = new Set<number>();
   #bytes = 0;
-  /** The store's version and clock at the last `finish`. */
-  #version: number;
-  #offsets: TimeOffsets;
   /** The keys from this one on still have expiry times from before the clock moved. */
   #retimeFrom: string | null = null;
 
   constructor(machine: KvStateMachine, isExported: (key: RedisKey) => boolean) {
     this.machine = machine;
     this.#isExported = isExported;
-    this.#version = machine.version;
-    this.#offsets = machine.internals.keys.clock.offsets;
-    // Each page must reach the storage with the batch that changes it.
-    machine.internals.redis.pages.unwrittenBytesMax = 0;
-    machine.internals.redis.pages.flush();
-    machine.internals.storage.beforeWrite = (key, value) => this.#beforeWrite(key, value);
+    this.feed = machine.openChangeFeed(REDIS_PREFIX, {
+      beforeRecordWrite: (key, record) => this.#beforeRecordWrite(key, record),
+      beforePageWrite: (key, page) => this.#beforePageWrite(key, page),
+    });
   }
 
   get isFull(): boolean {
@@ -88,38 +81,31 @@ export class ChangeTracker {
 
   /** Completes a batch with the keys that have changed without a write to their records. Call this between log entries. */
   finish(): void {
-    const { keys, storage } = this.machine.internals;
-    if (keys.state.flushedThrough > this.#version) this.#addRange(REDIS_KEYS);
-    for (const tombstone of keys.tombstones.list)
-      if (tombstone.version > this.#version) this.#addRange(tombstone);
-    this.#version = keys.version;
-    for (const lease of this.#leases) {
-      const { length } = leaseMemberKey(lease, '');
-      for (const [member] of storage.range(prefixRange(leaseMemberKey(lease, REDIS_PREFIX))))
-        if (this.#add(member.slice(length))) this.hasWrites = true;
-    }
+    const { deletedRanges, leasedKeys, hasClockMoved } = this.feed.takeIndirectChanges();
+    for (const range of deletedRanges) this.#addRange(range);
+    for (const key of leasedKeys) if (this.#add(key)) this.hasWrites = true;
+    if (hasClockMoved) this.#retimeFrom = REDIS_PREFIX;
     this.#retime();
   }
 
   /** Starts the next batch. */
   clear(): void {
-    for (const each of [this.keys, this.pages, this.#leases]) each.clear();
+    this.keys.clear();
+    this.pages.clear();
     this.#bytes = 0;
     this.hasWrites = false;
   }
 
-  #beforeWrite(storageKey: StateKey, value: Uint8Array | null): void {
-    const { keys, storage } = this.machine.internals;
-    const namespace = storageKey[0];
-    if (namespace === namespaces.record) {
-      const key = storageKey.slice(1);
-      if (this.#add(key, value?.length)) this.hasWrites ||= value !== null || keys.visible(key) !== undefined;
-    } else if (namespace === namespaces.lease) this.#leases.add(parseSortableNumber(storageKey, 1));
-    else if (namespace === namespaces.page && !this.pages.has(storageKey) && !this.hasOverflowed) {
-      const old = storage.get(storageKey);
-      this.pages.set(storageKey, old && Buffer.from(old));
-      this.#bytes += ENTRY_BYTES + Math.max(old?.length ?? 0, value?.length ?? 0);
-    }
+  #beforeRecordWrite(key: string, record: Uint8Array | null): void {
+    if (this.#add(key, record?.length))
+      this.hasWrites ||= record !== null || this.machine.records.visible(key) !== undefined;
+  }
+
+  #beforePageWrite(key: StateKey, page: Uint8Array | null): void {
+    if (this.pages.has(key) || this.hasOverflowed) return;
+    const old = this.feed.page(key);
+    this.pages.set(key, old && Buffer.from(old));
+    this.#bytes += ENTRY_BYTES + Math.max(old?.length ?? 0, page?.length ?? 0);
   }
 
   /** Returns false if the key is not exported. */
@@ -128,16 +114,15 @@ export class ChangeTracker {
     const redisKey = redisKeyOf(key);
     if (redisKey === null || !this.#isExported(redisKey)) return false;
     if (this.hasOverflowed) return true;
-    const old = this.machine.internals.keys.stored(key);
+    const old = this.machine.records.stored(key);
     const isBase = old !== undefined && (collectionId(old) !== 0 || collectionType(old) === 'stream');
     this.keys.set(key, isBase ? { ...redisKey, record: Buffer.from(wholeOf(old)) } : null);
     this.#bytes += ENTRY_BYTES + key.length + bytes + (isBase ? old.length : 0);
     return true;
   }
 
-  #addRange(deleted: KeyRange): void {
-    const range = intersectionOf(deleted, REDIS_KEYS);
-    for (const [key] of range === null ? [] : this.machine.internals.keys.storedIn(range)) {
+  #addRange(range: KeyRange): void {
+    for (const [key] of this.machine.records.storedIn(range)) {
       if (this.#add(key)) this.hasWrites = true;
       if (this.hasOverflowed) return;
     }
@@ -145,13 +130,9 @@ export class ChangeTracker {
 
   /** A move of the cluster's clock changes the wall-clock time at which relative TTLs and leases end. */
   #retime(): void {
-    const { keys } = this.machine.internals;
-    if (keys.clock.offsets.some((offset, at) => offset !== this.#offsets[at]))
-      this.#retimeFrom = REDIS_PREFIX;
-    this.#offsets = keys.clock.offsets;
     if (this.#retimeFrom === null) return;
     let left = RETIMED_PER_BATCH;
-    for (const [key, record] of keys.storedIn({ ...REDIS_KEYS, start: this.#retimeFrom })) {
+    for (const [key, record] of this.machine.records.storedIn({ ...REDIS_KEYS, start: this.#retimeFrom })) {
       this.#retimeFrom = key;
       if (left-- === 0 || this.#bytes >= 2 * BATCH.bytes) return;
       const isAbsolute = recordTimeBase(record) >= timeBase.wall && recordLease(record) === 0;

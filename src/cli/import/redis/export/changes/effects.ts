@@ -55,7 +55,7 @@ export function basesOf({ keys, machine }: ChangeTracker): Bases {
   for (const base of keys.values()) if (base !== null) byId.set(collectionId(base.record), base);
   const bases = new Map<string, Base>();
   for (const [key, own] of byId.size === 0 ? [] : keys) {
-    const record = machine.internals.keys.visible(key);
+    const record = machine.records.visible(key);
     if (record === undefined) continue;
     const id = collectionId(record);
     const base = (id === 0 ? null : byId.get(id)) ?? (own && collectionId(own.record) === 0 ? own : null);
@@ -80,10 +80,9 @@ class Effects {
   #bytes = 0;
 
   constructor(changes: ChangeTracker) {
-    const { storage } = changes.machine.internals;
     this.#changes = changes;
-    this.#oldPages = this.#pageStore((key) => changes.pages.get(key) ?? storage.get(key));
-    this.#newPages = this.#pageStore((key) => storage.get(key));
+    this.#oldPages = this.#pageStore((key) => changes.pages.get(key) ?? changes.feed.page(key));
+    this.#newPages = this.#pageStore((key) => changes.feed.page(key));
   }
 
   build(bases: Bases): Commands {
@@ -91,7 +90,7 @@ class Effects {
     const deleted: string[][] = [];
     for (const key of this.#changes.keys.keys()) {
       const { database, name } = redisKeyOf(key) as RedisKey;
-      const record = this.#changes.machine.internals.keys.visible(key);
+      const record = this.#changes.machine.records.visible(key);
       if (record === undefined) (deleted[database] ??= []).push(name);
       else this.#emit(database, this.#write(name, record, bases.get(key)?.record));
     }
