@@ -1,9 +1,9 @@
 import { InvalidArgumentError, type Command } from 'commander';
-import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
+import { lineText } from '../../base/escape.ts';
 import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
+import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import { jsonOption } from '../client/arguments.ts';
 import { jsonBytes } from '../client/output.ts';
-import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from '../client/session.ts';
 import { tableOf } from '../terminal/table.ts';
 

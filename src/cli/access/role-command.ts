@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
+import { lineText } from '../../base/escape.ts';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
 import { jsonBytes } from '../client/output.ts';
-import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from '../client/session.ts';
 import { tableOf } from '../terminal/table.ts';
 import { change, collect } from './change.ts';

@@ -1,41 +1,30 @@
-import { randomBytes } from 'node:crypto';
 import { Option, type Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
-import { BackupReader } from '../../client/backup-reader.ts';
-import type { Client } from '../../client/index.ts';
-import { KvClient } from '../../client/kv-client.ts';
-import { parseReply, type RpcBackup } from '../../api/rpc/rpc-replies.ts';
-import { programVersion } from '../../common/program-version.ts';
-import type { BackupHead, BackupTotals } from '../../state/backup/format.ts';
-import { BackupWriter } from '../../state/backup/writer.ts';
-import { jsonOption, parseCount, staleOption } from '../client/arguments.ts';
-import { createProgress, noProgress, type Progress } from '../client/progress.ts';
-import type { ClientAction, ClientSession } from '../client/session.ts';
 import { counted } from '../../base/counted.ts';
-import { reportNotice } from '../program/errors.ts';
+import type { Client } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { noProgress, type Progress } from '../../common/reporter.ts';
+import { jsonOption, parseCount, staleOption } from '../client/arguments.ts';
+import { createReporter } from '../client/reporter.ts';
+import type { ClientAction, ClientSession } from '../client/session.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption } from '../program/options.ts';
-import { fromClusterOption, pointOption } from './archive/selection.ts';
-import {
-  identityOption,
-  loadRecipients,
-  recipientOption,
-  recipientsFileOption,
-  type Encrypt,
-  type RecipientOptions,
-} from './encryption.ts';
+import { connectorOf } from './connector.ts';
+import { bytesText } from './describe.ts';
+import { loadRecipients, type Encrypt, type RecipientOptions } from './encryption.ts';
 import { warnOfImport } from './import-warning.ts';
 import { list, listDeletions, verify, type InspectOptions } from './inspect.ts';
-import { ask, promised } from './promised.ts';
+import {
+  fromClusterOption,
+  identityOption,
+  pointOption,
+  recipientOption,
+  recipientsFileOption,
+} from './options.ts';
 import { keepBackingUp } from './schedule.ts';
-import { atSomeServer, preferredServers, reconnecting, STEP_MS_MAX } from './servers.ts';
+import { reconnecting } from './servers.ts';
 import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
-import type { Chunks } from './storage/storage.ts';
+import { backUpCluster, type TakenBackup } from './take.ts';
 import { storageTarget, targetOf, type BackupTarget } from './target.ts';
-import { bytesText } from './verify.ts';
-
-/** A backup with this much data before its first key is not empty: the pages of a collection precede its key. */
-const LOOKAHEAD_BYTES_MAX = 16 * 1024 * 1024;
 
 interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly continuous?: true;
@@ -52,7 +41,6 @@ interface BackupOptions extends RecipientOptions, InspectOptions {
 const KEEP = 48;
 const DAY_MS = 24 * 60 * 60 * 1_000;
 const CONTINUOUS_KEEP_DAYS = 7;
-const NOTE_MS_MAX = 10_000;
 
 export function registerBackup(program: Command, session: ClientSession): void {
   session
@@ -174,7 +162,7 @@ interface Run {
 
 async function takeOnce(file: string, run: Run): Promise<void> {
   const { quiet, json } = run.options;
-  const progress = quiet || json ? noProgress : createProgress('backing up', 'keys');
+  const progress = createReporter(run.options).progress('backing up', 'keys');
   try {
     const target = await targetOf(file, run.encrypt, run.session, run.signal);
     const taken = await take(target, run, progress);
@@ -188,143 +176,56 @@ async function takeOnce(file: string, run: Run): Promise<void> {
 
 async function serve(directory: string, everyMs: number, run: Run): Promise<void> {
   const { command, signal, options } = run;
-  const reconnect = await reconnecting(run.client, command, signal);
+  const reconnect = await reconnecting(run.client, connectorOf(command), signal);
   const storage = await openStorage(directory, signal);
   const target = storageTarget({ storage, name: null }, run.encrypt);
+  // The log of a schedule is plain text, and lists every backup.
+  const reporter = createReporter({});
   await keepBackingUp(storage, {
     everyMs,
     keep: options.keep ?? KEEP,
     keepDays: options.keepDays ?? 0,
     signal,
+    reporter,
     async take() {
       await using client = await reconnect();
       const taken = await take(target, { ...run, client }, noProgress);
-      console.error(summary(taken));
+      reporter.info(summary(taken));
       return taken.location;
     },
   });
 }
 
 async function archive(directory: string, { client, command, signal, options, encrypt }: Run): Promise<void> {
-  const { Archiver } = await import('./archive/archiver.ts');
-  const { ClusterFeed, requireContinuousBackups } = await import('./archive/cluster-feed.ts');
-  requireContinuousBackups(client);
-  const storage = await openStorage(directory, signal);
-  const reconnect = await reconnecting(client, command, signal);
-  const archiver = new Archiver({
-    ...{ storage, encrypt, signal },
-    connect: async () => new ClusterFeed(await reconnect(), command, signal),
+  const continuous = await import('./continuous.ts');
+  await continuous.backUpContinuously(client, directory, connectorOf(command), {
+    encrypt,
+    signal,
     snapshotEveryMs: options.every ?? DAY_MS,
     keepMs: (options.keepDays ?? CONTINUOUS_KEEP_DAYS) * DAY_MS,
-    inform: (message) => void (options.quiet ?? console.error(message)),
-    warn: (message) => console.error(`kvraft: warning: ${message}`),
+    reporter: createReporter(options),
   });
-  await archiver.run();
 }
 
 const discontinue: ClientAction = async (client, signal) => {
-  const { requireContinuousBackups } = await import('./archive/cluster-feed.ts');
-  requireContinuousBackups(client);
-  await ask(client, signal, { type: 'backup-progress', index: 0, timeMs: 0 }, parseReply.done);
+  const continuous = await import('./continuous.ts');
+  await continuous.discontinueBackups(client, signal);
 };
 
-async function take(target: BackupTarget, run: Run, progress: Progress): Promise<TakenBackup> {
-  const { client, command, signal, options } = run;
-  const stale = options.stale === true;
-  const onProgress = (keys: number, total: number): void => progress.update(keys, total);
-  const by = (server: Client): Promise<TakenBackup> =>
-    takeBackup(server, target, { stale, signal, onProgress });
-  const servers = stale ? [] : await preferredServers(client, signal);
-  const warning = stale ? null : warnOfImport(client, command, signal);
-  const taken = await atSomeServer(servers, by, { client, command, signal, target });
-  await warning;
-  if (!stale) await recordBackup(run, taken);
-  return taken;
-}
-
-/** Records the backup time, which the servers export as a metric. A failure here does not affect the backup. */
-async function recordBackup(
-  { client, command, signal, options: { every } }: Run,
-  { head }: TakenBackup,
-): Promise<void> {
-  const request = {
-    type: 'backup-taken',
-    takenAtMs: Date.parse(head.takenAt),
-    ...(every !== undefined && { everyMs: Math.ceil(every) }),
-  } as const;
-  try {
-    await ask(client, signal, request, parseReply.done, NOTE_MS_MAX);
-  } catch (error) {
-    reportNotice(
-      command,
-      `the backup is complete, but the cluster did not record its time: ${messageOf(error)}`,
-    );
-  }
+function take(
+  target: BackupTarget,
+  { client, command, signal, options }: Run,
+  progress: Progress,
+): Promise<TakenBackup> {
+  return backUpCluster(client, target, {
+    connector: connectorOf(command),
+    signal,
+    stale: options.stale === true,
+    everyMs: options.every,
+    onProgress: (keys, total) => progress.update(keys, total),
+    checkContents: () => warnOfImport(client, command, signal),
+  });
 }
 
 const summary = ({ location, totals }: TakenBackup): string =>
   `backed up ${counted(totals.keys, 'key')} (${bytesText(totals.bytes)})${location === '-' ? '' : ` to ${location}`}`;
-
-/** A completed backup. */
-interface TakenBackup {
-  readonly location: string;
-  readonly head: BackupHead;
-  readonly totals: BackupTotals;
-}
-
-interface TakeOptions {
-  /** Back up the server's local state without confirming that it is current. */
-  readonly stale: boolean;
-  readonly signal: AbortSignal;
-  /** Receives the number of keys written and the estimated total. */
-  readonly onProgress: (keys: number, total: number) => void;
-}
-
-/** Writes a snapshot of one server's data to the target. */
-export async function takeBackup(
-  client: Client,
-  target: BackupTarget,
-  { stale, signal, onProgress }: TakeOptions,
-): Promise<TakenBackup> {
-  const { core, clock } = KvClient.partsOf(client);
-  const reader = new BackupReader(core, clock, STEP_MS_MAX);
-  const output: Uint8Array[] = [];
-  const writer = new BackupWriter(async (bytes) => void output.push(bytes));
-  const takenAt = new Date().toISOString();
-  try {
-    const { version, keys, logTimeMs, wallTimeMs } = await promised<RpcBackup>(signal, (done) =>
-      reader.open(stale, done),
-    );
-    const head = {
-      id: randomBytes(16).toString('hex'),
-      clusterId: client.clusterId,
-      takenAt,
-      version,
-      logTimeMs,
-      wallTimeMs,
-      program: programVersion,
-    };
-    await writer.begin(head);
-    let isComplete = false;
-    const readBlock = async (): Promise<void> => {
-      const block = await promised<Uint8Array | null>(signal, (done) => reader.next(done));
-      isComplete = block === null;
-      await (block === null ? writer.finish() : writer.add(block));
-    };
-    async function* chunks(): Chunks {
-      for (;;) {
-        yield* output.splice(0);
-        onProgress(writer.totals.keys, Math.max(keys, writer.totals.keys));
-        if (isComplete) return;
-        await readBlock();
-      }
-    }
-    // The name of a backup says whether it is empty, and the server's count of keys is only an estimate.
-    while (!isComplete && writer.totals.keys === 0 && writer.totals.bytes < LOOKAHEAD_BYTES_MAX)
-      await readBlock();
-    const location = await target.write(chunks(), { takenAtMs: Date.parse(takenAt), isEmpty: isComplete });
-    return { location, head, totals: writer.totals };
-  } finally {
-    reader.close();
-  }
-}

@@ -2,7 +2,6 @@
 import { readFileSync } from 'node:fs';
 import { ReadableStream } from 'node:stream/web';
 import type { Decrypter } from 'age-encryption';
-import { Option } from 'commander';
 import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
 import { decodeLeniently, splitLines } from '../../common/input/text.ts';
 import type { Chunks } from './storage/storage.ts';
@@ -26,28 +25,6 @@ interface Key {
   /** Where the user wrote the key, for messages. */
   readonly origin: string;
 }
-
-const repeatable = (flags: string, description: string, variable: string): Option =>
-  new Option(flags, `${description}; can be repeated`)
-    .env(variable)
-    .argParser((text, earlier: readonly string[] | undefined) => [...(earlier ?? []), text]);
-
-export const recipientOption = (): Option =>
-  repeatable('--recipient <recipient>', 'encrypt to this age public key', 'KVRAFT_BACKUP_RECIPIENTS');
-
-export const recipientsFileOption = (): Option =>
-  repeatable(
-    '--recipients-file <file>',
-    'encrypt to the public keys in this file',
-    'KVRAFT_BACKUP_RECIPIENTS_FILE',
-  );
-
-export const identityOption = (): Option =>
-  repeatable(
-    '--identity <file>',
-    'decrypt with the age secret keys in this file',
-    'KVRAFT_BACKUP_IDENTITY_FILE',
-  );
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 

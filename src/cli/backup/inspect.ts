@@ -1,19 +1,21 @@
 /** The options of `kvraft backup` that read backups, and need no cluster. */
 import { bytesOf, decodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../common/errors.ts';
 import { counted } from '../../base/counted.ts';
+import { lineText } from '../../base/escape.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { createReporter } from '../client/reporter.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
 import { tableOf } from '../terminal/table.ts';
-import { lineText } from '../terminal/terminal.ts';
 import { Archive } from './archive/archive.ts';
 import type { Deletion } from './archive/deletions.ts';
 import type { Point } from './archive/selection.ts';
 import { timeText, type Period } from './archive/timelines.ts';
 import { backupsIn } from './catalog.ts';
+import { bytesText, describeBackup } from './describe.ts';
 import { loadIdentities } from './encryption.ts';
 import { withSource } from './source.ts';
 import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
-import { bytesText, describeBackup, verifyBackup } from './verify.ts';
+import { verifyBackup } from './verify.ts';
 
 const HOUR_MS = 60 * 60 * 1_000;
 
@@ -42,7 +44,11 @@ async function interruptibly<T>(work: (signal: AbortSignal) => Promise<T>): Prom
 
 export async function verify(file: string, options: InspectOptions): Promise<void> {
   const read = (signal?: AbortSignal) =>
-    withSource(file, { ...options, verify: true, ...(signal && { signal }) }, verifyBackup);
+    withSource(
+      file,
+      { ...options, verify: true, reporter: createReporter(options), ...(signal && { signal }) },
+      verifyBackup,
+    );
   // A single file needs no cleanup, and reading a pipe cannot be cancelled.
   const found = await (parseS3Url(file) !== null || isDirectory(file) ? interruptibly(read) : read());
   if (options.json)
@@ -53,6 +59,7 @@ export async function verify(file: string, options: InspectOptions): Promise<voi
 }
 
 export async function list(directory: string, { json, quiet }: InspectOptions): Promise<void> {
+  const reporter = createReporter({ quiet });
   const { signal } = new AbortController();
   const storage = await openStorage(directory, signal);
   const archive = await Archive.open(storage, null, signal);
@@ -63,7 +70,7 @@ export async function list(directory: string, { json, quiet }: InspectOptions): 
     fileBytes: bytes,
     empty: isEmpty,
   }));
-  for (const { message } of archive.holes) console.error(`kvraft: warning: ${message}`);
+  for (const { message } of archive.holes) reporter.warn(message);
   if (json) return console.log(JSON.stringify({ backups, periods }));
   printTable(
     ['TAKEN', 'SIZE', 'LOCATION'],
@@ -83,7 +90,7 @@ export async function list(directory: string, { json, quiet }: InspectOptions): 
       each.clusterId,
     ]),
   );
-  if (backups.length + periods.length === 0 && !quiet) console.error(`no backups in ${directory}`);
+  if (backups.length + periods.length === 0) reporter.info(`no backups in ${directory}`);
 }
 
 const describePeriod = ({ timeline: { clusterId, snapshots, segments }, start, end }: Period) => ({
@@ -98,13 +105,14 @@ const describePeriod = ({ timeline: { clusterId, snapshots, segments }, start, e
 });
 
 export async function listDeletions(directory: string, options: InspectOptions): Promise<void> {
+  const reporter = createReporter(options);
   const decrypter = await loadIdentities(options.identity);
   const found = await interruptibly(async (signal) => {
     const archive = await Archive.open(await openStorage(directory, signal), decrypter, signal);
     if (archive.periods.length === 0)
       throw new KvraftError('NOT_FOUND', `${directory} has no continuous backup`);
-    for (const { message } of archive.holes) console.error(`kvraft: warning: ${message}`);
-    return archive.deletions(options.since ?? { by: 'timeMs', value: archive.endMs - HOUR_MS }, options);
+    for (const { message } of archive.holes) reporter.warn(message);
+    return archive.deletions(options.since ?? { by: 'timeMs', value: archive.endMs - HOUR_MS }, { reporter });
   });
   if (options.json) {
     const deletions = found.map(({ timeMs, version, user, command, prefix, isRange, keys, elements }) => ({
@@ -124,8 +132,8 @@ export async function listDeletions(directory: string, options: InspectOptions):
       lineText(bytesOf(each.prefix)),
     ]),
   );
-  if (found.length === 0 && !options.quiet)
-    console.error(
+  if (found.length === 0)
+    reporter.info(
       `no flushes or mass deletions ${options.since ? 'since then' : 'in the last hour of the backup; use --since to search further'}`,
     );
 }

@@ -1,41 +1,62 @@
 /** What a restore has changed, or would change in a dry run. */
 import { ageText } from '../../base/age-text.ts';
 import { counted } from '../../base/counted.ts';
-import { lineText } from '../terminal/terminal.ts';
+import { lineText } from '../../base/escape.ts';
 import type { Comparison, Existing, KeyGroup } from './restore-prefix.ts';
+import type { RestoreRequest, RestoreResult } from './restore/restore.ts';
 import type { VerifiedBackup } from './verify.ts';
 
-export interface RestoreReport {
-  /** The number of keys written. */
-  readonly restored: number;
-  /** The lower bound of new versions, or null if the versions are not raised. */
-  readonly versionsAbove: number | null;
-  /** For the terminal. */
-  readonly text: string;
-  /** Further fields for `--json`. */
-  readonly details: object;
+export function reportText(result: RestoreResult, { into, existing }: RestoreRequest): string {
+  const { versionsAbove } = result;
+  const keys = keysAsOf(result.restored, result.backup);
+  const above = versionsAbove === null ? '' : `; new versions are above ${versionsAbove}`;
+  const wouldRaise = `would raise versions above ${versionsAbove}`;
+  switch (result.kind) {
+    case 'full':
+      return `restored ${keys}${result.isResumed ? ', resuming an interrupted restore' : ''}${above}`;
+    case 'full-preview':
+      return [
+        `would restore ${keys}`,
+        ...(result.users > 0 ? [`would restore ${counted(result.users, 'user')}`] : []),
+        ...(result.enablesAuthentication ? ['would enable authentication'] : []),
+        wouldRaise,
+      ].join('\n');
+    case 'prefix': {
+      const { same, changed } = result.found;
+      const kept = same.count + (existing === 'replace' ? 0 : changed.count);
+      const destination = into === undefined ? '' : ` into ${JSON.stringify(into)}`;
+      return `restored ${keys}${destination}, and left ${counted(kept, 'key')} unchanged${above}`;
+    }
+    case 'prefix-preview':
+      return [
+        ...comparisonLines(result.found, existing),
+        ...(versionsAbove === null ? [] : [`${wouldRaise}, which ends all watches and clears the history`]),
+        `would restore ${keys}`,
+      ].join('\n');
+  }
 }
 
-export function reportJson(
-  { name, head }: VerifiedBackup,
-  { restored, versionsAbove, details }: RestoreReport,
-  dryRun: boolean,
-): string {
+export function reportJson(result: RestoreResult, { dryRun }: RestoreRequest): string {
+  const { backup, restored, versionsAbove } = result;
   return JSON.stringify({
-    dryRun,
-    location: name,
-    takenAt: head.takenAt,
+    dryRun: dryRun === true,
+    location: backup.name,
+    takenAt: backup.head.takenAt,
     restored,
     versionsAbove,
-    ...details,
+    ...(result.kind === 'full-preview' && {
+      users: result.users,
+      enablesAuthentication: result.enablesAuthentication,
+    }),
+    ...('found' in result && comparisonJson(result.found)),
   });
 }
 
 /** For example, "3 keys as of 5 minutes ago". */
-export const keysAsOf = (keys: number, { head }: VerifiedBackup): string =>
+const keysAsOf = (keys: number, { head }: VerifiedBackup): string =>
   `${counted(keys, 'key')} as of ${ageText(Date.now() - Date.parse(head.takenAt))} ago`;
 
-export function comparisonJson({ missing, changed, same, expired }: Comparison): object {
+function comparisonJson({ missing, changed, same, expired }: Comparison): object {
   return {
     missing: missing.count,
     changed: changed.count,
@@ -46,7 +67,7 @@ export function comparisonJson({ missing, changed, same, expired }: Comparison):
 }
 
 /** The lines of a dry run with `--prefix`. */
-export function comparisonLines(
+function comparisonLines(
   { missing, changed, same, expired }: Comparison,
   existing: Existing | undefined,
 ): string[] {

@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { silentReporter } from '../../common/reporter.ts';
 import { backupName, timeOf } from './catalog.ts';
 import { keepBackingUp, removeSurplus, surplus } from './schedule.ts';
 import { DirectoryStorage } from './storage/directory.ts';
@@ -72,6 +73,12 @@ test(
       taken.abort();
       return '';
     };
-    await keepBackingUp(storage, { ...ONE, everyMs: HOUR_MS, signal: taken.signal, take });
+    await keepBackingUp(storage, {
+      ...ONE,
+      everyMs: HOUR_MS,
+      signal: taken.signal,
+      reporter: silentReporter,
+      take,
+    });
   },
 );

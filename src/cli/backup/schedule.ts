@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../common/errors.ts';
 import { timerDelay } from '../../base/node-clock.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { Reporter } from '../../common/reporter.ts';
 import { backupsIn } from './catalog.ts';
 import type { Storage } from './storage/storage.ts';
 
@@ -16,6 +17,7 @@ interface Retention {
 interface Schedule extends Retention {
   readonly everyMs: number;
   readonly signal: AbortSignal;
+  readonly reporter: Reporter;
   /** Takes a backup and returns its path or URL. */
   readonly take: () => Promise<string>;
 }
@@ -25,7 +27,7 @@ interface Schedule extends Retention {
  * so a restart does not trigger an extra one.
  */
 export async function keepBackingUp(storage: Storage, schedule: Schedule): Promise<void> {
-  const { everyMs, signal, take } = schedule;
+  const { everyMs, signal, reporter, take } = schedule;
   let dueMs = (await lastBackupAtMs(storage)) + everyMs;
   while (!signal.aborted) {
     const startMs = Date.now();
@@ -37,14 +39,12 @@ export async function keepBackingUp(storage: Storage, schedule: Schedule): Promi
       const written = await take();
       dueMs = startMs + everyMs;
       await removeSurplus(storage, written, schedule).catch((error: unknown) => {
-        if (!signal.aborted) console.error(`kvraft: warning: old backups remain: ${messageOf(error)}`);
+        if (!signal.aborted) reporter.warn(`old backups remain: ${messageOf(error)}`);
       });
     } catch (error) {
       if (signal.aborted) return;
       dueMs = Math.min(startMs + everyMs, Date.now() + AGAIN_MS);
-      console.error(
-        `kvraft: backup failed, retrying at ${new Date(dueMs).toISOString()}: ${messageOf(error)}`,
-      );
+      reporter.notice(`backup failed, retrying at ${new Date(dueMs).toISOString()}: ${messageOf(error)}`);
     }
   }
 }

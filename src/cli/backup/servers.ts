@@ -1,11 +1,7 @@
 /** Selects the servers from which backups are read, and connects to them. */
-import type { Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
 import { addressText } from '../../client/address.ts';
-import type { Client, ClusterServer } from '../../client/index.ts';
-import { connectBy, connectTo } from '../client/one-shot-session.ts';
-import { reportNotice } from '../program/errors.ts';
-import { exitCodeOf, exitCodes } from '../program/exit-codes.ts';
+import type { Client, ClusterServer, ConnectOptions } from '../../client/index.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { StorageError } from './storage/storage.ts';
 import type { BackupTarget } from './target.ts';
 
@@ -15,13 +11,28 @@ export const STEP_MS_MAX = 60_000;
 /** A short timeout, so that an unreachable server is skipped quickly. */
 const CONNECT_MS_MAX = 2_000;
 
+/** Opens connections to a cluster with the user's addresses and credentials. */
+export interface Connector {
+  /** Connects to any of the configured servers. */
+  connect(signal: AbortSignal): Promise<Client>;
+  /** Connects to this server only. */
+  connectTo(
+    server: ClusterServer,
+    options: Pick<ConnectOptions, 'clusterId' | 'connectTimeout' | 'signal'>,
+  ): Promise<Client>;
+  /** Whether an error of `connect` means that the servers are down, as opposed to refusing the client. */
+  isUnavailable(error: unknown): boolean;
+  /** Notifies the user of a failed request that does not stop the task. */
+  notice(message: string): void;
+}
+
 /**
  * Closes the first client of a command that keeps running, and returns a function that connects again. A client is bound to one
  * cluster id, and a restored cluster has a new one.
  */
 export async function reconnecting(
   first: Client,
-  command: Command,
+  connector: Connector,
   defaultSignal: AbortSignal,
 ): Promise<(signal?: AbortSignal) => Promise<Client>> {
   let members: readonly ClusterServer[] = [];
@@ -37,15 +48,15 @@ export async function reconnecting(
   await first.close();
   // The configured servers may be down or replaced while the rest of the cluster works.
   const connectToMember = async (error: unknown, signal: AbortSignal): Promise<Client> => {
-    if (exitCodeOf(error) !== exitCodes.unreachable) throw error;
+    if (!connector.isUnavailable(error)) throw error;
     for (const server of members) {
-      const client = await tryServer(server, clusterId, command, signal);
+      const client = await tryServer(server, clusterId, connector, signal);
       if (client !== null) return client;
     }
     throw error;
   };
   return async (signal = defaultSignal) => {
-    const client = await connectBy(command, signal).catch((error: unknown) => connectToMember(error, signal));
+    const client = await connector.connect(signal).catch((error: unknown) => connectToMember(error, signal));
     await learnMembers(client, signal).catch(async (error: unknown) => {
       await client.close();
       throw error;
@@ -57,15 +68,15 @@ export async function reconnecting(
 const tryServer = (
   server: ClusterServer,
   clusterId: string,
-  command: Command,
+  connector: Connector,
   signal: AbortSignal,
 ): Promise<Client | null> =>
-  connectTo(server, command, { clusterId, connectTimeout: CONNECT_MS_MAX, signal }).catch(() => null);
+  connector.connectTo(server, { clusterId, connectTimeout: CONNECT_MS_MAX, signal }).catch(() => null);
 
 interface Surroundings {
   /** A client that is connected to any server of the cluster. */
   readonly client: Client;
-  readonly command: Command;
+  readonly connector: Connector;
   readonly signal: AbortSignal;
   readonly target: Pick<BackupTarget, 'canRestart'>;
 }
@@ -84,19 +95,18 @@ export async function preferredServers(client: Client, signal: AbortSignal): Pro
 export async function atSomeServer<T>(
   servers: readonly ClusterServer[],
   take: (client: Client) => Promise<T>,
-  { client, command, signal, target }: Surroundings,
+  { client, connector, signal, target }: Surroundings,
 ): Promise<T> {
   const { clusterId } = client;
   for (const server of servers) {
-    const other = await tryServer(server, clusterId, command, signal);
+    const other = await tryServer(server, clusterId, connector, signal);
     if (other === null) continue;
     try {
       return await take(other);
     } catch (error) {
       if (!canRetry(error, target)) throw error;
       const name = `server ${server.id} (${addressText(server)})`;
-      reportNotice(
-        command,
+      connector.notice(
         `${name} did not finish the backup; starting over on another server: ${messageOf(error)}`,
       );
     } finally {

@@ -1,6 +1,5 @@
 import { writeFile } from 'node:fs/promises';
-import { isSpecial } from '../client/export-file.ts';
-import type { ClientSession } from '../client/session.ts';
+import { isSpecial } from '../../common/output-files.ts';
 import { backupName } from './catalog.ts';
 import type { Encrypt } from './encryption.ts';
 import { openLocation, parseS3Url, type Location } from './storage/location.ts';
@@ -14,10 +13,11 @@ export interface BackupTarget {
   write(chunks: Chunks, backup: { readonly takenAtMs: number; readonly isEmpty: boolean }): Promise<string>;
 }
 
+/** The location `-` stands for `output`. */
 export async function targetOf(
   location: string,
   encrypt: Encrypt | null,
-  session: ClientSession,
+  output: { write(bytes: Uint8Array): Promise<void> },
   signal: AbortSignal,
 ): Promise<BackupTarget> {
   const isPipe = location === '-' || (parseS3Url(location) === null && isSpecial(location));
@@ -27,7 +27,7 @@ export async function targetOf(
     async write(plain: Chunks) {
       target.canRestart = false;
       const chunks = encrypt?.(plain) ?? plain;
-      if (location === '-') for await (const chunk of chunks) await session.write(chunk);
+      if (location === '-') for await (const chunk of chunks) await output.write(chunk);
       else await writeFile(location, chunks, { flag: 'a' });
       return location;
     },

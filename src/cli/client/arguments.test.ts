@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { InvalidArgumentError } from 'commander';
+import { lineText } from '../../base/escape.ts';
 import { parseCount, parseFence, parseVersion } from './arguments.ts';
-import { lineText } from '../terminal/terminal.ts';
 import { findCluster, type ServerOptions } from './servers.ts';
 
 test('versions and counts must be positive whole numbers', () => {

@@ -3,7 +3,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { ExportFile, partialName } from './export-file.ts';
+import { partialName } from '../../common/output-files.ts';
+import { ExportFile } from './export-file.ts';
 
 let directory: string;
 before(() => void (directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));

@@ -1,8 +1,9 @@
-import { existsSync, statSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { open, rename, rm, truncate, type FileHandle } from 'node:fs/promises';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import type { Entry } from '../../client/index.ts';
+import { isSpecial, partialName } from '../../common/output-files.ts';
 import { keyOf, operationOf, readLines } from './line-reader.ts';
 
 const BUFFER_BYTES = 256 * 1024;
@@ -105,11 +106,3 @@ export async function* collectionsIn(partial: string): AsyncGenerator<ExportedCo
     yield { keyBytes: bytesOf(operation.key), version };
   }
 }
-
-/** True for a pipe, terminal or device. */
-export function isSpecial(file: string): boolean {
-  const stats = statSync(file, { throwIfNoEntry: false });
-  return stats !== undefined && !stats.isFile() && !stats.isDirectory();
-}
-
-export const partialName = (file: string): string => `${file}.partial`;

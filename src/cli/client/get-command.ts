@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
-import { bytesOf } from '../../base/byte-strings.ts';
 import type { CollectionType } from '../../api/collections/commands.ts';
 import { readPages, type Source } from '../../api/collections/read.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { bytesOf } from '../../base/byte-strings.ts';
+import { lineText } from '../../base/escape.ts';
 import type { Client, Entry, Moment } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
 import { wrongType } from './collections.ts';
 import { entryJson, notFound } from './output.ts';
 import { lossOf, RESTORE_HINT, sourceOf, versionAt } from './past.ts';
-import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from './session.ts';
 
 interface GetOptions {

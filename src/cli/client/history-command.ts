@@ -1,10 +1,10 @@
-import { type Command, Option } from 'commander';
+import { Option, type Command } from 'commander';
+import { lineText } from '../../base/escape.ts';
 import type { Client, KeyChange, StoredValue } from '../../client/index.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { tableOf } from '../terminal/table.ts';
 import { jsonOption, parseCount } from './arguments.ts';
 import { jsonBytes, notFound } from './output.ts';
-import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from './session.ts';
 
 interface HistoryOptions {

@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
+import { lineText } from '../../base/escape.ts';
 import type { Client, ReadOptions } from '../../client/index.ts';
-import { coloured } from '../terminal/colours.ts';
 import { exitCodes } from '../program/exit-codes.ts';
+import { coloured } from '../terminal/colours.ts';
 import { consistency, jsonOption, staleOption } from './arguments.ts';
 import { itemsOf, type Item } from './folders.ts';
 import { jsonBytes } from './output.ts';
-import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from './session.ts';
 
 interface ListOptions {

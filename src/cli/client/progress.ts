@@ -1,14 +1,5 @@
 import { SingleBar } from 'cli-progress';
-
-/** A progress indicator. */
-export interface Progress {
-  update(done: number, total: number): void;
-  /** Removes the indicator. */
-  end(): void;
-}
-
-/** A progress indicator that prints nothing, for `--quiet`. */
-export const noProgress: Progress = { update: () => undefined, end: () => undefined };
+import type { Progress } from '../../common/reporter.ts';
 
 const TENTHS = 10;
 

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { isHidden, mayHide } from '../../api/export/own-keys.ts';
+import { lineText } from '../../base/escape.ts';
 import type { KeyEntry, Moment, Range, RangeSelection } from '../../client/index.ts';
-import { coloured } from '../terminal/colours.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { reportNotice } from '../program/errors.ts';
+import { coloured } from '../terminal/colours.ts';
 import { atOption, consistency, jsonOption, onePrefix, parseCount, staleOption } from './arguments.ts';
 import { entryJson, jsonBytes } from './output.ts';
-import { lineText } from '../terminal/terminal.ts';
-import { isHidden, mayHide } from '../../api/export/own-keys.ts';
 import type { ClientSession } from './session.ts';
 
 interface RangeCommandOptions {

@@ -1,5 +1,4 @@
 import { InvalidArgumentError, type Command } from 'commander';
-import { bytesOf } from '../../base/byte-strings.ts';
 import {
   answerJson,
   call,
@@ -8,9 +7,10 @@ import {
   ReplyError,
   type RedisReply,
 } from '../../api/collections/commands.ts';
+import { bytesOf } from '../../base/byte-strings.ts';
+import { lineText } from '../../base/escape.ts';
 import { jsonOption } from './arguments.ts';
 import { redisOf } from './collections.ts';
-import { lineText } from '../terminal/terminal.ts';
 import type { ClientSession } from './session.ts';
 
 export function registerRedis(program: Command, session: ClientSession): void {

@@ -1,11 +1,11 @@
 import { Option, type Command } from 'commander';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
-import { KvraftError } from '../../common/errors.ts';
-import type { Client, Moment } from '../../client/index.ts';
 import { counted } from '../../base/counted.ts';
+import { lineText } from '../../base/escape.ts';
+import type { Client, Moment } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { printNotice, reportError } from '../program/errors.ts';
 import { exitCodes } from '../program/exit-codes.ts';
-import { lineText } from '../terminal/terminal.ts';
 import { atOption, jsonOption, parseLastingTtl } from './arguments.ts';
 import { jsonBytes, writeVersion } from './output.ts';
 import { RESTORE_HINT, versionAt, versionBeforeDeletion } from './past.ts';

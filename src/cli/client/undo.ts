@@ -1,11 +1,11 @@
 /** Reverts keys to their state in the history, with ordinary conditional writes. */
 import type { Send } from '../../api/collections/commands.ts';
 import type { Source } from '../../api/collections/read.ts';
-import { KvraftError } from '../../common/errors.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
+import { lineText } from '../../base/escape.ts';
 import type { Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { lineText } from '../terminal/terminal.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { copyCollection, redisOf } from './collections.ts';
 import { lossOf, sourceOf } from './past.ts';
 

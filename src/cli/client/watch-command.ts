@@ -1,14 +1,14 @@
 import { spawn } from 'node:child_process';
 import { Option, type Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { isHidden } from '../../api/export/own-keys.ts';
+import { lineText } from '../../base/escape.ts';
 import type { WatchEvent } from '../../client/index.ts';
-import { coloured } from '../terminal/colours.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { coloured } from '../terminal/colours.ts';
 import { jsonOption, onePrefix, parseCount, parseVersion } from './arguments.ts';
 import { entryJson, jsonBytes, textOf } from './output.ts';
-import { lineText } from '../terminal/terminal.ts';
-import { isHidden } from '../../api/export/own-keys.ts';
 import type { ClientSession } from './session.ts';
 
 /** Linux limits the size of an environment variable, including its name (MAX_ARG_STRLEN in execve(2)). */

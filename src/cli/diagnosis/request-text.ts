@@ -1,7 +1,7 @@
 /** How `top` and `slow-requests` print the key and the client of a request. */
 import type { SlowSubject } from '../../api/http/top.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
-import { lineText } from '../terminal/terminal.ts';
+import { lineText } from '../../base/escape.ts';
 
 /** The key has one character per byte. */
 export function keyText({

@@ -1,4 +1,4 @@
-import { lineText } from '../terminal/terminal.ts';
+import { lineText } from '../../base/escape.ts';
 
 /** The maximum number of keys listed by name. */
 const NAMES_MAX = 5;

@@ -5,18 +5,20 @@ import { VERSION } from '../../api/redis/rdb/format.ts';
 import { dependsOnForm, type ListpackForm } from '../../api/redis/rdb/packed.ts';
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
 import { decodeUtf8, encodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { counted } from '../../base/counted.ts';
 import type { Client } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { noProgress, type Progress } from '../../common/reporter.ts';
 import { outlineOf } from '../../state/redis/value-rows.ts';
-import { takeBackup } from '../backup/backup-command.ts';
+import { connectorOf } from '../backup/connector.ts';
 import { warnOfImport } from '../backup/import-warning.ts';
 import { atSomeServer, preferredServers } from '../backup/servers.ts';
 import { isDirectory } from '../backup/storage/location.ts';
 import type { Chunks } from '../backup/storage/storage.ts';
+import { takeBackup } from '../backup/take.ts';
 import { targetOf, type BackupTarget } from '../backup/target.ts';
-import { createProgress, noProgress, type Progress } from '../client/progress.ts';
+import { createProgress } from '../client/progress.ts';
 import type { ClientSession } from '../client/session.ts';
-import { counted } from '../../base/counted.ts';
 import { SavedState } from '../import/saved-state.ts';
 import { savedParts, savedValues, type SavedPart } from './saved-parts.ts';
 
@@ -115,7 +117,7 @@ async function download({ client, command, signal, state, options }: Run, progre
   const servers = stale ? [] : await preferredServers(client, signal);
   await atSomeServer(servers, (server) => takeBackup(server, target, { stale, signal, onProgress }), {
     client,
-    command,
+    connector: connectorOf(command),
     signal,
     target,
   });

@@ -2,13 +2,13 @@ import type { Command } from 'commander';
 import type { ClusterDisks, KeyUsage, PrefixUsage, UsageName } from '../../api/http/usage.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
+import { lineText } from '../../base/escape.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { USAGE_DEFAULTS } from '../../server/space/requests.ts';
 import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
 import { tableOf } from '../terminal/table.ts';
-import { lineText } from '../terminal/terminal.ts';
 import { diskTable, missingText } from './disk-table.ts';
 
 /** Compacting is worth a hint if it would free this much, and more than the live data takes. */

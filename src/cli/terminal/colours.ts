@@ -1,6 +1,7 @@
 import { styleText } from 'node:util';
 import type { HelpConfiguration } from 'commander';
-import { escapeControls, OWN_ESCAPE } from './terminal.ts';
+import { escapeControls } from '../../base/escape.ts';
+import { OWN_ESCAPE } from './terminal.ts';
 
 type Format = Parameters<typeof styleText>[0];
 

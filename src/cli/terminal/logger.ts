@@ -1,7 +1,7 @@
 import { constants, fstatSync, openSync } from 'node:fs';
 import { pino, type DestinationStream } from 'pino';
+import { escapeControls } from '../../base/escape.ts';
 import type { Logger } from '../../base/logger.ts';
-import { escapeControls } from './terminal.ts';
 
 const STDERR = 2;
 /** The maximum number of buffered bytes. Further lines are dropped. */

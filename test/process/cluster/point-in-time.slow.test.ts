@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { Redis } from 'ioredis';
 import { createPrng, type Prng } from '#dist/base/prng.js';
+import { silentReporter } from '#dist/common/reporter.js';
 import { withSource } from '#dist/cli/backup/source.js';
 import { connect, type Client } from '#dist/client/index.js';
 import { decodeRecord } from '#dist/state/keys/records.js';
@@ -100,16 +101,20 @@ async function quietTime(redis: Redis): Promise<string> {
 }
 
 async function plainKeysIn(location: string, version: number): Promise<{ version: number; lines: string[] }> {
-  return withSource(location, { to: { by: 'version', value: version }, verify: true }, async (source) => {
-    const file = await source.open();
-    const lines = [];
-    for await (const { entries } of file.blocks())
-      for (const [key, bytes] of entries.filter(([key]) => key.startsWith('kk/'))) {
-        const record = decodeRecord(bytes);
-        lines.push(`${key.slice(1)} ${record.version} ${Buffer.from(record.value).toString()}`);
-      }
-    return { version: file.head.version, lines };
-  });
+  return withSource(
+    location,
+    { to: { by: 'version', value: version }, verify: true, reporter: silentReporter },
+    async (source) => {
+      const file = await source.open();
+      const lines = [];
+      for await (const { entries } of file.blocks())
+        for (const [key, bytes] of entries.filter(([key]) => key.startsWith('kk/'))) {
+          const record = decodeRecord(bytes);
+          lines.push(`${key.slice(1)} ${record.version} ${Buffer.from(record.value).toString()}`);
+        }
+      return { version: file.head.version, lines };
+    },
+  );
 }
 
 async function startCluster(t: TestContext, engine: string, portsOf: (id: number) => object) {

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Client } from 'kvraft';
+import { silentReporter } from '#dist/common/reporter.js';
 import { withSource } from '#dist/cli/backup/source.js';
 import { verifyBackup } from '#dist/cli/backup/verify.js';
 import { kvraft } from '../../support/command.ts';
@@ -116,7 +117,11 @@ export async function checkCollections(unpacked: () => string, saved: SavedColle
 }
 
 export async function checkCopies(unpacked: () => string, { copied }: SavedCopies): Promise<void> {
-  const { head } = await withSource(join(unpacked(), BACKUP_FILE), {}, verifyBackup);
+  const { head } = await withSource(
+    join(unpacked(), BACKUP_FILE),
+    { reporter: silentReporter },
+    verifyBackup,
+  );
   using _ = setWallClock(Date.parse(head.takenAt));
   for (const [command, file] of [
     ['restore', BACKUP_FILE],

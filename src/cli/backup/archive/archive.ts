@@ -2,7 +2,7 @@
 import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
-import { createProgress, noProgress, type Progress } from '../../client/progress.ts';
+import type { Progress, Reporter } from '../../../common/reporter.ts';
 import { decrypted, NoMatchingKey } from '../encryption.ts';
 import type { Chunks, Storage } from '../storage/storage.ts';
 import { DeletionFinder, type Deletion } from './deletions.ts';
@@ -37,8 +37,7 @@ const SILENT_MS = 2_000;
 export interface ReplayOptions extends PointSelection {
   /** Reads all objects of the backup, and fails on any fault that a restore would work around. */
   readonly verify?: true | undefined;
-  readonly quiet?: true | undefined;
-  readonly json?: true | undefined;
+  readonly reporter: Reporter;
 }
 
 const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | null)?.code;
@@ -47,7 +46,6 @@ const isUnusable = (error: unknown): boolean =>
   isAbsent(error) || codeOf(error) === 'STORE_DAMAGED' || error instanceof NoMatchingKey;
 /** Omits the advice that suits a single backup file. */
 const causeOf = (error: unknown): string => messageOf(error).replace(/; use another copy.*/, '');
-const warn = (message: string): void => console.error(`kvraft: warning: ${message}`);
 
 export class Archive {
   readonly #storage: Storage;
@@ -150,7 +148,7 @@ export class Archive {
           throw error instanceof NoMatchingKey
             ? error
             : unrestorable(causeOf(error), this.#endBefore(period));
-        warn(`using an earlier snapshot, because ${causeOf(error)}`);
+        options.reporter.warn(`using an earlier snapshot, because ${causeOf(error)}`);
       } finally {
         progress.end();
       }
@@ -171,7 +169,9 @@ export class Archive {
         hasDiverged = true;
         const message = `after ${this.#storage.prefix}${segment.name}, the replayed state differs from the one that the server had`;
         if (options.verify) throw new KvraftError('LOG_DAMAGED', message);
-        warn(`${message}: either that server or the snapshot was damaged, so check the restored data`);
+        options.reporter.warn(
+          `${message}: either that server or the snapshot was damaged, so check the restored data`,
+        );
       });
     } finally {
       progress.end();
@@ -257,8 +257,8 @@ export class Archive {
   }
 }
 
-function progressOf(what: string, unit: string, { quiet, json }: ReplayOptions): Progress {
-  const progress = (quiet ?? json) ? noProgress : createProgress(what, unit);
+function progressOf(what: string, unit: string, { reporter }: ReplayOptions): Progress {
+  const progress = reporter.progress(what, unit);
   const shownFromMs = performance.now() + SILENT_MS;
   return {
     update(done, total) {

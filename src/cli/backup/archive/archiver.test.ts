@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { KvraftError } from '../../../common/errors.ts';
 import { createPrng } from '../../../base/prng.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { Entry } from '../../../replication/raft/types.ts';
 import { encodeProposals } from '../../../replication/replica/envelope.ts';
 import { decodePage, exportLog } from '../../../replication/replica/log-export.ts';
@@ -92,8 +92,7 @@ class World {
       ...{ storage: this.storage, encrypt: null, signal: new AbortController().signal },
       ...{ snapshotEveryMs: HOUR_MS, keepMs: 3 * HOUR_MS },
       connect: async () => this.#feed(),
-      inform: () => undefined,
-      warn: (message) => void this.warnings.push(message),
+      reporter: { info: () => undefined, warn: (message) => void this.warnings.push(message) },
     });
     return async (delayMs = 1_000) => {
       this.timeMs += delayMs;

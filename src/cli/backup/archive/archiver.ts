@@ -1,7 +1,8 @@
 /** `kvraft backup --continuous`. See docs/adr/0044-continuous-backup.md. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { timerDelay } from '../../../base/node-clock.ts';
+import { KvraftError, messageOf } from '../../../common/errors.ts';
+import type { Reporter } from '../../../common/reporter.ts';
 import { StorageError } from '../storage/storage.ts';
 import type { Feed } from './cluster-feed.ts';
 import { TimelineWriter, type Destination } from './timeline-writer.ts';
@@ -38,8 +39,7 @@ export interface ArchiverOptions extends Destination {
   readonly snapshotEveryMs: number;
   readonly keepMs: number;
   readonly signal: AbortSignal;
-  readonly inform: (message: string) => void;
-  readonly warn: (message: string) => void;
+  readonly reporter: Pick<Reporter, 'info' | 'warn'>;
 }
 
 /** The timeline that is being written. Times are on the cluster's clock. */
@@ -80,14 +80,14 @@ export class Archiver {
 
   /** Runs until it is interrupted. Throws only if it is misconfigured from the start. */
   async run(): Promise<void> {
-    const { signal, inform } = this.#options;
+    const { signal, reporter } = this.#options;
     const failure = 'the log is not being backed up, retrying';
     try {
       for (let isFirst = true; !signal.aborted; isFirst = false) {
         const nextMs = performance.now() + POLL_MS;
         try {
           const isCaughtUp = await this.step();
-          if (this.#warnedMs.delete(failure)) inform('the log is being backed up again');
+          if (this.#warnedMs.delete(failure)) reporter.info('the log is being backed up again');
           if (!isCaughtUp) continue;
         } catch (error) {
           // A storage that can be listed but refuses a write may only be full.
@@ -155,7 +155,7 @@ export class Archiver {
     } catch (error) {
       if (!hasCode(error, 'COMPACTED')) throw error;
       await this.#flush(writer);
-      this.#options.warn(
+      this.#options.reporter.warn(
         `the backup has a gap from ${timeText(writer.stored.timeMs)}, because ${messageOf(error)}; starting a new snapshot`,
       );
       return { feed, current: await this.#begin(feed), isCaughtUp: true };
@@ -170,7 +170,9 @@ export class Archiver {
     if (timeline === undefined) return this.#begin(feed);
     const [first = timeline.end, ...rest] = timeline.segments;
     const end = rest.reduce<Mark>((last, segment) => (segment.index > last.index ? segment : last), first);
-    this.#options.inform(`resuming the backup of cluster ${feed.clusterId} from ${timeText(end.timeMs)}`);
+    this.#options.reporter.info(
+      `resuming the backup of cluster ${feed.clusterId} from ${timeText(end.timeMs)}`,
+    );
     return this.#use(feed, timeline.timeline, end);
   }
 
@@ -179,7 +181,9 @@ export class Archiver {
     const { index, term, timeMs, state } = await feed.readLog(null);
     // The lag counts from here, even if nothing is ever stored.
     this.#start(REPORT_FAILED, () => feed.report({ index, timeMs: 0 }));
-    this.#options.inform(`backing up cluster ${feed.clusterId} to ${this.#options.storage.prefix || '.'}`);
+    this.#options.reporter.info(
+      `backing up cluster ${feed.clusterId} to ${this.#options.storage.prefix || '.'}`,
+    );
     return this.#use(feed, randomId(), { index, term, timeMs, version: state?.version ?? 0 });
   }
 
@@ -250,7 +254,7 @@ export class Archiver {
   }
 
   async #needsSnapshot(current: Current): Promise<boolean> {
-    const { storage, snapshotEveryMs, keepMs, warn } = this.#options;
+    const { storage, snapshotEveryMs, keepMs, reporter } = this.#options;
     const { id, stored, end } = current.writer;
     const list = async (): Promise<Timeline | undefined> =>
       (await timelinesIn(storage)).find(({ timeline }) => timeline === id.timeline);
@@ -261,7 +265,7 @@ export class Archiver {
     if (timeline === undefined || snapshot === undefined || reachOf(timeline) < stored.index) {
       const missing = timeline && snapshot && missingAfter(timeline, reachOf(timeline), storage.prefix);
       if (current.isRestorable || snapshot !== undefined)
-        warn(`${missing ?? 'objects of the backup have been removed'}; starting a new snapshot`);
+        reporter.warn(`${missing ?? 'objects of the backup have been removed'}; starting a new snapshot`);
       current.isRestorable = false;
       return true;
     }
@@ -274,12 +278,12 @@ export class Archiver {
   }
 
   async #takeSnapshot(writer: TimelineWriter): Promise<void> {
-    const { connect, storage, inform } = this.#options;
+    const { connect, storage, reporter } = this.#options;
     await using feed = await connect();
     if (feed.clusterId !== writer.id.clusterId)
       throw new KvraftError('WRONG_CLUSTER', 'the cluster has been replaced');
     const name = await feed.readSnapshot((snapshot, chunks) => writer.writeSnapshot(snapshot, chunks));
-    inform(`stored the snapshot ${storage.prefix}${name}`);
+    reporter.info(`stored the snapshot ${storage.prefix}${name}`);
   }
 
   async #removeExpired({ end }: TimelineWriter): Promise<void> {
@@ -299,7 +303,7 @@ export class Archiver {
     if (this.#options.signal.aborted || nowMs - (this.#warnedMs.get(failure) ?? -Infinity) < MINUTE_MS)
       return;
     this.#warnedMs.set(failure, nowMs);
-    this.#options.warn(`${failure}: ${messageOf(error)}`);
+    this.#options.reporter.warn(`${failure}: ${messageOf(error)}`);
   }
 }
 

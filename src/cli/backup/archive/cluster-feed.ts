@@ -1,14 +1,13 @@
-import type { Command } from 'commander';
 import { feature } from '../../../api/rpc/rpc-handshake.ts';
 import { parseReply, type RpcLogPage, type RpcSnapshot } from '../../../api/rpc/rpc-replies.ts';
-import { KvraftError } from '../../../common/errors.ts';
 import { BackupReader } from '../../../client/backup-reader.ts';
 import type { Client } from '../../../client/index.ts';
 import { KvClient } from '../../../client/kv-client.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { EntryId } from '../../../replication/replica/log-export.ts';
 import type { ArchiveProgress } from '../../../state/commands.ts';
 import { ask, promised } from '../promised.ts';
-import { atSomeServer, preferredServers, STEP_MS_MAX } from '../servers.ts';
+import { atSomeServer, preferredServers, STEP_MS_MAX, type Connector } from '../servers.ts';
 import type { Chunks } from '../storage/storage.ts';
 
 const REQUEST_MS_MAX = 15_000;
@@ -36,9 +35,9 @@ export class ClusterFeed implements Feed {
   readonly clusterId: string;
   readonly #context: Parameters<typeof atSomeServer>[2];
 
-  constructor(client: Client, command: Command, signal: AbortSignal) {
+  constructor(client: Client, connector: Connector, signal: AbortSignal) {
     this.clusterId = client.clusterId;
-    this.#context = { client, command, signal, target: { canRestart: true } };
+    this.#context = { client, connector, signal, target: { canRestart: true } };
   }
 
   async readLog(after: EntryId | null): Promise<RpcLogPage> {

@@ -1,7 +1,5 @@
 /** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
-import { InvalidArgumentError, Option } from 'commander';
 import { KvraftError } from '../../../common/errors.ts';
-import { parseMoment } from '../../client/arguments.ts';
 import {
   missingAfter,
   periodsOf,
@@ -33,25 +31,6 @@ export interface Plan {
   /** Each of these leads to the state. The first needs the least log. */
   readonly snapshots: readonly ArchiveObject[];
 }
-
-function parsePoint(text: string): Point {
-  if (/^\d+\.\d+$/.test(text))
-    throw new InvalidArgumentError(
-      'write a clock time with a colon, as in 14:05Z, and a duration with its unit',
-    );
-  const moment = parseMoment(text);
-  if (typeof moment === 'number') return { by: 'version', value: moment };
-  return {
-    by: 'timeMs',
-    value: moment instanceof Date ? moment.getTime() : Math.max(0, Date.now() - moment.ago),
-  };
-}
-
-export const pointOption = (name: string, description: string): Option =>
-  new Option(`${name} <version or time>`, description).argParser(parsePoint);
-
-export const fromClusterOption = (): Option =>
-  new Option('--from-cluster <id>', 'select a cluster, if the continuous backup has several');
 
 export const markText = ({ timeMs, version }: Pick<Mark, 'timeMs' | 'version'>): string =>
   `${timeText(timeMs)} (version ${version})`;

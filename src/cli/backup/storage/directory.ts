@@ -1,10 +1,10 @@
 import { createReadStream, statSync } from 'node:fs';
 import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import { sep } from 'node:path';
-import { isSystemError } from '../../../common/errors.ts';
 import { PRIVATE_FILE } from '../../../base/private-files.ts';
+import { isSystemError } from '../../../common/errors.ts';
+import { partialName } from '../../../common/output-files.ts';
 import { nodeVfs } from '../../../replication/wal/node-vfs.ts';
-import { partialName } from '../../client/export-file.ts';
 import type { Chunks, Storage, StoredObject } from './storage.ts';
 
 const CHUNK_BYTES = 1024 * 1024;

@@ -1,12 +1,13 @@
 /** `kvraft export etcd`: the steps of an export, and what it reports. */
 import { randomBytes } from 'node:crypto';
+import { LOAD_PREFIX } from '../../../api/export/own-keys.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
+import { counted } from '../../../base/counted.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
+import { noProgress } from '../../../common/reporter.ts';
 import { revisionOf } from '../../../server/protocols/etcd/etcd-backend.ts';
-import { LOAD_PREFIX } from '../../../api/export/own-keys.ts';
-import { createProgress, noProgress } from '../../client/progress.ts';
-import { counted } from '../../../base/counted.ts';
+import { createProgress } from '../../client/progress.ts';
 import { exitCodes } from '../../program/exit-codes.ts';
 import { KeyNames } from '../key-names.ts';
 import { SavedState, type SavedSettings } from '../saved-state.ts';
@@ -21,7 +22,7 @@ import {
   type EtcdAccess,
 } from './access-copy.ts';
 import { clientsOf, refuseItself, warnIfOpen, type Ends } from './connections.ts';
-import { type EtcdClient } from './etcd-client.ts';
+import type { EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';
 import { KeyExport } from './key-export.ts';
 import type { ConnectionOptions } from './options.ts';

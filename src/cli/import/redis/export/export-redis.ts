@@ -4,9 +4,10 @@
  */
 import type { Command } from 'commander';
 import { DATABASES } from '../../../../api/collections/commands.ts';
-import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import type { Client } from '../../../../client/index.ts';
+import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import { ClusterFeed } from '../../../backup/archive/cluster-feed.ts';
+import { connectorOf } from '../../../backup/connector.ts';
 import { reconnecting } from '../../../backup/servers.ts';
 import { connectBy, connectWhenReachable } from '../../../client/one-shot-session.ts';
 import { untilStopped } from '../../until-stopped.ts';
@@ -64,7 +65,7 @@ async function exportTo(
     options.force === true,
   ];
   const first = await (follows ? connectWhenReachable : connectBy)(command, signals.stopped);
-  const reconnect = await reconnecting(first, command, signals.stopped);
+  const reconnect = await reconnecting(first, connectorOf(command), signals.stopped);
   const name = `${target.address}/${target.databases.join()}`;
   const source = {
     ...signals,
@@ -96,7 +97,8 @@ function feedsOfOneCluster(reconnect: Reconnect, command: Command): Connect {
   return async (signal) => {
     const client = await reconnect(signal);
     clusterId ||= client.clusterId;
-    if ([clusterId, ''].includes(client.clusterId)) return new ClusterFeed(client, command, signal);
+    if ([clusterId, ''].includes(client.clusterId))
+      return new ClusterFeed(client, connectorOf(command), signal);
     await client.close();
     throw replacedCluster();
   };

@@ -1,0 +1,45 @@
+/** The options of `kvraft backup` and `kvraft restore` that select encryption keys and points in time. */
+import { InvalidArgumentError, Option } from 'commander';
+import { parseMoment } from '../client/arguments.ts';
+import type { Point } from './archive/selection.ts';
+
+const repeatable = (flags: string, description: string, variable: string): Option =>
+  new Option(flags, `${description}; can be repeated`)
+    .env(variable)
+    .argParser((text, earlier: readonly string[] | undefined) => [...(earlier ?? []), text]);
+
+export const recipientOption = (): Option =>
+  repeatable('--recipient <recipient>', 'encrypt to this age public key', 'KVRAFT_BACKUP_RECIPIENTS');
+
+export const recipientsFileOption = (): Option =>
+  repeatable(
+    '--recipients-file <file>',
+    'encrypt to the public keys in this file',
+    'KVRAFT_BACKUP_RECIPIENTS_FILE',
+  );
+
+export const identityOption = (): Option =>
+  repeatable(
+    '--identity <file>',
+    'decrypt with the age secret keys in this file',
+    'KVRAFT_BACKUP_IDENTITY_FILE',
+  );
+
+function parsePoint(text: string): Point {
+  if (/^\d+\.\d+$/.test(text))
+    throw new InvalidArgumentError(
+      'write a clock time with a colon, as in 14:05Z, and a duration with its unit',
+    );
+  const moment = parseMoment(text);
+  if (typeof moment === 'number') return { by: 'version', value: moment };
+  return {
+    by: 'timeMs',
+    value: moment instanceof Date ? moment.getTime() : Math.max(0, Date.now() - moment.ago),
+  };
+}
+
+export const pointOption = (name: string, description: string): Option =>
+  new Option(`${name} <version or time>`, description).argParser(parsePoint);
+
+export const fromClusterOption = (): Option =>
+  new Option('--from-cluster <id>', 'select a cluster, if the continuous backup has several');
