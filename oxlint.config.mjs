@@ -28,6 +28,7 @@ const wrappers = {
   imports: [
     'src/base/direct-socket.ts',
     'src/common/input/files.ts',
+    'src/common/{output-files,own-directories,source-file}.ts',
     'src/base/listening-port.ts',
     'src/replication/wal/node-vfs.ts',
     'src/replication/wal/*-lock.ts',
@@ -55,6 +56,7 @@ const wrappers = {
     'src/web/console/**',
     'src/base/node-clock.ts',
     'src/replication/wal/node-vfs.ts',
+    'src/backup/**',
     'src/cli/**',
     'examples/**',
     'bin/**',
@@ -102,6 +104,18 @@ export default {
     ...Object.entries(mayUse).map(wrappedImports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },
     { files: wrappers.time, rules: { 'no-restricted-imports': 'off', 'no-restricted-globals': 'off' } },
+    // Only cli/ parses arguments, prints and exits.
+    {
+      files: ['src/backup/**'],
+      rules: {
+        'no-console': 'error',
+        'no-restricted-imports': ['error', { paths: ['commander', 'cli-progress'] }],
+        'no-restricted-properties': [
+          'error',
+          ...['exit', 'exitCode', 'stdout', 'stderr'].map((property) => ({ object: 'process', property })),
+        ],
+      },
+    },
     // Each of these returns a table of short handlers.
     {
       files: ['src/server/protocols/etcd/answers/{kv,auth}-answers.ts', 'src/server/admin/http-routes.ts'],

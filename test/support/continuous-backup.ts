@@ -1,7 +1,7 @@
 /** Runs `kvraft backup --continuous`, and waits for its progress. */
 import assert from 'node:assert/strict';
-import { periodsOf, timelinesIn, type Period } from '#dist/cli/backup/archive/timelines.js';
-import { openStorage } from '#dist/cli/backup/storage/location.js';
+import { periodsOf, timelinesIn, type Period } from '#dist/backup/archive/timelines.js';
+import { openStorage } from '#dist/backup/storage/location.js';
 import { Command, kvraft, type Program } from './command.ts';
 import { until, type ProcessCluster } from './processes.ts';
 

@@ -10,7 +10,7 @@ import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption } from '../program/options.ts';
 import { connectorOf } from './connector.ts';
 import { bytesText } from './describe.ts';
-import { loadRecipients, type Encrypt, type RecipientOptions } from './encryption.ts';
+import { loadRecipients, type Encrypt, type RecipientOptions } from '../../backup/encryption.ts';
 import { warnOfImport } from './import-warning.ts';
 import { list, listDeletions, verify, type InspectOptions } from './inspect.ts';
 import {
@@ -20,11 +20,11 @@ import {
   recipientOption,
   recipientsFileOption,
 } from './options.ts';
-import { keepBackingUp } from './schedule.ts';
-import { reconnecting } from './servers.ts';
-import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
-import { backUpCluster, type TakenBackup } from './take.ts';
-import { storageTarget, targetOf, type BackupTarget } from './target.ts';
+import { keepBackingUp } from '../../backup/schedule.ts';
+import { reconnecting } from '../../backup/servers.ts';
+import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
+import { backUpCluster, type TakenBackup } from '../../backup/take.ts';
+import { storageTarget, targetOf, type BackupTarget } from '../../backup/target.ts';
 
 interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly continuous?: true;
@@ -197,7 +197,7 @@ async function serve(directory: string, everyMs: number, run: Run): Promise<void
 }
 
 async function archive(directory: string, { client, command, signal, options, encrypt }: Run): Promise<void> {
-  const continuous = await import('./continuous.ts');
+  const continuous = await import('../../backup/continuous.ts');
   await continuous.backUpContinuously(client, directory, connectorOf(command), {
     encrypt,
     signal,
@@ -208,7 +208,7 @@ async function archive(directory: string, { client, command, signal, options, en
 }
 
 const discontinue: ClientAction = async (client, signal) => {
-  const continuous = await import('./continuous.ts');
+  const continuous = await import('../../backup/continuous.ts');
   await continuous.discontinueBackups(client, signal);
 };
 

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { connectBy, connectTo } from '../client/one-shot-session.ts';
 import { reportNotice } from '../program/errors.ts';
 import { exitCodeOf, exitCodes } from '../program/exit-codes.ts';
-import type { Connector } from './servers.ts';
+import type { Connector } from '../../backup/servers.ts';
 
 /** Connects with the command's options. */
 export const connectorOf = (command: Command): Connector => ({

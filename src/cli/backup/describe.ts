@@ -1,6 +1,6 @@
 import { ageText } from '../../base/age-text.ts';
 import { counted } from '../../base/counted.ts';
-import type { VerifiedBackup } from './verify.ts';
+import type { VerifiedBackup } from '../../backup/verify.ts';
 
 export function describeBackup({ name, head, totals, fileBytes }: VerifiedBackup): string {
   const rows = [

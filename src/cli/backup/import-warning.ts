@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { NO_IMPORT } from '../../api/redis/import.ts';
 import type { Client } from '../../client/index.ts';
-import { redisOf } from '../client/collections.ts';
+import { redisOf } from '../../client/collections.ts';
 import { reportNotice } from '../program/errors.ts';
 import { importStatus } from '../import/redis/import-target.ts';
 

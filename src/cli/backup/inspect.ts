@@ -6,16 +6,16 @@ import { KvraftError } from '../../common/errors.ts';
 import { createReporter } from '../client/reporter.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
 import { tableOf } from '../terminal/table.ts';
-import { Archive } from './archive/archive.ts';
-import type { Deletion } from './archive/deletions.ts';
-import type { Point } from './archive/selection.ts';
-import { timeText, type Period } from './archive/timelines.ts';
-import { backupsIn } from './catalog.ts';
+import { Archive } from '../../backup/archive/archive.ts';
+import type { Deletion } from '../../backup/archive/deletions.ts';
+import type { Point } from '../../backup/archive/selection.ts';
+import { timeText, type Period } from '../../backup/archive/timelines.ts';
+import { backupsIn } from '../../backup/catalog.ts';
 import { bytesText, describeBackup } from './describe.ts';
-import { loadIdentities } from './encryption.ts';
-import { withSource } from './source.ts';
-import { isDirectory, openStorage, parseS3Url } from './storage/location.ts';
-import { verifyBackup } from './verify.ts';
+import { loadIdentities } from '../../backup/encryption.ts';
+import { withSource } from '../../backup/source.ts';
+import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
+import { verifyBackup } from '../../backup/verify.ts';
 
 const HOUR_MS = 60 * 60 * 1_000;
 

@@ -6,10 +6,10 @@ import { createReporter } from '../client/reporter.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { fromClusterOption, identityOption, pointOption } from './options.ts';
-import { existingChoices } from './restore-prefix.ts';
+import { existingChoices } from '../../backup/restore/prefix-keys.ts';
 import { reportJson, reportText } from './restore-report.ts';
-import { discardRestore } from './restore/full.ts';
-import { restoreBackup, type RestoreRequest } from './restore/restore.ts';
+import { discardRestore } from '../../backup/restore/full.ts';
+import { restoreBackup, type RestoreRequest } from '../../backup/restore/restore.ts';
 
 interface RestoreOptions extends RestoreRequest {
   readonly json?: true;

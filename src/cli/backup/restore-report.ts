@@ -2,9 +2,9 @@
 import { ageText } from '../../base/age-text.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
-import type { Comparison, Existing, KeyGroup } from './restore-prefix.ts';
-import type { RestoreRequest, RestoreResult } from './restore/restore.ts';
-import type { VerifiedBackup } from './verify.ts';
+import type { Comparison, Existing, KeyGroup } from '../../backup/restore/prefix-keys.ts';
+import type { RestoreRequest, RestoreResult } from '../../backup/restore/restore.ts';
+import type { VerifiedBackup } from '../../backup/verify.ts';
 
 export function reportText(result: RestoreResult, { into, existing }: RestoreRequest): string {
   const { versionsAbove } = result;

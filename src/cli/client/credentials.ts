@@ -6,7 +6,7 @@ import { addressText, parseAddress, type ServerAddress } from '../../client/addr
 import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { imageLogin } from '../image/layout.ts';
-import { inHome } from '../own-directories.ts';
+import { inHome } from '../../common/own-directories.ts';
 import { askSecret } from '../terminal/secret-input.ts';
 
 /** The group and other permission bits. Any user who can read the credentials file can impersonate its owner. */

@@ -9,8 +9,8 @@ import { exitCodes } from '../program/exit-codes.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
 import { textOf, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
-import { wrongType } from './collections.ts';
-import { temporaryDirectory } from '../own-directories.ts';
+import { wrongType } from '../../client/collections.ts';
+import { temporaryDirectory } from '../../common/own-directories.ts';
 
 const NOTHING = new Uint8Array();
 

@@ -16,7 +16,7 @@ import type { exportRedis } from '../import/redis/export/export-redis.ts';
 import { redisExportOptions, type RedisExportOptions } from '../import/redis/export/options.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { consistency, staleOption } from './arguments.ts';
-import { redisOf } from './collections.ts';
+import { redisOf } from '../../client/collections.ts';
 import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
 import { createProgress } from './progress.ts';

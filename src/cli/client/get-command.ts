@@ -6,7 +6,7 @@ import { lineText } from '../../base/escape.ts';
 import type { Client, Entry, Moment } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
-import { wrongType } from './collections.ts';
+import { wrongType } from '../../client/collections.ts';
 import { entryJson, notFound } from './output.ts';
 import { lossOf, RESTORE_HINT, sourceOf, versionAt } from './past.ts';
 import type { ClientSession } from './session.ts';

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import { createPrng } from '../../base/prng.ts';
 import type { Line } from '../../common/input/text.ts';
 import { readLines } from './line-reader.ts';
-import type { SourceFile } from './source-file.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 
 let directory: string;
 before(() => {

@@ -5,7 +5,7 @@ import type { LoadSource } from '../../api/export/load-formats.ts';
 import { parseLine, type LineBytes, type LineOperation } from '../../api/export/load-line.ts';
 import { decodeLines, HEAD_BYTES, type Line } from '../../common/input/text.ts';
 import type { BatchOperation } from '../../client/index.ts';
-import type { SourceFile } from './source-file.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 
 export const loadSource = ({ path, name }: SourceFile): LoadSource => ({
   name,

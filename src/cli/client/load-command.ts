@@ -2,11 +2,11 @@ import { Option, type Command } from 'commander';
 import { loadFormats, type LoadFormat } from '../../api/export/load-formats.ts';
 import { counted } from '../../base/counted.ts';
 import { isRdbFile } from '../rdb/recognize.ts';
-import { redisOf } from './collections.ts';
+import { redisOf } from '../../client/collections.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { createProgress } from './progress.ts';
 import type { ClientSession } from './session.ts';
-import { withSourceFile } from './source-file.ts';
+import { withSourceFile } from '../../common/source-file.ts';
 
 interface LoadFlags {
   readonly again?: boolean;

@@ -6,10 +6,10 @@ import type { Line } from '../../common/input/text.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
-import { redisOf } from './collections.ts';
+import { redisOf } from '../../client/collections.ts';
 import { batchOperation, keyOf, loadSource } from './line-reader.ts';
 import { LOAD_PREFIX } from '../../api/export/own-keys.ts';
-import type { SourceFile } from './source-file.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 
 /** The limits of one batch. A single operation may exceed the byte limit. */
 const BATCH_OPERATIONS_MAX = 500;

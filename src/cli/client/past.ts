@@ -7,7 +7,7 @@ import type { Client, Moment } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { RangeReader } from '../../client/range-reader.ts';
 import { rangeBounds } from '../../client/selection.ts';
-import { redisOf } from './collections.ts';
+import { redisOf } from '../../client/collections.ts';
 
 export const RESTORE_HINT = 'use kvraft restore --to with a continuous backup';
 

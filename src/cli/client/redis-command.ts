@@ -10,7 +10,7 @@ import {
 import { bytesOf } from '../../base/byte-strings.ts';
 import { lineText } from '../../base/escape.ts';
 import { jsonOption } from './arguments.ts';
-import { redisOf } from './collections.ts';
+import { redisOf } from '../../client/collections.ts';
 import type { ClientSession } from './session.ts';
 
 export function registerRedis(program: Command, session: ClientSession): void {

@@ -1,6 +1,6 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { devNull } from 'node:os';
-import { inHome } from '../own-directories.ts';
+import { inHome } from '../../common/own-directories.ts';
 
 export const HISTORY_LINES_MAX = 1_000;
 

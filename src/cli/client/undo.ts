@@ -6,7 +6,7 @@ import { lineText } from '../../base/escape.ts';
 import type { Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { copyCollection, redisOf } from './collections.ts';
+import { copyCollection, redisOf } from '../../client/collections.ts';
 import { lossOf, sourceOf } from './past.ts';
 
 /** The maximum number of writes in flight. */

@@ -10,8 +10,8 @@ import type { BackupEntry } from '../../state/backup/backup-block.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { decodeRecord } from '../../state/keys/records.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
-import { BackupFile } from '../backup/reader.ts';
-import { failTemporaryWrite } from '../own-directories.ts';
+import { BackupFile } from '../../backup/reader.ts';
+import { failTemporaryWrite } from '../../common/own-directories.ts';
 import { openUnnamedFile } from './spool.ts';
 
 export interface SavedKey {

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { open, unlink, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import { failTemporaryWrite, temporaryDirectory } from '../own-directories.ts';
+import { failTemporaryWrite, temporaryDirectory } from '../../common/own-directories.ts';
 
 const FILE_BYTES = 64 * 1_024 * 1_024;
 const CHUNK_BYTES = 128 * 1_024;

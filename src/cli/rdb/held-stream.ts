@@ -7,7 +7,7 @@ import { deserialize, serialize } from 'node:v8';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { encodePayload } from '../../api/redis/rdb/payload.ts';
 import { inParts, rowBytes, withPlaceholders, type Part, type Row } from '../../api/collections/read.ts';
-import { failTemporaryWrite, openTemporaryFile } from '../own-directories.ts';
+import { failTemporaryWrite, openTemporaryFile } from '../../common/own-directories.ts';
 
 /** Restoring a larger stream at once would delay the other clients of the store. */
 const PAYLOAD_BYTES_MAX = 4 * 1024 * 1024;

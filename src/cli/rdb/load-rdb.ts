@@ -6,7 +6,7 @@ import type { RdbItem } from '../../api/redis/rdb/items.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import type { Send } from '../../api/collections/commands.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { SourceFile } from '../client/source-file.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 import { counted } from '../../base/counted.ts';
 import { KeyLoader } from './key-loader.ts';
 import { Losses } from './losses.ts';

@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import { textOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { isRdb } from '../../api/export/load-formats.ts';
-import type { SourceFile } from '../client/source-file.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 
 const HEAD_BYTES = 256;
 

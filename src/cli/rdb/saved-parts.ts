@@ -9,8 +9,8 @@ import { collectionType, rawValue, storedExpiryMs } from '../../state/keys/recor
 import { namespaces } from '../../state/namespaces.ts';
 import type { Collection } from '../../state/redis/collection.ts';
 import { outlineOf, rowsOf } from '../../state/redis/value-rows.ts';
-import type { BackupFile } from '../backup/reader.ts';
-import { SavedCollections } from '../backup/saved-collections.ts';
+import type { BackupFile } from '../../backup/reader.ts';
+import { SavedCollections } from '../../backup/saved-collections.ts';
 
 export type SavedPart = OutlinedPart;
 

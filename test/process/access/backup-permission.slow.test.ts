@@ -4,7 +4,7 @@ import { createReadStream, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { BackupFile } from '#dist/cli/backup/reader.js';
+import { BackupFile } from '#dist/backup/reader.js';
 import { connect } from '#dist/client/index.js';
 import { kvraftIn } from '../../support/command.ts';
 import { grpc } from '../../support/policy/etcd.ts';

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
-import { timeText } from '#dist/cli/backup/archive/timelines.js';
+import { timeText } from '#dist/backup/archive/timelines.js';
 import { kvraft, kvraftIn, Program } from '../../support/command.ts';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
 import { platforms, skipWithout } from '../../support/platforms.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
-import { createS3Client, S3Storage } from '#dist/cli/backup/storage/s3.js';
+import { createS3Client, S3Storage } from '#dist/backup/storage/s3.js';
 import { connect } from '#dist/client/index.js';
 import { Command, kvraft, kvraftIn, Program } from '../../support/command.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { limits } from '#dist/common/limits.js';
 import { connect } from '#dist/client/index.js';
-import { redisOf } from '#dist/cli/client/collections.js';
+import { redisOf } from '#dist/client/collections.js';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';

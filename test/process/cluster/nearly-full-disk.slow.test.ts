@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
-import { redisOf } from '#dist/cli/client/collections.js';
+import { redisOf } from '#dist/client/collections.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test';
 import type { Redis } from 'ioredis';
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { silentReporter } from '#dist/common/reporter.js';
-import { withSource } from '#dist/cli/backup/source.js';
+import { withSource } from '#dist/backup/source.js';
 import { connect, type Client } from '#dist/client/index.js';
 import { decodeRecord } from '#dist/state/keys/records.js';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';

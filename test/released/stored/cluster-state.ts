@@ -9,7 +9,7 @@ import { IMPORT } from '#dist/api/redis/import.js';
 import type { Commands, RedisReply } from '#dist/api/collections/commands.js';
 import { KvraftError } from '#dist/common/errors.js';
 import { RELEASE } from '#dist/common/releases.js';
-import { redisOf } from '#dist/cli/client/collections.js';
+import { redisOf } from '#dist/client/collections.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
 import { RedisConnection, textOf } from '../interfaces/redis-connection.ts';
 import { fetchJson, observeCopied } from './collections.ts';

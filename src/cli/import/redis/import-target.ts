@@ -10,7 +10,7 @@ import {
 } from '../../../api/collections/commands.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { releaseOf } from '../../../common/releases.ts';
-import type { RedisAccess } from '../../client/collections.ts';
+import type { RedisAccess } from '../../../client/collections.ts';
 import { parseCheckpoint, type Checkpoint } from './follow/checkpoint.ts';
 
 /** Whether the request was refused by a server or a cluster of an earlier version. */

@@ -2,7 +2,7 @@
 import { call, ReplyError, type Commands, type RedisReply } from '../../../api/collections/commands.ts';
 import { pairsOf, rowBytes, START, type Row } from '../../../api/collections/read.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import type { RedisAccess } from '../../client/collections.ts';
+import type { RedisAccess } from '../../../client/collections.ts';
 import { readInfo } from './redis-info.ts';
 
 /** Larger keys, and all streams, are read one by one and in pages. */

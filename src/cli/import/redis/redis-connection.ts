@@ -1,6 +1,6 @@
 /** Sends commands to the Redis that is imported from or exported to. */
 import { ReplyError, type RedisReply, type Send } from '../../../api/collections/commands.ts';
-import type { RedisAccess } from '../../client/collections.ts';
+import type { RedisAccess } from '../../../client/collections.ts';
 import type { RedisOptions } from './options.ts';
 import { endpointOf, RedisSocket, type RedisEndpoint } from './redis-socket.ts';
 

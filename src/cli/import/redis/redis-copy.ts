@@ -12,7 +12,7 @@ import { isOvertaken, type Row } from '../../../api/collections/read.ts';
 import { commandsFor, partialName } from '../../../api/collections/write.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { comparable, copyCollection, digestOf } from '../../client/collections.ts';
+import { comparable, copyCollection, digestOf } from '../../../client/collections.ts';
 import { createProgress } from '../../client/progress.ts';
 import { KeyNames } from '../key-names.ts';
 import {

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { ALREADY_SWITCHED, type ImportStatus } from '../../../api/redis/import.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { Client } from '../../../client/index.ts';
-import { redisOf } from '../../client/collections.ts';
+import { redisOf } from '../../../client/collections.ts';
 import { connectBy } from '../../client/one-shot-session.ts';
 import { parseDatabase } from '../../client/redis-command.ts';
 import { exitCodes } from '../../program/exit-codes.ts';

@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { RpcLogPage } from '../../../../api/rpc/rpc-replies.ts';
 import { KvraftError } from '../../../../common/errors.ts';
 import type { EntryId } from '../../../../replication/replica/log-export.ts';
-import type { Feed } from '../../../backup/archive/cluster-feed.ts';
-import { TemporaryDirectoryFull } from '../../../own-directories.ts';
+import type { Feed } from '../../../../backup/archive/cluster-feed.ts';
+import { TemporaryDirectoryFull } from '../../../../common/own-directories.ts';
 import { Spool } from '../../spool.ts';
 import { Refusal } from './failures.ts';
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ImportStatus } from '../../../../api/redis/import.ts';
 import { KvraftError, messageOf } from '../../../../common/errors.ts';
-import type { RedisAccess } from '../../../client/collections.ts';
+import type { RedisAccess } from '../../../../client/collections.ts';
 import { counted } from '../../../../base/counted.ts';
 import { databaseSizes, ImportTarget, isSessionLost } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';

@@ -9,7 +9,7 @@ import { call, ReplyError, type RedisKey, type Send } from '../../../../api/coll
 import { inParts, type Row } from '../../../../api/collections/read.ts';
 import { CollectionWriter } from '../../../../api/collections/write.ts';
 import { namedKeys } from '../../../../state/redis/table.ts';
-import type { RedisAccess } from '../../../client/collections.ts';
+import type { RedisAccess } from '../../../../client/collections.ts';
 import { parseInfo, type RedisInfo } from '../redis-info.ts';
 import { isTransient } from '../transient.ts';
 import { positionOf } from './checkpoint.ts';

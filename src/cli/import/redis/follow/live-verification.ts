@@ -9,7 +9,7 @@ import { copyText } from '../../../../api/redis/encoding.ts';
 import type { Commands } from '../../../../api/collections/commands.ts';
 import { isOvertaken, type Row } from '../../../../api/collections/read.ts';
 import { messageOf } from '../../../../common/errors.ts';
-import { digestOf } from '../../../client/collections.ts';
+import { digestOf } from '../../../../client/collections.ts';
 import { counted } from '../../../../base/counted.ts';
 import { KeyNames } from '../../key-names.ts';
 import {

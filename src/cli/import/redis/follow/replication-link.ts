@@ -8,7 +8,7 @@ import { statfsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyError } from '../../../../api/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../../common/errors.ts';
-import { temporaryDirectory, TemporaryDirectoryFull } from '../../../own-directories.ts';
+import { temporaryDirectory, TemporaryDirectoryFull } from '../../../../common/own-directories.ts';
 import { Spool } from '../../spool.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
 import { readInfo, refuseIfStale } from '../redis-info.ts';

@@ -4,7 +4,7 @@ import type { Send } from '../../../../api/collections/commands.ts';
 import { KvraftError } from '../../../../common/errors.ts';
 import { timerDelay } from '../../../../base/node-clock.ts';
 import type { Client } from '../../../../client/index.ts';
-import { redisOf, type RedisAccess } from '../../../client/collections.ts';
+import { redisOf, type RedisAccess } from '../../../../client/collections.ts';
 
 const RETRY_MS = 1_000;
 const REPORT_MS = 10_000;

@@ -1,0 +1,286 @@
+/** Reads a continuous backup. */
+import { buffer } from 'node:stream/consumers';
+import type { Decrypter } from 'age-encryption';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { Progress, Reporter } from '../../common/reporter.ts';
+import { decrypted, NoMatchingKey } from '../encryption.ts';
+import type { Chunks, Storage } from '../storage/storage.ts';
+import { DeletionFinder, type Deletion } from './deletions.ts';
+import { decodeObject, type OpenObject } from './object-format.ts';
+import type { Replay } from './replay.ts';
+import {
+  endOf,
+  planFor,
+  select,
+  unrestorable,
+  type Plan,
+  type Point,
+  type PointSelection,
+} from './selection.ts';
+import {
+  chainAfter,
+  missingAfter,
+  periodsOf,
+  timelinesIn,
+  type ArchiveObject,
+  type Period,
+  type Segment,
+  type Timeline,
+} from './timelines.ts';
+
+/** The number and total size of the segments that are downloaded ahead. */
+const AHEAD_COUNT = 16;
+const AHEAD_BYTES = 32 * 1024 * 1024;
+/** A step shows its progress once it has taken this long. */
+const SILENT_MS = 2_000;
+
+export interface ReplayOptions extends PointSelection {
+  /** Reads all objects of the backup, and fails on any fault that a restore would work around. */
+  readonly verify?: true | undefined;
+  readonly reporter: Reporter;
+}
+
+const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | null)?.code;
+const isAbsent = (error: unknown): boolean => codeOf(error) === 'NOT_FOUND' || codeOf(error) === 'ENOENT';
+const isUnusable = (error: unknown): boolean =>
+  isAbsent(error) || codeOf(error) === 'STORE_DAMAGED' || error instanceof NoMatchingKey;
+/** Omits the advice that suits a single backup file. */
+const causeOf = (error: unknown): string => messageOf(error).replace(/; use another copy.*/, '');
+
+export class Archive {
+  readonly #storage: Storage;
+  readonly #decrypter: Decrypter | null;
+  readonly #signal: AbortSignal;
+  #timelines: readonly Timeline[] = [];
+
+  private constructor(storage: Storage, decrypter: Decrypter | null, signal: AbortSignal) {
+    this.#storage = storage;
+    this.#decrypter = decrypter;
+    this.#signal = signal;
+  }
+
+  static async open(storage: Storage, decrypter: Decrypter | null, signal: AbortSignal): Promise<Archive> {
+    const archive = new Archive(storage, decrypter, signal);
+    archive.#timelines = await timelinesIn(storage);
+    // A listing can miss the segments that are merged meanwhile.
+    if (archive.holes.length > 0) archive.#timelines = await timelinesIn(storage);
+    return archive;
+  }
+
+  get periods(): Period[] {
+    return this.#timelines.flatMap(periodsOf);
+  }
+
+  /** An error for each missing part of the log. */
+  get holes(): KvraftError[] {
+    return this.periods.flatMap(({ timeline, end }) => {
+      const missing = missingAfter(timeline, end.index, this.#storage.prefix);
+      return missing === null ? [] : [unrestorable(missing, end)];
+    });
+  }
+
+  get highestVersion(): number {
+    return this.#timelines.reduce((max, { end }) => Math.max(max, end.version), 0);
+  }
+
+  /** The last restorable time of a cluster that has ever had keys, or -Infinity. */
+  get endMs(): number {
+    return this.periods.findLast(({ end }) => end.version > 0)?.end.timeMs ?? -Infinity;
+  }
+
+  /** Rebuilds the selected state in a temporary directory. */
+  async replay(options: ReplayOptions): Promise<Replay> {
+    const plan = select(this.#timelines, options, this.#storage.prefix);
+    const state = await this.#run(plan, options);
+    if (state.overshotFrom === null) return state;
+    // The version lies inside a transaction. As in the history, it refers to the state before that transaction.
+    await state[Symbol.asyncDispose]();
+    return this.#run({ ...plan, to: { by: 'version', value: state.overshotFrom } }, options);
+  }
+
+  /** Replays everything after `since`, and returns the flushes and mass deletions in it. */
+  async deletions(since: Point, options: ReplayOptions): Promise<Deletion[]> {
+    const found = new Map<string, Deletion>();
+    for (const period of this.periods.filter(({ end }) => end[since.by] >= since.value)) {
+      const finder = new DeletionFinder(since);
+      const start = { by: since.by, value: Math.max(since.value, period.start[since.by]) };
+      const state = await this.#run({ ...planFor(period, start), to: endOf(period) }, options, finder);
+      await state[Symbol.asyncDispose]();
+      // Two commands that started at the same time have stored the same log in two timelines.
+      for (const deletion of finder.finish()) found.set(`${deletion.timeMs} ${deletion.version}`, deletion);
+    }
+    return [...found.values()].sort((a, b) => a.timeMs - b.timeMs || a.version - b.version);
+  }
+
+  async #run(plan: Plan, options: ReplayOptions, finder?: DeletionFinder): Promise<Replay> {
+    const module: { readonly Replay?: typeof Replay } = await import('./replay.ts');
+    if (module.Replay === undefined)
+      throw new KvraftError(
+        'INVALID_CONFIG',
+        'reading a continuous backup needs the kvraft package, instead of kvraft-client',
+      );
+    const state = new module.Replay(plan, this.#storage.prefix, this.#signal, finder);
+    try {
+      await this.#install(state, plan, options);
+      // This follows the first decryption, so that a wrong key is not reported as damage.
+      if (options.verify) await this.#verifyObjects();
+      await this.#applyLog(state, plan, options);
+      return state;
+    } catch (error) {
+      await state[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** Falls back to earlier snapshots. */
+  async #install(state: Replay, { snapshots, period }: Plan, options: ReplayOptions): Promise<void> {
+    for (const snapshot of snapshots) {
+      const progress = progressOf('reading the snapshot', 'bytes', options);
+      let bytes = 0;
+      const chunks = observed(this.#storage.read(snapshot.name), ({ length }) =>
+        progress.update((bytes += length), snapshot.bytes),
+      );
+      try {
+        return await state.install(snapshot, await this.#open(snapshot, chunks));
+      } catch (error) {
+        if (!isUnusable(error)) throw error;
+        if (snapshot === snapshots.at(-1))
+          throw error instanceof NoMatchingKey
+            ? error
+            : unrestorable(causeOf(error), this.#endBefore(period));
+        options.reporter.warn(`using an earlier snapshot, because ${causeOf(error)}`);
+      } finally {
+        progress.end();
+      }
+    }
+  }
+
+  async #applyLog(state: Replay, { period, to }: Plan, options: ReplayOptions): Promise<void> {
+    const progress = progressOf('replaying', 'log entries', options);
+    const first = state.index;
+    const last =
+      period.timeline.segments.find((segment) => segment[to.by] >= to.value)?.index ?? period.end.index;
+    const report = (): void => progress.update(Math.min(state.index, last) - first, last - first);
+    let hasDiverged = false;
+    try {
+      await this.#readLog(period, state, async (segment, object) => {
+        await state.apply(segment, observed(object.blocks, report));
+        if (hasDiverged || state.matches(segment, object.head.stateHash)) return;
+        hasDiverged = true;
+        const message = `after ${this.#storage.prefix}${segment.name}, the replayed state differs from the one that the server had`;
+        if (options.verify) throw new KvraftError('LOG_DAMAGED', message);
+        options.reporter.warn(
+          `${message}: either that server or the snapshot was damaged, so check the restored data`,
+        );
+      });
+    } finally {
+      progress.end();
+    }
+  }
+
+  /**
+   * Passes segments to `use` until the reader is done or the period ends. If a segment is unusable, this looks for another with the
+   * same entries: it may have been merged, or stored twice.
+   */
+  async #readLog(
+    { timeline, end }: Period,
+    reader: Pick<Replay, 'index' | 'isDone' | 'reached'>,
+    use: (segment: Segment, object: OpenObject) => Promise<void>,
+  ): Promise<void> {
+    const unusable = new Set<string>();
+    let downloads = this.#download(chainAfter(timeline.segments, reader.index));
+    let failure = '';
+    while (!reader.isDone && reader.index < end.index) {
+      const next = downloads.next().value;
+      if (next === undefined) throw unrestorable(failure, reader.reached);
+      try {
+        await use(next.segment, await this.#open(next.segment, next.chunks));
+      } catch (error) {
+        if (!isUnusable(error)) throw error;
+        failure = causeOf(error);
+        unusable.add(next.segment.name);
+        const current = (await timelinesIn(this.#storage)).find(
+          (each) => each.timeline === timeline.timeline,
+        );
+        const segments = current?.segments.filter(({ name }) => !unusable.has(name)) ?? [];
+        downloads = this.#download(chainAfter(segments, reader.index));
+      }
+    }
+  }
+
+  /** Downloads ahead, because a request takes longer than replaying a small segment. */
+  *#download(segments: readonly Segment[]): Generator<{ segment: Segment; chunks: Chunks }, undefined> {
+    const started: { segment: Segment; chunks: Chunks }[] = [];
+    for (const segment of segments) {
+      started.push({ segment, chunks: prefetched(this.#storage.read(segment.name)) });
+      while (
+        started.length >= AHEAD_COUNT ||
+        started.reduce((sum, each) => sum + each.segment.bytes, 0) > AHEAD_BYTES
+      )
+        yield* started.splice(0, 1);
+    }
+    yield* started;
+    return undefined;
+  }
+
+  async #verifyObjects(): Promise<void> {
+    const [hole] = this.holes;
+    if (hole !== undefined) throw hole;
+    const read = async ({ blocks }: OpenObject): Promise<void> => {
+      for await (const _ of blocks) this.#signal.throwIfAborted();
+    };
+    for (const period of this.periods) {
+      const reader = { index: period.start.index, isDone: false, reached: period.start };
+      await this.#readLog(period, reader, async (segment, object) => {
+        await read(object);
+        [reader.index, reader.reached] = [segment.index, segment];
+      });
+      for (const snapshot of planFor(period, endOf(period)).snapshots) {
+        await this.#open(snapshot)
+          .then(read)
+          .catch((error: unknown) => {
+            throw isUnusable(error) && snapshot === period.start
+              ? unrestorable(causeOf(error), this.#endBefore(period))
+              : error;
+          });
+      }
+    }
+  }
+
+  #endBefore({ start }: Period): ArchiveObject | undefined {
+    return this.periods.findLast(({ end }) => end.timeMs < start.timeMs)?.end;
+  }
+
+  #open({ name }: ArchiveObject, chunks = this.#storage.read(name)): Promise<OpenObject> {
+    const { prefix } = this.#storage;
+    return decodeObject(decrypted(chunks, prefix + name, this.#decrypter), prefix, name);
+  }
+}
+
+function progressOf(what: string, unit: string, { reporter }: ReplayOptions): Progress {
+  const progress = reporter.progress(what, unit);
+  const shownFromMs = performance.now() + SILENT_MS;
+  return {
+    update(done, total) {
+      if (performance.now() >= shownFromMs) progress.update(done, total);
+    },
+    end: () => progress.end(),
+  };
+}
+
+/** Calls `onUsed` after each chunk has been consumed. */
+async function* observed(chunks: Chunks, onUsed: (chunk: Uint8Array) => void): Chunks {
+  for await (const chunk of chunks) {
+    yield chunk;
+    onUsed(chunk);
+  }
+}
+
+function prefetched(chunks: Chunks): Chunks {
+  const bytes = buffer(chunks);
+  // Prevent an unhandled rejection. The error is thrown when the result is read.
+  bytes.catch(() => undefined);
+  return (async function* () {
+    yield await bytes;
+  })();
+}

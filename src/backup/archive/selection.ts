@@ -1,0 +1,139 @@
+/** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
+import { KvraftError } from '../../common/errors.ts';
+import {
+  missingAfter,
+  periodsOf,
+  timeText,
+  type ArchiveObject,
+  type Mark,
+  type Period,
+  type Timeline,
+} from './timelines.ts';
+
+/** A state, identified by the value of one field of a `Mark`. */
+export interface Point {
+  readonly by: 'timeMs' | 'version' | 'index';
+  readonly value: number;
+}
+
+export interface PointSelection {
+  /** Default: the newest state. */
+  readonly to?: Point | undefined;
+  /** A cluster id, or the start of one. */
+  readonly fromCluster?: string | undefined;
+}
+
+export interface Plan {
+  readonly period: Period;
+  readonly to: Point;
+  /** If `to` is a time, the state includes this entry. */
+  readonly indexMin: number;
+  /** Each of these leads to the state. The first needs the least log. */
+  readonly snapshots: readonly ArchiveObject[];
+}
+
+export const markText = ({ timeMs, version }: Pick<Mark, 'timeMs' | 'version'>): string =>
+  `${timeText(timeMs)} (version ${version})`;
+
+const pointText = ({ by, value }: Point): string => (by === 'timeMs' ? timeText(value) : `${by} ${value}`);
+
+export const unrestorable = (
+  cause: string,
+  last: Pick<Mark, 'timeMs' | 'version'> | undefined,
+): KvraftError =>
+  new KvraftError(
+    'STORE_DAMAGED',
+    `${cause}; ${last === undefined ? 'no earlier time can be restored' : `the last restorable time before that is ${markText(last)}`}`,
+  );
+
+/** A clock that was wrong for a while has passed some times twice, so this goes by the object that is closest to the point. */
+export function planFor(period: Period, to: Point): Plan {
+  const { timeline, start, end } = period;
+  const { index: indexMin } = [...timeline.snapshots, ...timeline.segments]
+    .filter((each) => each.index >= start.index && each.index <= end.index && each[to.by] <= to.value)
+    .reduce((closest, each) => (each[to.by] > closest[to.by] ? each : closest), start);
+  const snapshots = timeline.snapshots.filter(({ index }) => index >= start.index && index <= indexMin);
+  return { period, to, indexMin, snapshots: snapshots.reverse() };
+}
+
+export const endOf = ({ end }: Period): Point => ({ by: 'index', value: end.index });
+
+/** `prefix` is that of the storage. */
+export function select(
+  all: readonly Timeline[],
+  { to, fromCluster = '' }: PointSelection,
+  prefix: string,
+): Plan {
+  const timelines = all.filter(({ clusterId }) => clusterId.startsWith(fromCluster));
+  if (timelines.length === 0) {
+    const which = fromCluster === '' ? '' : ` of cluster ${fromCluster}`;
+    throw new KvraftError(
+      'NOT_FOUND',
+      `${prefix || '.'} has no continuous backup${which}: see kvraft backup --list`,
+    );
+  }
+  return to === undefined ? selectNewest(timelines, prefix) : selectPoint(timelines, to, prefix);
+}
+
+/** The backup of a new cluster starts before an operator restores it, so an empty cluster is skipped. */
+function selectNewest(timelines: readonly Timeline[], prefix: string): Plan {
+  const newest = timelines.reduce((best, each) =>
+    each.end.version > 0 || best.end.version === 0 ? each : best,
+  );
+  // A restore raises the version, so a cluster with a lower one does not have the data of its predecessor.
+  const other = timelines.findLast(
+    ({ clusterId, end }) => clusterId !== newest.clusterId && end.version > newest.end.version,
+  );
+  if (other !== undefined) throw ambiguous([other, newest], prefix);
+  const period = periodsOf(newest).at(-1);
+  if (period?.end.index === newest.end.index) return planFor(period, endOf(period));
+  throw whyUnavailable(timelines, { by: 'timeMs', value: newest.end.timeMs }, prefix);
+}
+
+function selectPoint(timelines: readonly Timeline[], to: Point, prefix: string): Plan {
+  const periods = timelines
+    .flatMap(periodsOf)
+    .filter(({ start, end }) => start[to.by] <= to.value && to.value <= end[to.by]);
+  const period = periods.at(-1);
+  if (period === undefined) throw whyUnavailable(timelines, to, prefix);
+  const other = periods.findLast(({ timeline }) => timeline.clusterId !== period.timeline.clusterId);
+  if (other !== undefined) throw ambiguous([other.timeline, period.timeline], prefix);
+  return planFor(period, to);
+}
+
+function ambiguous(timelines: readonly Timeline[], prefix: string): KvraftError {
+  const clusters = timelines
+    .map(({ clusterId, end }) => `${clusterId} until ${markText(end)}`)
+    .join(', and ');
+  return new KvraftError(
+    'INVALID_ARGUMENT',
+    `${prefix || '.'} has backups of several clusters: ${clusters}; select one with --from-cluster`,
+  );
+}
+
+function whyUnavailable(timelines: readonly Timeline[], to: Point, prefix: string): KvraftError {
+  const { by, value } = to;
+  const periods = timelines.flatMap(periodsOf);
+  const before = periods.findLast(({ end }) => end[by] <= value);
+  const after = periods.find(({ start }) => start[by] > value);
+  const logged = timelines.findLast(
+    ({ segments: [first], snapshots: [base], end }) =>
+      Math.min(first?.[by] ?? Infinity, base?.[by] ?? Infinity) <= value && value <= end[by],
+  );
+  const missing =
+    logged &&
+    (before?.timeline === logged
+      ? missingAfter(logged, before.end.index, prefix)
+      : `${prefix}kvraft-${logged.clusterId}-${logged.timeline}-*.snapshot, the snapshot before ${pointText(to)}, is missing or was never completed`);
+  if (typeof missing === 'string') return unrestorable(missing, before?.end);
+  const bounds = [
+    ...(before === undefined ? [] : [`; the last restorable time before it is ${markText(before.end)}`]),
+    ...(after === undefined
+      ? ['; omit --to for the newest state']
+      : [`; the first restorable time after it is ${markText(after.start)}`]),
+  ];
+  return new KvraftError(
+    'NOT_FOUND',
+    `the continuous backup in ${prefix || '.'} does not cover ${pointText(to)}${bounds.join('')}`,
+  );
+}

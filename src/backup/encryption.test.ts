@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict';
+import { randomBytes, randomUUID } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { after, test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { KvraftError } from '../common/errors.ts';
+import { decrypted, loadIdentities, loadRecipients, type RecipientOptions } from './encryption.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+after(() => rmSync(directory, { recursive: true }));
+
+const [secret, otherSecret] = [await generateIdentity(), await generateIdentity()];
+const recipient = await identityToRecipient(secret);
+const plain = randomBytes(70_000);
+
+function saved(content: string | Buffer): string[] {
+  const file = join(directory, randomUUID());
+  writeFileSync(file, content);
+  return [file];
+}
+
+const encrypt = async (options: RecipientOptions): Promise<Buffer> =>
+  buffer((await loadRecipients(options))!(Readable.from([plain])));
+
+const decrypt = async (bytes: Buffer, files: string[]): Promise<Buffer> =>
+  buffer(
+    decrypted(Readable.from([bytes.subarray(0, 3), bytes.subarray(3)]), 'x', await loadIdentities(files)),
+  );
+
+test('key files can have comments, blanks, CRLF, a byte order mark and UTF-16', async () => {
+  for (const format of [
+    (key: string) => key,
+    (key: string) => `Public key: ${recipient}\n${key}\n`,
+    (key: string) => `\ufeff# created: today\r\n\r\n  ${key} # Ada\r\n`,
+    (key: string) => Buffer.from(`\ufeff${key}\r\n`, 'utf16le'),
+    (key: string) => Buffer.from(`# Zoë\n${key}\n`, 'latin1'),
+  ]) {
+    const bytes = await encrypt({ recipientsFile: saved(format(recipient)) });
+    assert.deepEqual(await decrypt(bytes, saved(format(secret))), plain);
+  }
+});
+
+test('each recipient can decrypt', async () => {
+  const bytes = await encrypt({ recipient: [`${recipient}, ${await identityToRecipient(otherSecret)}\r`] });
+  for (const key of [secret, otherSecret]) assert.deepEqual(await decrypt(bytes, saved(key)), plain);
+});
+
+test('unusable keys are refused without being printed', async () => {
+  for (const [load, reason] of [
+    [() => loadRecipients({ recipient: [''] }), /recipient 1: invalid key/],
+    [() => loadRecipients({ recipient: ['ssh-ed25519 AAAA'] }), /SSH keys/],
+    [() => loadRecipients({ recipientsFile: saved('# none\n') }), /no public key/],
+    [() => loadRecipients({ recipientsFile: saved(`\n${secret}`) }), /:2: this is a secret key/],
+    [() => loadIdentities(saved(secret.slice(0, -1))), /:1: invalid key/],
+    [() => loadIdentities(saved(recipient)), /no secret key/],
+    [() => loadIdentities([secret]), /name of a key file/],
+  ] as const)
+    await assert.rejects(
+      load,
+      ({ message }: Error) => reason.test(message) && !message.includes(secret.slice(20, 40)),
+    );
+});
+
+test('a missing or wrong key is distinguished from damage', async () => {
+  const bytes = await encrypt({ recipient: [recipient] });
+  await assert.rejects(decrypt(bytes, []), /x is encrypted/);
+  await assert.rejects(decrypt(bytes, saved(otherSecret)), /not encrypted to any/);
+  for (const damaged of [
+    bytes.subarray(0, 50),
+    bytes.subarray(0, -1),
+    Buffer.from(bytes).fill(0, 5_000, 5_100),
+  ])
+    await assert.rejects(decrypt(damaged, saved(secret)), { code: 'STORE_DAMAGED' });
+});
+
+test("a slow reader holds back the source, and gets the source's error", async () => {
+  const failure = new KvraftError('UNREACHABLE', 'gone');
+  let produced = 0;
+  async function* source(): AsyncGenerator<Buffer> {
+    while (++produced < 50) yield plain;
+    throw failure;
+  }
+  const encrypted = (await loadRecipients({ recipient: [recipient] }))!(source());
+  const chunks = decrypted(encrypted, 'x', await loadIdentities(saved(secret)));
+  await chunks[Symbol.asyncIterator]().next();
+  await nextTurn();
+  assert.ok(produced < 20, String(produced));
+  await assert.rejects(buffer(chunks), failure);
+});

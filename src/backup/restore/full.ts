@@ -1,0 +1,156 @@
+/** Restores a whole backup into an empty cluster. */
+import { randomInt } from 'node:crypto';
+import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
+import { counted } from '../../base/counted.ts';
+import type { AccessInfo, Client } from '../../client/index.ts';
+import { KvClient } from '../../client/kv-client.ts';
+import { Restorer } from '../../client/restorer.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { ADMIN } from '../../state/access/access.ts';
+import { wallTimeOf } from '../../state/backup/format.ts';
+import { namespaces } from '../../state/namespaces.ts';
+import { ask, promised } from '../promised.ts';
+import type { BackupFile } from '../reader.ts';
+import { versionFloorOf, type RestoreEffects, type Restoring } from './context.ts';
+import { protectionWarnings, warnOfLostProtection } from './protection.ts';
+
+/** The timeout for each block. It is long because the disks of a quorum may need to catch up. */
+const STEP_MS_MAX = 60_000;
+/** The maximum number of blocks in flight. */
+const AHEAD = 8;
+const ATTEMPT_MAX = 2 ** 48 - 1;
+
+export interface FullPreview extends RestoreEffects {
+  readonly kind: 'full-preview';
+  /** The number of users that would be restored. */
+  readonly users: number;
+  readonly enablesAuthentication: boolean;
+}
+
+export interface FullRestore extends RestoreEffects {
+  readonly kind: 'full';
+  readonly isResumed: boolean;
+}
+
+/** Throws if the cluster has keys, unless they are those of an interrupted restore. */
+export async function requireEmptyOrResumable(client: Client, signal: AbortSignal): Promise<void> {
+  // The cluster refuses this request during a restore.
+  const isServing = await client.access.list({ signal }).then(
+    () => true,
+    () => false,
+  );
+  if (isServing) await requireEmpty(client, signal);
+}
+
+async function requireEmpty(client: Client, signal: AbortSignal): Promise<void> {
+  const { keys } = await client.status({ signal });
+  if (keys === 0) return;
+  const message = `the cluster has ${counted(keys, 'key')}, but a full restore requires an empty cluster`;
+  throw explained(new KvraftError('EXISTS', message));
+}
+
+/** Fails if the cluster would refuse the restore because of its keys or the user's permissions. */
+export async function previewWhole({ client, signal, backup, warn }: Restoring): Promise<FullPreview> {
+  const access = await client.access.list({ signal }).catch((error: unknown) => {
+    throw error instanceof KvraftError && error.code === 'RESTORING' ? explained(error) : error;
+  });
+  if (access.isOn && !isAdministrator(access))
+    throw new KvraftError('PERMISSION_DENIED', 'a full restore requires an administrator');
+  await requireEmpty(client, signal);
+  const takesUsers = access.users.length === 0 && access.roles.every(({ name }) => name === ADMIN);
+  if (!takesUsers)
+    for (const warning of await protectionWarnings(client, backup, true, signal)) warn(warning);
+  const users = takesUsers ? backup.userNames.length : 0;
+  const enablesAuthentication = takesUsers && backup.requiresLogin;
+  const { keys: restored } = backup.totals;
+  const versionsAbove = versionFloorOf(backup.head);
+  return { kind: 'full-preview', restored, versionsAbove, users, enablesAuthentication };
+}
+
+function isAdministrator({ user, users, roles }: AccessInfo): boolean {
+  const own = users.find(({ name }) => name === user)?.roles ?? [];
+  return roles.some(({ name, manage }) => own.includes(name) && manage.includes(''));
+}
+
+export async function restoreWhole(restoring: Restoring): Promise<FullRestore> {
+  const { client, signal, source, backup, progress } = restoring;
+  const { keys: total } = backup.totals;
+  const onProgress = (keys: number): void => progress.update(keys, total);
+  try {
+    const { version, firstBlock } = await restoreAll(client, await source.open(), { signal, onProgress });
+    await warnOfLostProtection(restoring, true);
+    return { kind: 'full', restored: total, versionsAbove: version, isResumed: firstBlock !== 0 };
+  } catch (error) {
+    throw explained(error);
+  }
+}
+
+/** Appends advice on what to do next, depending on the error code. */
+function explained(error: unknown): unknown {
+  if (!(error instanceof KvraftError)) return error;
+  const { code, outcome, retryable } = error;
+  const next =
+    code === 'EXISTS'
+      ? 'use --prefix "" to restore all keys alongside the existing ones'
+      : code === 'RESTORING'
+        ? 'resume that restore, or abandon it with kvraft restore --discard'
+        : ['UNSUPPORTED_VERSION', 'INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(code)
+          ? null
+          : 'run the same command again to resume; until then the cluster may hold part of the backup and reject clients';
+  const message = next === null ? error.message : `${error.message}; ${next}`;
+  return new KvraftError(code, message, { outcome, retryable, cause: error });
+}
+
+interface RestoreAllOptions {
+  readonly signal: AbortSignal;
+  /** Receives the number of keys restored so far. */
+  readonly onProgress: (keys: number) => void;
+}
+
+interface SentBackup {
+  /** All new versions are greater than this one. */
+  readonly version: number;
+  /** The block at which this run started: 0, unless it resumed an interrupted restore. */
+  readonly firstBlock: number;
+}
+
+/** Restores a backup into an empty cluster, or resumes an interrupted restore. */
+async function restoreAll(
+  client: Client,
+  file: BackupFile,
+  { signal, onProgress }: RestoreAllOptions,
+): Promise<SentBackup> {
+  const { core, clock } = KvClient.partsOf(client);
+  const { id, logTimeMs } = file.head;
+  const version = versionFloorOf(file.head);
+  const restorer = new Restorer(core, clock, STEP_MS_MAX, {
+    id,
+    version,
+    logTimeMs,
+    takenAtMs: wallTimeOf(file.head),
+  });
+  const attempt = randomInt(ATTEMPT_MAX);
+  const { next: firstBlock } = await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
+  const inFlight: Promise<unknown>[] = [];
+  let keys = 0;
+  let number = 0;
+  for await (const { bytes, entries } of file.blocks()) {
+    keys += entries.filter(([key]) => key.startsWith(namespaces.record)).length;
+    const own = number++;
+    if (own < firstBlock) continue;
+    const sent = promised<null>(signal, (done) => restorer.send(own, bytes, done));
+    // Prevent an unhandled rejection. The error is thrown when the promise is awaited below.
+    sent.catch(() => undefined);
+    inFlight.push(sent);
+    if (inFlight.length >= AHEAD) await inFlight.shift();
+    onProgress(keys);
+  }
+  await Promise.all(inFlight);
+  await promised<null>(signal, (done) => restorer.end(number, done));
+  return { version, firstBlock };
+}
+
+/** Abandons an interrupted restore, and deletes its data. */
+export async function discardRestore(client: Client, signal: AbortSignal): Promise<void> {
+  await ask(client, signal, { type: 'restore-drop' }, parseReply.restore);
+}

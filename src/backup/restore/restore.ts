@@ -1,0 +1,72 @@
+import type { Client } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import type { PointSelection } from '../archive/selection.ts';
+import type { Existing } from './prefix-keys.ts';
+import { withSource } from '../source.ts';
+import { verifyBackup, type VerifiedBackup } from '../verify.ts';
+import type { Restoring } from './context.ts';
+import {
+  previewWhole,
+  requireEmptyOrResumable,
+  restoreWhole,
+  type FullPreview,
+  type FullRestore,
+} from './full.ts';
+import { planSome, previewSome, restoreSome, type PrefixRestore } from './prefix.ts';
+
+export interface RestoreRequest extends PointSelection {
+  /** Restores only the keys with this prefix. Default: the whole backup. */
+  readonly prefix?: string;
+  /** Replaces `prefix` in the restored keys. */
+  readonly into?: string;
+  readonly existing?: Existing;
+  readonly dryRun?: true;
+  /** The files with the secret keys of an encrypted backup. */
+  readonly identity?: readonly string[];
+}
+
+type Outcome = FullPreview | FullRestore | PrefixRestore;
+export type RestoreResult = Outcome & { readonly backup: VerifiedBackup };
+
+/** Verifies the backup at `location`, and restores it or a part of it. */
+export async function restoreBackup(
+  client: Client,
+  location: string,
+  options: RestoreRequest & { readonly reporter: Reporter; readonly signal: AbortSignal },
+): Promise<RestoreResult> {
+  const { reporter, signal } = options;
+  // As notices, these warnings are also available as JSON.
+  const warn = (warning: string): void => reporter.notice(`warning: ${warning}`);
+  const beforeReplay = async (): Promise<void> => {
+    if (options.prefix === undefined) await requireEmptyOrResumable(client, signal);
+  };
+  return withSource(location, { ...options, isRepeatable: true, beforeReplay }, async (source) => {
+    if (source.isSelected) reporter.info(`${options.dryRun ? 'reading' : 'restoring'} ${source.name}`);
+    // Verify the whole file first, so that nothing is restored from a damaged backup.
+    const backup = await verifyBackup(source);
+    if (source.isSelected && options.to === undefined && backup.totals.keys === 0) throw withoutKeys(backup);
+    const progress = reporter.progress('restoring', 'keys');
+    try {
+      return { backup, ...(await restore({ client, signal, source, backup, progress, warn }, options)) };
+    } finally {
+      progress.end();
+    }
+  });
+}
+
+async function restore(
+  restoring: Restoring,
+  { prefix, into, existing, dryRun }: RestoreRequest,
+): Promise<Outcome> {
+  if (prefix === undefined) return dryRun ? previewWhole(restoring) : restoreWhole(restoring);
+  const plan = await planSome(restoring, { prefix, into }, existing);
+  return dryRun ? previewSome(plan) : restoreSome(restoring, plan);
+}
+
+/** Restoring an empty state would only discard the history, from which a flush can still be undone. */
+const withoutKeys = ({ name }: VerifiedBackup): KvraftError =>
+  new KvraftError(
+    'NOT_FOUND',
+    `${name} has no keys: select an earlier state with --to or --from-cluster; kvraft backup --list and --deletions help to find it`,
+  );

@@ -1,0 +1,128 @@
+/** Selects the keys of a backup by their prefix, and gives them the names under which they are restored. */
+import { databaseOf, databasePrefix, DATABASES, REDIS_PREFIX } from '../../api/redis/request.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { redisKeyOf, type CollectionType, type RedisKey } from '../../api/collections/commands.ts';
+import type { Source } from '../../api/collections/read.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
+import { decodeRecord } from '../../state/keys/records.ts';
+import { namespaces } from '../../state/namespaces.ts';
+import type { BackupFile } from '../reader.ts';
+import { SavedCollections } from '../saved-collections.ts';
+
+export interface Selection {
+  readonly prefix: string;
+  /** Replaces `prefix` in the restored keys. */
+  readonly into?: string | undefined;
+}
+
+/** A key from the backup. */
+export interface SavedKey {
+  /** Its name in the cluster. */
+  readonly key: Buffer;
+  readonly value: Uint8Array;
+  readonly flags: number;
+  /** The TTL that it gets if it is written now, or null if it does not expire. */
+  readonly ttlMs: () => number | null;
+  /** If present, `value` is only a description. */
+  readonly collection: Source | undefined;
+}
+
+/** A batch ends at either limit. The bytes include the pages of collections. */
+const BATCH = { keys: 500, bytes: 1024 * 1024 } as const;
+
+/** One pass over a backup. Its private members take keys with one byte per character. */
+export class SavedKeys {
+  /** The number of selected keys so far whose TTL has run out since the backup. They are in no batch. */
+  expired = 0;
+  /** The first Redis database in which the name of a key that is not selected has the prefix. */
+  matchingDatabase: number | null = null;
+  readonly #file: BackupFile;
+  readonly #prefix: string;
+  readonly #into: string;
+
+  constructor(file: BackupFile, { prefix, into = prefix }: Selection) {
+    this.#file = file;
+    this.#prefix = Buffer.from(prefix).toString('latin1');
+    this.#into = Buffer.from(into).toString('latin1');
+  }
+
+  /**
+   * The collections of a batch can be read only until the next batch is requested. Throws `INVALID_ARGUMENT` for a key that cannot
+   * have its new name.
+   */
+  async *batches(): AsyncGenerator<SavedKey[], undefined> {
+    const needsPages = this.#prefix.startsWith(REDIS_PREFIX) || REDIS_PREFIX.startsWith(this.#prefix);
+    using collections = new SavedCollections(this.#file.head);
+    const batch: SavedKey[] = [];
+    let recordBytes = 0;
+    for await (const { entries } of this.#file.blocks()) {
+      for (const entry of entries) {
+        const [key, record] = entry;
+        // The pages of a collection precede its record.
+        if (needsPages && key.startsWith(namespaces.page)) collections.addPage(entry);
+        if (!key.startsWith(namespaces.record)) continue;
+        const saved = this.#select(key.slice(1), record, collections);
+        if (saved !== null) batch.push(saved);
+        recordBytes += record.length;
+        if (batch.length < BATCH.keys && recordBytes + collections.bytes < BATCH.bytes) continue;
+        if (batch.length > 0) yield batch.splice(0);
+        collections.dropPages();
+        recordBytes = 0;
+      }
+    }
+    if (batch.length > 0) yield batch;
+    return undefined;
+  }
+
+  #select(key: string, record: Uint8Array, collections: SavedCollections): SavedKey | null {
+    if (!key.startsWith(this.#prefix)) {
+      const redisKey = redisKeyOf(key);
+      if (redisKey?.name.startsWith(this.#prefix) === true) this.matchingDatabase ??= redisKey.database;
+      return null;
+    }
+    const { value, flags, expiresAtMs, collection: type } = decodeRecord(record);
+    const leftMs = (): number => remainingMs(key, expiresAtMs, this.#file.head);
+    if (expiresAtMs !== 0 && leftMs() <= 0) {
+      this.expired++;
+      return null;
+    }
+    const destination = this.#into + key.slice(this.#prefix.length);
+    checkDestination(key, destination, type);
+    return {
+      key: Buffer.from(destination, 'latin1'),
+      value,
+      flags,
+      ttlMs: () => (expiresAtMs === 0 ? null : Math.max(1, leftMs())),
+      collection: type && {
+        ...(redisKeyOf(destination) as RedisKey),
+        type,
+        send: collections.sendTo(record),
+      },
+    };
+  }
+}
+
+/** Only the TTL of a Redis key continues to run after the backup. */
+function remainingMs(key: string, expiresAtMs: number, head: BackupHead): number {
+  const ageMs = databaseOf(key) === null ? 0 : Math.max(0, Date.now() - wallTimeOf(head));
+  return expiresAtMs - head.logTimeMs - ageMs;
+}
+
+function checkDestination(key: string, destination: string, type: CollectionType | undefined): void {
+  const refuse = (fault: string): never => {
+    const message = `--into would turn ${quoted(key)} into ${fault}; nothing was restored`;
+    throw new KvraftError('INVALID_ARGUMENT', message);
+  };
+  if (destination === '') refuse('an empty key');
+  if (destination.length > limits.keyBytesCeiling)
+    refuse(`a key of ${destination.length} bytes, but the limit is ${limits.keyBytesCeiling}`);
+  if (databaseOf(key) === null || databaseOf(destination) !== null) return;
+  // A string can leave the Redis databases, but a destination such as redis/16/ is a mistake.
+  if (type === undefined && !destination.startsWith(REDIS_PREFIX)) return;
+  const databases = `${databasePrefix(0)} to ${databasePrefix(DATABASES - 1)}`;
+  refuse(`${quoted(destination)}, but this ${type ?? 'string'} needs a Redis database (${databases})`);
+}
+
+const quoted = (key: string): string => JSON.stringify(decodeUtf8(key));

@@ -1,0 +1,113 @@
+import { KvraftError } from '../common/errors.ts';
+import { withSourceFile } from '../common/source-file.ts';
+import { Archive, type ReplayOptions } from './archive/archive.ts';
+import { backupsIn, type ListedBackup } from './catalog.ts';
+import { decrypted, loadIdentities } from './encryption.ts';
+import { BackupFile } from './reader.ts';
+import { isDirectory, openLocation, openStorage, parseS3Url } from './storage/location.ts';
+import type { Chunks, Storage } from './storage/storage.ts';
+
+/** A backup to read. */
+export interface BackupSource {
+  /** Its path or URL, for messages. */
+  readonly name: string;
+  /** Whether it was selected as the newest backup of a directory. */
+  readonly isSelected: boolean;
+  /** The stored bytes that have been read since it was last opened, before decryption. */
+  bytesRead(): number;
+  /** Reads it from the start. Throws if another backup has replaced it since the first call. */
+  open(): Promise<BackupFile>;
+}
+
+interface SourceOptions extends ReplayOptions {
+  /** Called before the log of a continuous backup is replayed, which can take minutes. */
+  readonly beforeReplay?: () => Promise<void>;
+  readonly identity?: readonly string[] | undefined;
+  readonly signal?: AbortSignal;
+  /** Copies a pipe to a temporary file, still encrypted, so that it can be opened more than once. */
+  readonly isRepeatable?: boolean;
+}
+
+/**
+ * Calls `use` with a file, an object, the newest backup of a directory, or standard input for `-`. A state of a continuous backup
+ * is presented as an ordinary backup.
+ */
+export async function withSource<T>(
+  location: string,
+  options: SourceOptions,
+  use: (source: BackupSource) => Promise<T>,
+): Promise<T> {
+  const decrypter = await loadIdentities(options.identity);
+  const isPointInTime = (options.to ?? options.fromCluster) !== undefined;
+  const finished = new AbortController();
+  const signal = AbortSignal.any([finished.signal, ...(options.signal ? [options.signal] : [])]);
+  const useStream = (name: string, read: () => Chunks, isSelected = false): Promise<T> => {
+    let id: string | undefined;
+    let bytesRead = 0;
+    async function* counting(): Chunks {
+      bytesRead = 0;
+      for await (const chunk of read()) {
+        bytesRead += chunk.length;
+        yield chunk;
+      }
+    }
+    const open = async (): Promise<BackupFile> => {
+      const file = await BackupFile.open(decrypted(counting(), name, decrypter), name).catch(
+        (error: unknown) => {
+          // Some services return an empty object for a directory.
+          const isAbsent =
+            error instanceof KvraftError &&
+            bytesRead === 0 &&
+            ['NOT_FOUND', 'INVALID_ARGUMENT'].includes(error.code);
+          if (isAbsent && !isSelected && parseS3Url(location) !== null)
+            error.message += '; for the newest backup under a path, end it with a slash';
+          throw error;
+        },
+      );
+      id ??= file.head.id;
+      if (file.head.id === id) return file;
+      throw new KvraftError('INVALID_ARGUMENT', `${name} was replaced after it was verified`);
+    };
+    return use({ name, isSelected, open, bytesRead: () => bytesRead });
+  };
+  const useDirectory = async (storage: Storage): Promise<T> => {
+    const archive = await Archive.open(storage, decrypter, signal);
+    const newest = isPointInTime ? undefined : await newestIn(storage);
+    if (newest !== undefined && newest.takenAtMs > archive.endMs)
+      return useStream(storage.prefix + newest.name, () => storage.read(newest.name), true);
+    if (archive.highestVersion === 0 && !isPointInTime) throw withoutBackup(storage);
+    await options.beforeReplay?.();
+    await using state = await archive.replay(options);
+    return await useStream(state.name, () => state.backup(archive.highestVersion), true);
+  };
+  const useStored = async (path: string, label?: string): Promise<T> => {
+    const { storage, name } = await openLocation(path, signal);
+    return name === null
+      ? useDirectory(storage)
+      : useStream(label ?? storage.prefix + name, () => storage.read(name));
+  };
+  try {
+    if (isPointInTime && parseS3Url(location) === null && !isDirectory(location))
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        `--to and --from-cluster need the directory of a continuous backup, and ${location} is not a directory`,
+      );
+    if (isPointInTime) return await useDirectory(await openStorage(location, signal));
+    if (options.isRepeatable && parseS3Url(location) === null && !isDirectory(location))
+      return await withSourceFile(location, signal, ({ path, name }) => useStored(path, name));
+    return await (location === '-' ? useStream('standard input', () => process.stdin) : useStored(location));
+  } finally {
+    // An unfinished download would keep the process alive.
+    finished.abort();
+  }
+}
+
+/** Ignores names that users chose, because a copy of an old backup has a new modification time. */
+const newestIn = async (storage: Storage): Promise<ListedBackup | undefined> =>
+  (await backupsIn(storage)).findLast(({ isGenerated, isEmpty }) => isGenerated && !isEmpty);
+
+const withoutBackup = ({ prefix }: Storage): KvraftError =>
+  new KvraftError(
+    'NOT_FOUND',
+    `${prefix || '.'} has no scheduled backup that contains keys: specify one of those that kvraft backup --list shows`,
+  );

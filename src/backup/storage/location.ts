@@ -1,0 +1,48 @@
+import { statSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { KvraftError } from '../../common/errors.ts';
+import { DirectoryStorage } from './directory.ts';
+import type { Storage } from './storage.ts';
+
+export interface Location {
+  readonly storage: Storage;
+  /** The name of one object, or null if the location is a directory. */
+  readonly name: string | null;
+}
+
+/** Returns null for a local path. As in the AWS CLI, the key is literal and not percent-encoded. */
+export function parseS3Url(text: string): { readonly bucket: string; readonly key: string } | null {
+  if (!/^[a-z][a-z\d+]+:\/\//i.test(text)) return null;
+  const [, bucket, key = ''] = /^s3:\/\/([\w.-]+)(?:\/(.*))?$/is.exec(text) ?? [];
+  if (bucket !== undefined) return { bucket, key };
+  // The message omits the URL, which may contain a password.
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    'a backup location must be a path or s3://bucket/path; for a service other than Amazon S3, also set AWS_ENDPOINT_URL',
+  );
+}
+
+export const isDirectory = (path: string): boolean =>
+  statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+
+/** Opens a directory or a path in a bucket. `signal` cancels its network requests. */
+export async function openStorage(text: string, signal: AbortSignal): Promise<Storage> {
+  const url = parseS3Url(text);
+  if (url === null) {
+    if (isDirectory(text)) return new DirectoryStorage(text);
+    throw new KvraftError('INVALID_ARGUMENT', `${text} must be an existing directory, or s3://bucket/path`);
+  }
+  const { createS3Client, S3Storage } = await import('./s3.ts');
+  const path = url.key === '' || url.key.endsWith('/') ? url.key : `${url.key}/`;
+  return new S3Storage(await createS3Client(), url.bucket, path, signal);
+}
+
+/** Opens a location that is either one object or a directory. In a bucket, a directory ends with a slash. */
+export async function openLocation(text: string, signal: AbortSignal): Promise<Location> {
+  const url = parseS3Url(text);
+  if (text.endsWith('/') || (url === null ? isDirectory(text) : url.key === ''))
+    return { storage: await openStorage(text, signal), name: null };
+  if (url === null) return { storage: new DirectoryStorage(dirname(text)), name: basename(text) };
+  const nameAt = text.lastIndexOf('/') + 1;
+  return { storage: await openStorage(text.slice(0, nameAt), signal), name: text.slice(nameAt) };
+}

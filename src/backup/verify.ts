@@ -1,0 +1,42 @@
+import { decodeUtf8 } from '../base/byte-strings.ts';
+import { SETTINGS_KEY, type AccessSettings } from '../state/access/access.ts';
+import { isSavedAccess } from '../state/access/saved-access.ts';
+import type { BackupHead, BackupTotals } from '../state/backup/format.ts';
+import { namespaces } from '../state/namespaces.ts';
+import type { BackupSource } from './source.ts';
+
+/** A summary of a backup that passed verification. */
+export interface VerifiedBackup {
+  readonly name: string;
+  readonly head: BackupHead;
+  readonly totals: BackupTotals;
+  readonly fileBytes: number;
+  /** Whether authentication was enabled in its cluster. */
+  readonly requiresLogin: boolean;
+  readonly userNames: readonly string[];
+}
+
+/** Reads the whole backup and throws if it is invalid. */
+export async function verifyBackup(source: BackupSource): Promise<VerifiedBackup> {
+  const backup = await source.open();
+  const blocks = backup.blocks();
+  let requiresLogin = false;
+  const userNames: string[] = [];
+  let step = await blocks.next();
+  for (; step.done !== true; step = await blocks.next()) {
+    for (const [key, value] of step.value.entries) {
+      if (key.startsWith(namespaces.user)) userNames.push(decodeUtf8(key.slice(1)));
+      else if (key === SETTINGS_KEY && isSavedAccess(key, value))
+        requiresLogin = (JSON.parse(Buffer.from(value).toString()) as AccessSettings).on;
+    }
+  }
+  const { name } = source;
+  return {
+    name,
+    head: backup.head,
+    totals: step.value,
+    fileBytes: source.bytesRead(),
+    requiresLogin,
+    userNames,
+  };
+}

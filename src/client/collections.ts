@@ -1,0 +1,115 @@
+/** Sends Redis commands through the typed client's connection, and compares and copies collections. */
+import { createHash } from 'node:crypto';
+import { textOf } from '../base/byte-strings.ts';
+import {
+  parseAnswer,
+  ReplyError,
+  type RedisReply,
+  type Commands,
+  type RedisKey,
+  type Send,
+} from '../api/collections/commands.ts';
+import { readParts, type Row, type Source } from '../api/collections/read.ts';
+import { CollectionWriter } from '../api/collections/write.ts';
+import { KvraftError } from '../common/errors.ts';
+import type { Client, Fence } from './index.ts';
+import { KvClient } from './kv-client.ts';
+import { Sender } from './sender.ts';
+import { parseReply } from '../api/rpc/rpc-replies.ts';
+
+export interface RedisAccess {
+  /** Runs any data commands as one block, exactly once. Read-only ones do not go through the log. */
+  readonly send: Send;
+  /** For copying data, whose values can exceed the configured limit. */
+  readonly write: Send;
+}
+
+interface RedisTerms {
+  /** The earlier version that reads see. */
+  readonly at?: number;
+  readonly fence?: Fence;
+  /** Replaces the client's timeout. */
+  readonly timeout?: number;
+}
+
+export function redisOf(client: Client, signal: AbortSignal, { at, ...terms }: RedisTerms = {}): RedisAccess {
+  const sender = new Sender(KvClient.partsOf(client));
+  const options = { signal, ...terms };
+  const requestOf = (database: number, commands: Commands) =>
+    ({ database, resp: 2, commands, watched: [], at }) as const;
+  const writeWith =
+    (sender: Sender): Send =>
+    async (database, commands) => {
+      const { value } = await sender.write({ op: 'redis', request: requestOf(database, commands) }, options);
+      return answersOf(value as Uint8Array);
+    };
+  const send: Send = async (database, commands) => {
+    const request = { type: 'redis', request: requestOf(database, commands) } as const;
+    const reply = await sender.ask(request, parseReply.redis, options);
+    return reply === null ? writeWith(sender)(database, commands) : answersOf(reply);
+  };
+  return { send, write: writeWith(new Sender(KvClient.partsOf(KvClient.bringingBack(client)))) };
+}
+
+function answersOf(reply: Uint8Array): readonly RedisReply[] {
+  const answers = parseAnswer(textOf(reply));
+  if (answers instanceof ReplyError) throw answers;
+  return answers as readonly RedisReply[];
+}
+
+/** Equal for equal collections, whatever server holds them. It leaves out the idle times of pending entries. */
+export async function digestOf(
+  source: Source,
+  normalize: (row: Row) => Row | null = (row) => comparable(source.type, row),
+): Promise<string> {
+  const { type } = source;
+  const hash = createHash('sha256').update(type);
+  // Each server scans a hash or a set in its own order.
+  let sum = 0n;
+  for await (const { rows } of readParts(source)) {
+    for (const row of rows) {
+      const normalized = normalize(row);
+      if (normalized === null) continue;
+      const text = JSON.stringify(normalized);
+      if (type === 'hash' || type === 'set')
+        sum += BigInt(`0x${createHash('sha1').update(text).digest('hex')}`);
+      else hash.update(text);
+    }
+  }
+  return hash.update(sum.toString(16)).digest('hex');
+}
+
+export function comparable(type: Source['type'], row: Row): Row {
+  // Versions of Redis print the same score with different digits.
+  if (type === 'zset') return row.with(1, String(Number(row[1]?.replace('inf', 'Infinity'))));
+  return type === 'stream' && row[0] === 'pending' ? row.with(4, '') : row;
+}
+
+interface Destination extends RedisKey {
+  readonly write: Send;
+  readonly replaces: boolean;
+  /** Called right before the last request. */
+  readonly ttlMs: () => number | null;
+}
+
+/** Resolves with false if the source no longer exists, or the destination exists and is not to be replaced. */
+export async function copyCollection(source: Source, to: Destination): Promise<boolean> {
+  const writer = new CollectionWriter(to.write, to, source.type);
+  let isReadingMore = false;
+  try {
+    for await (const { rows, hasMore } of readParts(source)) {
+      isReadingMore = false;
+      if (!hasMore) return await writer.finishWith(rows, to.ttlMs, to.replaces);
+      await writer.add(rows);
+      isReadingMore = true;
+    }
+  } finally {
+    // The writer handles its own failures.
+    if (isReadingMore) await writer.discard();
+  }
+  return false;
+}
+
+/** The error for a command that needs the value of a key. */
+export const wrongType = (key: string, type: string, consequence: string): KvraftError =>
+  new KvraftError('WRONG_TYPE', `${JSON.stringify(key)} is a Redis ${type}: ${consequence}`);
