@@ -34,7 +34,7 @@ export const backupCommands: Readonly<Record<string, Load>> = {
   restore: ofClient(async () => (await import('../backup/restore-command.ts')).registerRestore),
   export: ofClient(async () => (await import('./export-command.ts')).registerExport),
   load: ofClient(async () => (await import('./load-command.ts')).registerLoad),
-  import: async (program) => (await import('../import/import-command.ts')).registerImport(program),
+  import: async (program) => (await import('../migration/import-command.ts')).registerImport(program),
 };
 
 /** The tools that the client-only package also has. */

@@ -10,7 +10,7 @@ import type { Client, Entry } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { noProgress, type Progress } from '../../common/reporter.ts';
 import type { EtcdExportOptions } from '../import/etcd/export-etcd.ts';
-import { etcdExportOptions } from '../import/etcd/options.ts';
+import { etcdExportOptions } from '../migration/etcd-options.ts';
 import { KeyNames } from '../import/key-names.ts';
 import type { exportRedis } from '../import/redis/export/export-redis.ts';
 import { redisExportOptions, type RedisExportOptions } from '../import/redis/export/options.ts';

@@ -10,9 +10,9 @@ import { findCredentials } from '../../client/credentials.ts';
 import { findConfig } from '../../client/servers.ts';
 import { CLIENT_TLS, refusalIn } from '../../admin/refusals.ts';
 import { askSecret } from '../../terminal/secret-input.ts';
-import { endpointsOf } from './endpoints.ts';
+import { endpointsOf } from '../../migration/etcd-endpoints.ts';
 import { EtcdClient, refusalOf, type EtcdConnection } from './etcd-client.ts';
-import type { ConnectionOptions } from './options.ts';
+import type { ConnectionOptions } from '../../migration/etcd-options.ts';
 
 export interface Ends {
   readonly source: EtcdClient;

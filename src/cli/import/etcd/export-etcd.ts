@@ -11,7 +11,7 @@ import { createProgress } from '../../client/progress.ts';
 import { exitCodes } from '../../program/exit-codes.ts';
 import { KeyNames } from '../key-names.ts';
 import { SavedState, type SavedSettings } from '../saved-state.ts';
-import { untilStopped } from '../until-stopped.ts';
+import { untilStopped } from '../../migration/until-stopped.ts';
 import {
   accessForEtcd,
   missingIn,
@@ -25,7 +25,7 @@ import { clientsOf, refuseItself, warnIfOpen, type Ends } from './connections.ts
 import type { EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';
 import { KeyExport } from './key-export.ts';
-import type { ConnectionOptions } from './options.ts';
+import type { ConnectionOptions } from '../../migration/etcd-options.ts';
 
 export interface EtcdExportOptions extends ConnectionOptions {
   readonly from?: string;

@@ -6,7 +6,7 @@ import { addConnectionOptions } from '../../client/one-shot-session.ts';
 import { createProgress } from '../../client/progress.ts';
 import { counted } from '../../../base/counted.ts';
 import type { KeyNames } from '../key-names.ts';
-import { untilStopped } from '../until-stopped.ts';
+import { untilStopped } from '../../migration/until-stopped.ts';
 import { accessForKvraft, readAccess, writeAccess } from './access-copy.ts';
 import { because, clientsOf, refuseItself, warnIfOpen, type Ends, type Identity } from './connections.ts';
 import { unlessRefused, type EtcdClient } from './etcd-client.ts';
@@ -14,7 +14,7 @@ import { EtcdCopy } from './etcd-copy.ts';
 import { Follower } from './follower.ts';
 import { ImportNotes, type Note } from './import-notes.ts';
 import { isSameEtcd } from './landmarks.ts';
-import { etcdOptions, type ConnectionOptions } from './options.ts';
+import { etcdOptions, type ConnectionOptions } from '../../migration/etcd-options.ts';
 import type { OtherKeys } from './other-keys.ts';
 
 interface ImportOptions extends ConnectionOptions {

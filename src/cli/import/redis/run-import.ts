@@ -7,7 +7,7 @@ import { redisOf } from '../../../client/collections.ts';
 import { connectBy } from '../../client/one-shot-session.ts';
 import { parseDatabase } from '../../client/redis-command.ts';
 import { exitCodes } from '../../program/exit-codes.ts';
-import { untilStopped } from '../until-stopped.ts';
+import { untilStopped } from '../../migration/until-stopped.ts';
 import { check } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';

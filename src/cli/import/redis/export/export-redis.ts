@@ -10,7 +10,7 @@ import { ClusterFeed } from '../../../../backup/archive/cluster-feed.ts';
 import { connectorOf } from '../../../backup/connector.ts';
 import { reconnecting } from '../../../../backup/servers.ts';
 import { connectBy, connectWhenReachable } from '../../../client/one-shot-session.ts';
-import { untilStopped } from '../../until-stopped.ts';
+import { untilStopped } from '../../../migration/until-stopped.ts';
 import { EXPORT_CLIENT_NAME, RedisConnection } from '../redis-connection.ts';
 import { ALL_DATABASES } from '../redis-info.ts';
 import { Refusal, replacedCluster } from './failures.ts';

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyError } from '../../../../api/collections/commands.ts';
 import { KvraftError } from '../../../../common/errors.ts';
 import { timerDelay } from '../../../../base/node-clock.ts';
-import { asksToSwitch } from '../../until-stopped.ts';
+import { asksToSwitch } from '../../../migration/until-stopped.ts';
 import { ChangeTracker } from './changes/change-tracker.ts';
 import { ComparisonNeeded, Refusal, replacedCluster, TargetFailure } from './failures.ts';
 import { copyAll, type CopyOptions } from './full-copy.ts';

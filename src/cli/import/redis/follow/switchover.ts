@@ -1,5 +1,5 @@
 import { KvraftError } from '../../../../common/errors.ts';
-import { asksToSwitch } from '../../until-stopped.ts';
+import { asksToSwitch } from '../../../migration/until-stopped.ts';
 
 /** Interprets the stop signal. Only Ctrl-C after the announcement completes the import. */
 export class Switchover {

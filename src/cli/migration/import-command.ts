@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { registerImportEtcd } from './etcd/import-etcd.ts';
-import { registerImportRedis } from './redis/import-redis.ts';
+import { registerImportEtcd } from '../import/etcd/import-etcd.ts';
+import { registerImportRedis } from './import-redis.ts';
 
 /** Each store has a subcommand and a directory. The files beside this one are not specific to any store. */
 export function registerImport(program: Command): void {

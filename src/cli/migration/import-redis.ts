@@ -1,7 +1,7 @@
 /** The command line of `kvraft import redis`. */
 import { Option, type Command } from 'commander';
-import { addConnectionOptions } from '../../client/one-shot-session.ts';
-import { redisOptions, type ImportOptions } from './options.ts';
+import { addConnectionOptions } from '../client/one-shot-session.ts';
+import { redisOptions, type ImportOptions } from '../import/redis/options.ts';
 
 export function registerImportRedis(parent: Command): void {
   const command = addConnectionOptions(parent.command('redis'))
@@ -33,7 +33,7 @@ export function registerImportRedis(parent: Command): void {
       '\nWith --follow, wait for "ready to switch", stop the writers of Redis, and press\nCtrl-C. Without it, stop them first. The exit code is 0 only if both sides are\nequal afterwards. The password can also be in KVRAFT_REDIS_PASSWORD.',
     )
     .action(async (url: string | undefined, options: ImportOptions) => {
-      await (await import('./run-import.ts')).runImport(url, options, command);
+      await (await import('../import/redis/run-import.ts')).runImport(url, options, command);
     });
   for (const option of redisOptions()) command.addOption(option);
 }

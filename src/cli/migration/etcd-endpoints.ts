@@ -1,5 +1,5 @@
-import { KvraftError } from '../../../common/errors.ts';
-import { splitList } from '../../../common/input/words.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { splitList } from '../../common/input/words.ts';
 
 const ETCD_PORT = 2379;
 

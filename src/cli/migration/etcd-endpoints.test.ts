@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { endpointsOf } from './endpoints.ts';
+import { endpointsOf } from './etcd-endpoints.ts';
 
 test('etcd endpoints are accepted with or without a scheme and port', () => {
   for (const [text, hasTls, expected] of [
