@@ -6,17 +6,17 @@ import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
 import { prefixEnd } from '../../api/transaction.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
+import { redisOf } from '../../client/collections.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { noProgress, type Progress } from '../../common/reporter.ts';
-import type { EtcdExportOptions } from '../import/etcd/export-etcd.ts';
-import { etcdExportOptions } from '../migration/etcd-options.ts';
 import { KeyNames } from '../import/key-names.ts';
-import type { exportRedis } from '../import/redis/export/export-redis.ts';
-import { redisExportOptions, type RedisExportOptions } from '../import/redis/export/options.ts';
+import { etcdExportOptions } from '../migration/etcd-options.ts';
+import type { EtcdExportFlags } from '../migration/export-etcd.ts';
+import type { runRedisExport, RedisExportFlags } from '../migration/export-redis.ts';
+import { redisExportOptions } from '../migration/redis-options.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { consistency, staleOption } from './arguments.ts';
-import { redisOf } from '../../client/collections.ts';
 import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
 import { entryJson } from './output.ts';
 import { createProgress } from './progress.ts';
@@ -34,7 +34,7 @@ interface ExportOptions {
   readonly stale?: true;
 }
 
-type AllOptions = ExportOptions & EtcdExportOptions & RedisExportOptions;
+type AllOptions = ExportOptions & EtcdExportFlags & RedisExportFlags;
 
 /**
  * `export etcd <endpoints>` and `export redis <url>` are not subcommands, because `export etcd` and `export help` write to files with those names.
@@ -100,8 +100,8 @@ export function registerExport(program: Command, session: ClientSession): void {
             '--overwrite requires kvraft export etcd <endpoints> or redis <url>',
           );
         if (options.format === 'rdb')
-          return import('../rdb/export-rdb.ts').then(({ exportRdb }) =>
-            exportRdb(session, command, name ?? '-', options),
+          return import('../migration/export-rdb.ts').then(({ runRdbExport }) =>
+            runRdbExport(session, command, name ?? '-', options),
           );
         const file = name === '-' ? undefined : name;
         if (options.resume && file === undefined) {
@@ -150,20 +150,21 @@ async function exportToStore(
     );
   if (options.resume ?? options.stale)
     throw new KvraftError('INVALID_ARGUMENT', '--resume and --stale apply only to an export to a file');
-  if (store === 'etcd') return (await import('../import/etcd/export-etcd.ts')).exportEtcd(endpoints, options);
+  if (store === 'etcd')
+    return (await import('../migration/export-etcd.ts')).runEtcdExport(endpoints, options);
   if (options.prefix !== undefined)
     throw new KvraftError(
       'INVALID_ARGUMENT',
       'an export to Redis copies whole databases: use --db instead of --prefix',
     );
-  const module: { readonly exportRedis?: typeof exportRedis } =
-    await import('../import/redis/export/export-redis.ts');
-  if (module.exportRedis === undefined)
+  const module: { readonly runRedisExport?: typeof runRedisExport } =
+    await import('../migration/export-redis.ts');
+  if (module.runRedisExport === undefined)
     throw new KvraftError(
       'INVALID_CONFIG',
       'an export to Redis needs the kvraft package, instead of kvraft-client',
     );
-  await module.exportRedis(endpoints, options, command);
+  await module.runRedisExport(endpoints, options, command);
 }
 
 function refuseOptions(command: Command, options: readonly Option[], form: string): void {

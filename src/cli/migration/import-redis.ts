@@ -1,7 +1,8 @@
 /** The command line of `kvraft import redis`. */
 import { Option, type Command } from 'commander';
 import { addConnectionOptions } from '../client/one-shot-session.ts';
-import { redisOptions, type ImportOptions } from '../import/redis/options.ts';
+import { redisOptions } from './redis-options.ts';
+import type { RedisImportFlags } from './run-redis-import.ts';
 
 export function registerImportRedis(parent: Command): void {
   const command = addConnectionOptions(parent.command('redis'))
@@ -32,8 +33,8 @@ export function registerImportRedis(parent: Command): void {
       'after',
       '\nWith --follow, wait for "ready to switch", stop the writers of Redis, and press\nCtrl-C. Without it, stop them first. The exit code is 0 only if both sides are\nequal afterwards. The password can also be in KVRAFT_REDIS_PASSWORD.',
     )
-    .action(async (url: string | undefined, options: ImportOptions) => {
-      await (await import('../import/redis/run-import.ts')).runImport(url, options, command);
+    .action(async (url: string | undefined, options: RedisImportFlags) => {
+      await (await import('./run-redis-import.ts')).runRedisImport(url, options, command);
     });
   for (const option of redisOptions()) command.addOption(option);
 }

@@ -4,9 +4,6 @@ import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
 /** How long a copy can continue after a stop signal, to reach a clean end. */
 const GRACE_MS = 5_000;
 
-/** Only Ctrl-C does: a supervisor's SIGTERM or a closed terminal does not mean that the writers have stopped. */
-export const asksToSwitch = (stopped: AbortSignal): boolean => stopped.reason === 'SIGINT';
-
 export interface Stoppable {
   /** `signal` asks the copy to stop. It rejects unless everything was copied. After the signal, `cancelDeadline` lets it take any time. */
   run(signal: AbortSignal, cancelDeadline: () => void): Promise<void>;

@@ -1,50 +1,37 @@
 /** `kvraft export --format rdb`: converts the Redis keys of a backup, so that the file is one consistent state. */
-import type { Command } from 'commander';
 import { RdbWriter } from '../../api/redis/rdb/file-writer.ts';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { dependsOnForm, type ListpackForm } from '../../api/redis/rdb/packed.ts';
-import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
-import { decodeUtf8, encodeUtf8 } from '../../base/byte-strings.ts';
-import { counted } from '../../base/counted.ts';
-import type { Client } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
-import { noProgress, type Progress } from '../../common/reporter.ts';
-import { outlineOf } from '../../state/redis/value-rows.ts';
-import { connectorOf } from '../backup/connector.ts';
-import { warnOfImport } from '../backup/import-warning.ts';
-import { atSomeServer, preferredServers } from '../../backup/servers.ts';
-import { isDirectory } from '../../backup/storage/location.ts';
+import { atSomeServer, preferredServers, type Connector } from '../../backup/servers.ts';
 import type { Chunks } from '../../backup/storage/storage.ts';
 import { takeBackup } from '../../backup/take.ts';
-import { targetOf, type BackupTarget } from '../../backup/target.ts';
-import { createProgress } from '../client/progress.ts';
-import type { ClientSession } from '../client/session.ts';
+import type { BackupTarget } from '../../backup/target.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import type { Client } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Progress, Reporter } from '../../common/reporter.ts';
+import { outlineOf } from '../../state/redis/value-rows.ts';
 import { SavedState } from '../import/saved-state.ts';
 import { savedParts, savedValues, type SavedPart } from './saved-parts.ts';
 
 export interface RdbExportOptions {
-  readonly prefix?: string;
   readonly rdbVersion?: string;
   readonly rdbListpacks?: ListpackForm;
-  readonly resume?: true;
-  readonly quiet?: true;
   readonly stale?: true;
 }
 
-const OLDEST_REDIS: Readonly<Record<number, string>> = {
-  [VERSION.streams]: '5.0',
-  [VERSION.streamCounters]: '7.0',
-  [VERSION.activeTimes]: '7.2',
-};
-
-interface Run {
+export interface RdbExport {
   readonly client: Client;
-  readonly command: Command;
+  readonly connector: Connector;
   readonly signal: AbortSignal;
-  readonly state: SavedState;
+  readonly reporter: Reporter;
   /** A byte string. */
   readonly prefix: string;
   readonly options: RdbExportOptions;
+}
+
+interface Run extends RdbExport {
+  readonly state: SavedState;
 }
 
 interface Contents {
@@ -52,72 +39,49 @@ interface Contents {
   readonly version: number;
 }
 
-export function exportRdb(
-  session: ClientSession,
-  command: Command,
-  file: string,
-  options: RdbExportOptions,
-): Promise<void> {
-  const prefix = encodeUtf8(options.prefix ?? '');
-  const fault = faultOf(file, prefix, options);
-  if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
-  return session.run(command, async (client, signal) => {
-    const target = await targetOf(file, null, session, signal);
-    await using state = await SavedState.create(prefix);
-    const run = { client, command, signal, state, prefix, options };
-    if (!options.stale) await warnOfImport(client, command, signal);
-    await withProgress('reading', options, (progress) => download(run, progress));
-    const { keys, version: needed } = await survey(run);
-    const version = Number(options.rdbVersion ?? needed);
-    const location = await withProgress('exporting', options, (progress) =>
-      target.write(chunksOf(run, { keys, version }, progress), {
-        takenAtMs: Date.now(),
-        isEmpty: keys === 0,
-      }),
-    );
-    if (version < needed) {
-      const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';
-      console.error(
-        `kvraft: warning: RDB version ${version} lacks ${lost}the time at which each consumer was last active`,
-      );
-    }
-    const format = `RDB version ${version}, introduced by Redis ${OLDEST_REDIS[version]}`;
-    if (!options.quiet)
-      console.error(
-        `exported ${counted(keys, 'Redis key')}${file === '-' ? '' : ` to ${location}`} (${format})`,
-      );
-  });
-}
-
-function faultOf(file: string, prefix: string, { resume }: RdbExportOptions): string | null {
-  if (resume) return '--resume does not apply to --format rdb, which writes one consistent state';
-  if (file === '-' && process.stdout.isTTY)
-    return 'an RDB file is binary: specify a file, or redirect standard output';
-  if (file.endsWith('/') || isDirectory(file))
-    return `${file} is a directory: add a file name, such as dump.rdb`;
-  const canMatch = DATABASE_PREFIXES.some((own) => own.startsWith(prefix) || prefix.startsWith(own));
-  return canMatch
-    ? null
-    : 'an RDB file holds only Redis keys, so --prefix must start with a database, such as redis/0/';
+export async function exportRdb(
+  target: BackupTarget,
+  request: RdbExport,
+): Promise<Contents & { readonly location: string }> {
+  const { prefix, options, reporter } = request;
+  await using state = await SavedState.create(prefix);
+  const run = { ...request, state };
+  await withProgress('reading', reporter, (progress) => download(run, progress));
+  const { keys, version: needed } = await survey(run);
+  const version = Number(options.rdbVersion ?? needed);
+  const location = await withProgress('exporting', reporter, (progress) =>
+    target.write(chunksOf(run, { keys, version }, progress), {
+      takenAtMs: Date.now(),
+      isEmpty: keys === 0,
+    }),
+  );
+  if (version < needed) {
+    const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';
+    reporter.warn(`RDB version ${version} lacks ${lost}the time at which each consumer was last active`);
+  }
+  return { keys, version, location };
 }
 
 function withProgress<T>(
   what: string,
-  { quiet }: RdbExportOptions,
+  reporter: Reporter,
   work: (progress: Progress) => Promise<T>,
 ): Promise<T> {
-  const progress = quiet ? noProgress : createProgress(what, 'keys');
+  const progress = reporter.progress(what, 'keys');
   return work(progress).finally(() => progress.end());
 }
 
-async function download({ client, command, signal, state, options }: Run, progress: Progress): Promise<void> {
+async function download(
+  { client, connector, signal, state, options }: Run,
+  progress: Progress,
+): Promise<void> {
   const stale = options.stale === true;
   const target: BackupTarget = { canRestart: true, write: (chunks) => state.save(chunks).then(() => '') };
   const onProgress = (keys: number, total: number): void => progress.update(keys, total);
   const servers = stale ? [] : await preferredServers(client, signal);
   await atSomeServer(servers, (server) => takeBackup(server, target, { stale, signal, onProgress }), {
     client,
-    connector: connectorOf(command),
+    connector,
     signal,
     target,
   });

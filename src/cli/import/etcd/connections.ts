@@ -1,18 +1,9 @@
-/** Connects to etcd and to the EtcdPorts of kvraft, and checks the pair before anything is copied. */
+/** The two ends of a copy between etcd and kvraft, and their checks before anything is copied. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../../common/errors.ts';
-import { readPem } from '../../../common/input/files.ts';
-import { addressText, parseAddress } from '../../../client/address.ts';
+import type { Reporter } from '../../../common/reporter.ts';
 import { grpcCode } from '../../../server/protocols/etcd/etcd-error.ts';
-import { clientFiles } from '../../../server/config/security.ts';
-import { readConfig } from '../../../server/config/config.ts';
-import { findCredentials } from '../../client/credentials.ts';
-import { findConfig } from '../../client/servers.ts';
-import { CLIENT_TLS, refusalIn } from '../../admin/refusals.ts';
-import { askSecret } from '../../terminal/secret-input.ts';
-import { endpointsOf } from '../../migration/etcd-endpoints.ts';
-import { EtcdClient, refusalOf, type EtcdConnection } from './etcd-client.ts';
-import type { ConnectionOptions } from '../../migration/etcd-options.ts';
+import { EtcdClient, refusalOf } from './etcd-client.ts';
 
 export interface Ends {
   readonly source: EtcdClient;
@@ -26,64 +17,46 @@ export interface Identity {
   readonly version: string;
 }
 
-/** The option that names the EtcdPorts of kvraft, and its value. */
-interface PortsOption {
+export interface Probing {
+  /** The option that names the EtcdPorts of kvraft, for messages. */
   readonly flag: string;
-  readonly endpoints: string | undefined;
+  /** Called while a client gets no response. It throws if waiting is pointless. */
+  readonly diagnose: (client: EtcdClient) => Promise<void>;
+  readonly reporter: Reporter;
 }
 
 /** After this time, report that an endpoint is not responding. */
 const PATIENCE_MS = 1_500;
 
-export async function clientsOf(
-  endpoints: string,
-  ports: PortsOption,
-  options: ConnectionOptions,
-): Promise<{ readonly etcd: EtcdClient; readonly kvraft: EtcdClient; readonly close: () => void }> {
-  const etcd = new EtcdClient(await etcdConnection(endpoints, options));
-  const kvraft = new EtcdClient(await kvraftConnection(ports, options));
-  const close = (): void => {
-    etcd.close();
-    kvraft.close();
-  };
-  return { etcd, kvraft, close };
-}
-
 /** Fails if both clients reach the same cluster. Returns the identity of etcd. */
-export async function refuseItself(etcd: EtcdClient, kvraft: EtcdClient, flag: string): Promise<Identity> {
-  const identity = await identityOf(etcd, 'use --etcd-ca, --etcd-cert and --etcd-key');
-  const { clusterId } = await identityOf(kvraft, CLIENT_TLS);
+export async function refuseItself(
+  etcd: EtcdClient,
+  kvraft: EtcdClient,
+  probing: Probing,
+): Promise<Identity> {
+  const identity = await identityOf(etcd, probing);
+  const { clusterId } = await identityOf(kvraft, probing);
   if (clusterId !== identity.clusterId || clusterId === 0) return identity;
-  const message = `${etcd.endpoint} and ${kvraft.endpoint} are the same cluster: pass the etcd endpoints as the argument, and kvraft's with ${flag}`;
+  const message = `${etcd.endpoint} and ${kvraft.endpoint} are the same cluster: pass the etcd endpoints as the argument, and kvraft's with ${probing.flag}`;
   throw new KvraftError('INVALID_ARGUMENT', message);
 }
 
-async function identityOf(client: EtcdClient, tlsAdvice: string): Promise<Identity> {
+async function identityOf(client: EtcdClient, { diagnose, reporter }: Probing): Promise<Identity> {
   const status = client.ask('etcdserverpb.Maintenance', 'Status', {});
   const settled = status.then(
     () => true,
     () => true,
   );
   for (let round = 0; !(await Promise.race([settled, sleep(PATIENCE_MS, false, { ref: false })])); round++) {
-    await throwIfRefused(client, tlsAdvice);
-    if (round === 0) console.error(`${client.endpoint} is not responding: retrying${because(client.fault)}`);
+    await diagnose(client);
+    if (round === 0)
+      reporter.notice(`${client.endpoint} is not responding: retrying${because(client.fault)}`);
   }
   const { header, version } = await status.catch(async (error: unknown) => {
-    if (refusalOf(error) === null) await throwIfRefused(client, tlsAdvice);
+    if (refusalOf(error) === null) await diagnose(client);
     throw error;
   });
   return { clusterId: header?.cluster_id ?? 0, version };
-}
-
-/** Throws if all endpoints have failed, the last one because of its TLS settings. */
-async function throwIfRefused(client: EtcdClient, tlsAdvice: string): Promise<void> {
-  const { fault, choice, connection } = client;
-  if (fault === null || choice < connection.endpoints.length) return;
-  const addresses = connection.endpoints.map((url) => parseAddress(url.replace(/^https?:\/\//, '')));
-  const refusal = await refusalIn(fault, { addresses, usesTls: fault.startsWith('https:'), tlsAdvice });
-  if (refusal === null) return;
-  client.close();
-  throw new KvraftError('INVALID_CONFIG', refusal);
 }
 
 export const because = (fault: string | null): string => (fault === null ? '' : ` (${fault})`);
@@ -94,10 +67,11 @@ export async function warnIfOpen(
   from: string,
   to: string,
   remedy: string,
+  reporter: Reporter,
 ): Promise<void> {
   if ((await isProtected(source)) && !(await isProtected(target)))
-    console.error(
-      `warning: ${from} requires authentication, but ${to} does not, so any client can read and write the copy: ${remedy}`,
+    reporter.warn(
+      `${from} requires authentication, but ${to} does not, so any client can read and write the copy: ${remedy}`,
     );
 }
 
@@ -130,60 +104,3 @@ async function requiresCertificate({ connection, endpoint }: EtcdClient): Promis
     anonymous.close();
   }
 }
-
-async function etcdConnection(endpoints: string, options: ConnectionOptions): Promise<EtcdConnection> {
-  const { etcdUser: name, etcdCa: ca, etcdCert: cert, etcdKey: key } = options;
-  const password = process.env['KVRAFT_ETCD_PASSWORD'];
-  const hasTls = ca !== undefined || cert !== undefined;
-  return {
-    endpoints: endpointsOf(endpoints, hasTls),
-    tls: tlsFiles({ ca, cert, key }),
-    login:
-      name === undefined
-        ? null
-        : { name, password: password ?? (await askSecret(`etcd password for ${name}: `)) },
-    loginAdvice: 'use --etcd-user',
-    timeoutMs: options.timeout,
-  };
-}
-
-async function kvraftConnection(
-  { flag, endpoints: named }: PortsOption,
-  options: ConnectionOptions,
-): Promise<EtcdConnection> {
-  const file = findConfig(options, process.env);
-  const config = file === null ? null : readConfig(file, { environment: process.env });
-  const { KVRAFT_CA, KVRAFT_CERT, KVRAFT_KEY } = process.env;
-  const files =
-    config === null
-      ? { ca: KVRAFT_CA, cert: KVRAFT_CERT, key: KVRAFT_KEY }
-      : config.tls && clientFiles(config.tls);
-  const { ca = files?.ca, cert = files?.cert, key = files?.key } = options;
-  const ports = (config?.servers ?? []).flatMap(({ hostname, listeners }) =>
-    listeners
-      .filter(({ protocol }) => protocol === 'etcd')
-      .map(({ port }) => addressText({ host: hostname, port })),
-  );
-  if (named === undefined && ports.length === 0) {
-    const message = `no server has an EtcdPort: add one to the configuration, or specify it with ${flag} host:port`;
-    throw new KvraftError('INVALID_CONFIG', message);
-  }
-  const endpoints = endpointsOf(named ?? ports.join(','), config?.tls != null || ca !== undefined);
-  const servers = endpoints.map((endpoint) => endpoint.replace(/^https?:\/\//, ''));
-  const credentials = await findCredentials(servers, process.env);
-  return {
-    endpoints,
-    tls: tlsFiles({ ca, cert, key }),
-    login:
-      credentials === null || 'token' in credentials
-        ? credentials
-        : { name: credentials.user, password: credentials.password },
-    loginAdvice: 'set KVRAFT_USER and KVRAFT_PASSWORD, or KVRAFT_TOKEN',
-    timeoutMs: options.timeout,
-  };
-}
-
-const tlsFiles = (files: Readonly<Record<string, string | undefined>>): EtcdConnection['tls'] =>
-  Object.fromEntries(
-    Object.entries(files).flatMap(([name, file]) => (file === undefined ? [] : [[name, readPem(file)]])),
-  );

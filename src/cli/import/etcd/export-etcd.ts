@@ -5,13 +5,10 @@ import { bytesOf } from '../../../base/byte-strings.ts';
 import { counted } from '../../../base/counted.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { noProgress } from '../../../common/reporter.ts';
+import type { Reporter } from '../../../common/reporter.ts';
 import { revisionOf } from '../../../server/protocols/etcd/etcd-backend.ts';
-import { createProgress } from '../../client/progress.ts';
-import { exitCodes } from '../../program/exit-codes.ts';
 import { KeyNames } from '../key-names.ts';
 import { SavedState, type SavedSettings } from '../saved-state.ts';
-import { untilStopped } from '../../migration/until-stopped.ts';
 import {
   accessForEtcd,
   missingIn,
@@ -21,34 +18,26 @@ import {
   writeAccess,
   type EtcdAccess,
 } from './access-copy.ts';
-import { clientsOf, refuseItself, warnIfOpen, type Ends } from './connections.ts';
+import { warnIfOpen, type Ends } from './connections.ts';
 import type { EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';
 import { KeyExport } from './key-export.ts';
-import type { ConnectionOptions } from '../../migration/etcd-options.ts';
 
-export interface EtcdExportOptions extends ConnectionOptions {
-  readonly from?: string;
+export interface EtcdExportOptions {
   readonly prefix?: string;
   readonly overwrite?: true;
   readonly users: boolean;
-  readonly quiet?: true;
 }
 
-const AGAIN = 'run the export again with --overwrite';
+export const RETRY_ADVICE = 'run the export again with --overwrite';
 
-export async function exportEtcd(endpoints: string, options: EtcdExportOptions): Promise<void> {
-  const { etcd, kvraft, close } = await clientsOf(
-    endpoints,
-    { flag: '--from', endpoints: options.from },
-    options,
-  );
-  await refuseItself(etcd, kvraft, '--from');
-  const run = (signal: AbortSignal): Promise<void> => copy({ source: kvraft, target: etcd }, options, signal);
-  await untilStopped({ run, close, advice: AGAIN });
-}
-
-async function copy(ends: Ends, options: EtcdExportOptions, signal: AbortSignal): Promise<void> {
+/** Resolves with false if etcd cannot hold some of the keys. */
+export async function exportEtcd(
+  ends: Ends,
+  options: EtcdExportOptions,
+  signal: AbortSignal,
+  reporter: Reporter,
+): Promise<boolean> {
   const { source, target } = ends;
   const prefix = Buffer.from(options.prefix ?? '').toString('latin1');
   if (!options.overwrite) await refuseKeys(target, prefix);
@@ -64,9 +53,10 @@ async function copy(ends: Ends, options: EtcdExportOptions, signal: AbortSignal)
     'this cluster',
     'etcd',
     'set the passwords with etcdctl user passwd <name>, then run etcdctl auth enable',
+    reporter,
   );
 
-  const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
+  const progress = reporter.progress('exporting', 'keys');
   const write = async (): Promise<Written> => {
     await keys.copy((done) => progress.update(done, keys.total));
     // etcd never accepts a password for a user who was created without one.
@@ -76,20 +66,18 @@ async function copy(ends: Ends, options: EtcdExportOptions, signal: AbortSignal)
   };
   const { existed, others } = await Promise.race([write(), keys.leases.run()]).finally(() => progress.end());
 
-  if (!options.quiet) {
-    const users = hasAccess
-      ? `, ${counted(access.users.size, 'user')} and ${counted(access.roles.size, 'role')}`
-      : '';
-    const leases = `${hasAccess ? ',' : ' and'} ${counted(keys.leases.count, 'lease')}`;
-    console.error(
-      `copied and verified ${counted(keys.copied, 'key')}${leases}${users} as of version ${state.version}`,
-    );
-  }
-  if (hasAccess) reportUsers(state.settings, existed);
-  for (const notice of notices) console.error(notice);
-  reportKeys(keys, others, state.settings);
-  await reportLaterChanges(source, state.version);
-  if (keys.tooLarge.count + keys.collections.count > 0) process.exitCode = exitCodes.failed;
+  const users = hasAccess
+    ? `, ${counted(access.users.size, 'user')} and ${counted(access.roles.size, 'role')}`
+    : '';
+  const leases = `${hasAccess ? ',' : ' and'} ${counted(keys.leases.count, 'lease')}`;
+  reporter.info(
+    `copied and verified ${counted(keys.copied, 'key')}${leases}${users} as of version ${state.version}`,
+  );
+  if (hasAccess) reportUsers(state.settings, existed, reporter);
+  for (const notice of notices) reporter.notice(notice);
+  reportKeys(keys, others, state.settings, reporter);
+  await reportLaterChanges(source, state.version, reporter);
+  return keys.tooLarge.count + keys.collections.count === 0;
 }
 
 interface Written {
@@ -153,56 +141,71 @@ async function verify(etcd: EtcdClient, keys: KeyExport, access: EtcdAccess | nu
   ];
   throw new KvraftError(
     'VERSION_MISMATCH',
-    `the copy in etcd differs in ${what.join(' and ')}: stop the clients of etcd, and ${AGAIN}`,
+    `the copy in etcd differs in ${what.join(' and ')}: stop the clients of etcd, and ${RETRY_ADVICE}`,
   );
 }
 
-/** Prints one line about a list of names, unless it is empty. */
-function report({ count, text }: KeyNames, noun: string, line: (counted: string) => string): void {
-  if (count > 0) console.error(`${line(counted(count, noun))}: ${text}`);
+/** Reports one line about a list of names, unless it is empty. */
+function report(
+  reporter: Reporter,
+  { count, text }: KeyNames,
+  noun: string,
+  line: (counted: string) => string,
+): void {
+  if (count > 0) reporter.notice(`${line(counted(count, noun))}: ${text}`);
 }
 
-function reportUsers({ users }: SavedSettings, existed: readonly string[]): void {
+function reportUsers({ users }: SavedSettings, existed: readonly string[], reporter: Reporter): void {
   const created = KeyNames.of([...users.keys()].filter((name) => !existed.includes(`user ${name}`)));
   report(
+    reporter,
     created,
     'user',
     (some) => `passwords cannot be copied, so run etcdctl user passwd <name> for ${some}`,
   );
   if (existed.length > 0)
-    console.error(
+    reporter.notice(
       `these already existed in etcd, and keep their passwords and other grants: ${KeyNames.of(existed).text}`,
     );
   const hasToken = [...users].filter(([, { tokens }]) =>
     Object.values(tokens).some(({ isLogin }) => isLogin !== true),
   );
-  report(KeyNames.of(hasToken.map(([name]) => name)), 'user', (some) => `not copied: the tokens of ${some}`);
+  report(
+    reporter,
+    KeyNames.of(hasToken.map(([name]) => name)),
+    'user',
+    (some) => `not copied: the tokens of ${some}`,
+  );
 }
 
-function reportKeys(keys: KeyExport, others: KeyNames, { quotas }: SavedSettings): void {
+function reportKeys(keys: KeyExport, others: KeyNames, { quotas }: SavedSettings, reporter: Reporter): void {
   report(
+    reporter,
     keys.timed,
     'key',
     (some) => `etcd has no TTLs on keys, so ${some} got a lease that ends at about the same time`,
   );
-  report(keys.flagged, 'key', (some) => `not copied: the flags of ${some}`);
+  report(reporter, keys.flagged, 'key', (some) => `not copied: the flags of ${some}`);
   report(
+    reporter,
     KeyNames.of(quotas.map((prefix) => bytesOf(prefix === '' ? '(all keys)' : prefix))),
     'quota',
     (some) => `not copied: ${some}`,
   );
-  report(keys.collections, 'Redis collection', (some) => `not copied: ${some}`);
-  report(keys.tooLarge, 'key', (some) => `not copied: ${some} too large for etcd's --max-request-bytes`);
-  report(others, 'key', (some) => `etcd also has ${some} that the export did not write`);
+  report(reporter, keys.collections, 'Redis collection', (some) => `not copied: ${some}`);
+  report(
+    reporter,
+    keys.tooLarge,
+    'key',
+    (some) => `not copied: ${some} too large for etcd's --max-request-bytes`,
+  );
+  report(reporter, others, 'key', (some) => `etcd also has ${some} that the export did not write`);
 }
 
-async function reportLaterChanges(kvraft: EtcdClient, version: number): Promise<void> {
+async function reportLaterChanges(kvraft: EtcdClient, version: number, reporter: Reporter): Promise<void> {
   const request = { key: bytesOf(LOAD_PREFIX), count_only: true };
   const response = await kvraft.ask('etcdserverpb.KV', 'Range', request).catch(() => null);
-  if (response === null)
-    console.error('warning: cannot check whether this cluster has changed during the export');
+  if (response === null) reporter.warn('cannot check whether this cluster has changed during the export');
   else if ((response.header?.revision ?? 0) > revisionOf(version))
-    console.error(
-      `warning: this cluster has changed since version ${version}, and etcd does not have those changes`,
-    );
+    reporter.warn(`this cluster has changed since version ${version}, and etcd does not have those changes`);
 }

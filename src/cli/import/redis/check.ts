@@ -1,26 +1,36 @@
 /** `kvraft import redis --check`: reports what would not carry over, and changes nothing. */
 import { collectionTypes, ReplyError, type Send } from '../../../api/collections/commands.ts';
 import { isOvertaken, readPages } from '../../../api/collections/read.ts';
-import { limits } from '../../../common/limits.ts';
 import { counted } from '../../../base/counted.ts';
+import { limits } from '../../../common/limits.ts';
+import type { Reporter } from '../../../common/reporter.ts';
 import { KeyNames } from '../key-names.ts';
 import { describeKeys, scanKeys, type KeyState, type Side } from './key-reader.ts';
 import { inDatabases, isWithinKeyLimit, storeKey } from './redis-copy.ts';
 import { ALL_DATABASES, keyCount, usedDatabases, type RedisInfo } from './redis-info.ts';
 import { askIfAllowed, lossesIn, type Survey } from './survey.ts';
 
-/** Prints the report. Resolves with true if it has found no problem. */
+export interface CheckReport extends Survey {
+  /** The number of keys of each type. */
+  readonly types: ReadonlyMap<string, number>;
+  /** Describes whether Redis lets the import attach as a replica. */
+  readonly replication: string;
+  /** What kvraft cannot hold. */
+  readonly losses: readonly string[];
+}
+
 export async function check(
   side: Side,
   info: RedisInfo,
   chosen: readonly number[] | null,
   { warnings, unknown }: Survey,
   signal: AbortSignal,
-): Promise<boolean> {
+  reporter: Reporter,
+): Promise<CheckReport> {
   const databases = usedDatabases(info, chosen ?? ALL_DATABASES);
   const types = new Map<string, number>();
   const refused = new Map<string, KeyNames>();
-  await inDatabases('checking', databases, keyCount(info, databases), (database, onKeys) =>
+  await inDatabases(reporter, 'checking', databases, keyCount(info, databases), (database, onKeys) =>
     scanKeys(side, database, signal, async (names) => {
       for (const key of await describeKeys(side, database, names, ['SAMPLES', '0'])) {
         if (key.type === 'none') continue;
@@ -37,20 +47,7 @@ export async function check(
     ...lossesIn(info, chosen),
     ...Array.from(refused, ([reason, { count, text }]) => `${counted(count, 'key')} (${reason}): ${text}`),
   ];
-  console.log(
-    `keys: ${
-      Array.from(types, ([type, count]) => `${type} ${count}`)
-        .sort()
-        .join(', ') || 'none'
-    }`,
-  );
-  console.log(`replication: ${await describeReplication(side.send)}`);
-  for (const loss of losses) console.log(`cannot copy: ${loss}`);
-  for (const warning of warnings) console.log(`warning: ${warning}`);
-  if (unknown.length > 0)
-    console.log(`not checked, because Redis does not reveal them: ${unknown.join(', ')}`);
-  console.log(`found ${counted(losses.length + warnings.length, 'problem')}`);
-  return losses.length + warnings.length === 0;
+  return { types, replication: await describeReplication(side.send), losses, warnings, unknown };
 }
 
 async function whyRefused(send: Send, database: number, key: KeyState): Promise<string | null> {

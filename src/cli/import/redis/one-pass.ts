@@ -1,6 +1,7 @@
 /** An import that scans Redis once, and what it reports. */
 import type { Send } from '../../../api/collections/commands.ts';
 import { counted } from '../../../base/counted.ts';
+import type { Reporter } from '../../../common/reporter.ts';
 import type { ImportOptions } from './options.ts';
 import { inDatabases, type RedisCopy } from './redis-copy.ts';
 import { ALL_DATABASES, keyCount, readInfo, refuseIfStale, usedDatabases } from './redis-info.ts';
@@ -12,11 +13,13 @@ export async function copyPass(
   copy: RedisCopy,
   chosen: readonly number[] | null,
   replaces: boolean,
+  reporter: Reporter,
 ): Promise<string[]> {
   const databases = chosen ?? ALL_DATABASES;
   const info = await readInfo(source);
   refuseIfStale(info);
   await inDatabases(
+    reporter,
     'copying',
     usedDatabases(info, databases),
     keyCount(info, databases),
@@ -46,30 +49,36 @@ export async function importOnce(
   copy: RedisCopy,
   chosen: readonly number[] | null,
   options: ImportOptions,
+  reporter: Reporter,
 ): Promise<boolean> {
-  const losses = await copyPass(source, copy, chosen, options.existing === 'replace');
+  const losses = await copyPass(source, copy, chosen, options.existing === 'replace', reporter);
   const info = await readInfo(source);
   const used = usedDatabases(info, chosen ?? ALL_DATABASES);
-  await inDatabases('verifying', used, keyCount(info, used), (database, onKeys) =>
+  await inDatabases(reporter, 'verifying', used, keyCount(info, used), (database, onKeys) =>
     copy.verify(database, onKeys),
   );
   await findOthers(source, copy, chosen, options.deleteOthers === true);
-  report(copy, losses, options.deleteOthers === true);
+  report(copy, losses, options.deleteOthers === true, reporter);
   return losses.length + copy.different.count + (options.deleteOthers ? 0 : copy.others.count) === 0;
 }
 
-function report(copy: RedisCopy, losses: readonly string[], deletesOthers: boolean): void {
+function report(
+  copy: RedisCopy,
+  losses: readonly string[],
+  deletesOthers: boolean,
+  reporter: Reporter,
+): void {
   const { copied, kept, verified, different, others } = copy;
   const existing = kept === 0 ? '' : `, kept ${counted(kept, 'existing key')}`;
-  console.error(`copied ${counted(copied, 'key')}${existing} and verified ${verified}`);
-  for (const loss of losses) console.error(`not copied: ${loss}`);
+  reporter.notice(`copied ${counted(copied, 'key')}${existing} and verified ${verified}`);
+  for (const loss of losses) reporter.notice(`not copied: ${loss}`);
   if (different.count > 0)
-    console.error(
+    reporter.notice(
       `the two sides differ in ${counted(different.count, 'key')} that changed during the import or already existed: ${different.text}\n` +
         'Stop the writers of Redis, then run the import again with --existing replace',
     );
   if (others.count > 0)
-    console.error(
+    reporter.notice(
       deletesOthers
         ? `deleted ${counted(others.count, 'key')} that Redis does not have: ${others.text}`
         : `Redis does not have ${counted(others.count, 'key')} of this cluster: ${others.text}\nUse --delete-others to delete them`,

@@ -1,6 +1,4 @@
 /** Copies and compares the keys of Redis databases. Either side can be Redis or kvraft. */
-import { databasePrefix } from '../../../api/redis/request.ts';
-import { bytesOf } from '../../../base/byte-strings.ts';
 import {
   call,
   collectionTypes,
@@ -10,10 +8,12 @@ import {
 } from '../../../api/collections/commands.ts';
 import { isOvertaken, type Row } from '../../../api/collections/read.ts';
 import { commandsFor, partialName } from '../../../api/collections/write.ts';
+import { databasePrefix } from '../../../api/redis/request.ts';
+import { bytesOf } from '../../../base/byte-strings.ts';
+import { comparable, copyCollection, digestOf } from '../../../client/collections.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { comparable, copyCollection, digestOf } from '../../../client/collections.ts';
-import { createProgress } from '../../client/progress.ts';
+import type { Reporter } from '../../../common/reporter.ts';
 import { KeyNames } from '../key-names.ts';
 import {
   clockShiftMs,
@@ -36,12 +36,13 @@ export type OnKeys = (count: number) => void;
 
 /** Runs a step for each database, and shows the progress towards `total` keys. */
 export async function inDatabases(
+  reporter: Reporter,
   what: string,
   databases: readonly number[],
   total: number,
   step: (database: number, onKeys: OnKeys) => Promise<void>,
 ): Promise<void> {
-  const progress = createProgress(what, 'keys');
+  const progress = reporter.progress(what, 'keys');
   let done = 0;
   const onKeys: OnKeys = (count) => progress.update((done += count), Math.max(done, total));
   try {

@@ -67,7 +67,7 @@ function pemOf(file: string | undefined): Buffer | undefined {
 
 export function endpointOf(
   text: string,
-  { timeout, redisCa, redisCert, redisKey }: RedisOptions,
+  { timeout, defaultPassword = '', redisCa, redisCert, redisKey }: RedisOptions,
 ): RedisEndpoint {
   const { url, username, password } = parseUrl(text);
   const isTls = url.protocol === 'rediss:';
@@ -82,7 +82,7 @@ export function endpointOf(
     port,
     tls: isTls ? { ...files, ...(isIP(host) === 0 && { servername: host }) } : null,
     username,
-    password: password || (process.env['KVRAFT_REDIS_PASSWORD'] ?? ''),
+    password: password || defaultPassword,
     timeoutMs: timeout,
   };
 }

@@ -1,9 +1,9 @@
 /** `kvraft export redis --follow`: keeps Redis equal to a recent state of kvraft, through failures of both. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyError } from '../../../../api/collections/commands.ts';
-import { KvraftError } from '../../../../common/errors.ts';
 import { timerDelay } from '../../../../base/node-clock.ts';
-import { asksToSwitch } from '../../../migration/until-stopped.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import { asksToSwitch } from '../../stop-signal.ts';
 import { ChangeTracker } from './changes/change-tracker.ts';
 import { ComparisonNeeded, Refusal, replacedCluster, TargetFailure } from './failures.ts';
 import { copyAll, type CopyOptions } from './full-copy.ts';
@@ -40,7 +40,7 @@ export class ExportFollower {
   constructor(target: Target, options: FollowOptions) {
     this.#target = target;
     this.#options = options;
-    this.#status = new Status(options.isQuiet);
+    this.#status = new Status(options.reporter);
   }
 
   /** Resolves after Ctrl-C, once the writers have stopped and Redis has all their changes. `check` precedes the first write. */
@@ -104,7 +104,7 @@ export class ExportFollower {
     if (!asksToSwitch(stopped)) stopped.throwIfAborted();
     // A switch waits through a failover. During a reported outage, Ctrl-C more likely means that the operator is falling back.
     if (status.isInSync) cancelDeadline();
-    if (!this.#options.isQuiet) console.error('waiting for the last changes: press Ctrl-C again to give up');
+    this.#options.reporter.info('waiting for the last changes: press Ctrl-C again to give up');
     const stoppedMs = performance.now();
     while (status.syncedMs <= stoppedMs) await this.#step(mirror, changes);
     const caughtUpMs = performance.now();
@@ -126,8 +126,8 @@ export class ExportFollower {
     await refuseImport(mirror, this.#target);
     if (this.#hasCopied) this.#status.fault = 'Redis may be inconsistent while all keys are compared';
     await copyAll(mirror, this.#target, this.#options);
-    if (!this.#hasCopied && !this.#options.isQuiet)
-      console.error(
+    if (!this.#hasCopied)
+      this.#options.reporter.info(
         'following kvraft: to move to Redis, stop the writers, wait until it is safe, then press Ctrl-C',
       );
     this.#hasCopied = true;

@@ -1,5 +1,4 @@
 /** Makes Redis equal to one state of kvraft, and verifies that. */
-import { databasePrefix, NO_ORIGIN } from '../../../../api/redis/request.ts';
 import {
   call,
   parseAnswer,
@@ -8,8 +7,10 @@ import {
   type Send,
 } from '../../../../api/collections/commands.ts';
 import { pairsOf } from '../../../../api/collections/read.ts';
-import type { KvStateMachine } from '../../../../state/machine.ts';
+import { databasePrefix, NO_ORIGIN } from '../../../../api/redis/request.ts';
 import { counted } from '../../../../base/counted.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
+import type { KvStateMachine } from '../../../../state/machine.ts';
 import { scanKeys, sideOf, type Side } from '../key-reader.ts';
 import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
 import { readInfo, usedDatabases } from '../redis-info.ts';
@@ -72,7 +73,7 @@ type Source = Pick<Mirror, 'machine' | 'position' | 'keyCount' | 'removeLeftover
 
 export interface CopyOptions {
   readonly stopped: AbortSignal;
-  readonly isQuiet: boolean;
+  readonly reporter: Reporter;
   /** Allows the first copy to give up a consistent state in a full Redis, although the new one may not fit. */
   readonly isForced: boolean;
 }
@@ -123,7 +124,7 @@ async function deleteOutdated(mirror: Source, target: Target, signal: AbortSigna
 async function copyAndVerify(
   mirror: Source,
   target: Target,
-  { stopped: signal, isQuiet }: CopyOptions,
+  { stopped: signal, reporter }: CopyOptions,
 ): Promise<void> {
   await target.beginCopy(mirror.position);
   await mirror.removeLeftovers();
@@ -139,13 +140,8 @@ async function copyAndVerify(
   };
   const [from, to] = await sidesOf(mirror, target, write);
   const copy = new RedisCopy(from, to, signal);
-  const inEach = async (
-    what: string,
-    step: (database: number, onKeys: OnKeys) => Promise<void>,
-  ): Promise<void> => {
-    if (isQuiet) for (const database of target.databases) await step(database, () => undefined);
-    else await inDatabases(what, target.databases, mirror.keyCount(target.databases), step);
-  };
+  const inEach = (what: string, step: (database: number, onKeys: OnKeys) => Promise<void>): Promise<void> =>
+    inDatabases(reporter, what, target.databases, mirror.keyCount(target.databases), step);
   // Deletions come first, so that Redis does not need memory for both the old and the new keys.
   for (const database of usedDatabases(await readInfo(target.send, 'keyspace'), target.databases))
     await copy.findOthers(database, true);
@@ -166,8 +162,7 @@ async function copyAndVerify(
       `the copy in Redis differs in ${counted(different.count, 'key')}: ${different.text}`,
     );
   await target.apply(mirror.position);
-  if (!isQuiet)
-    console.error(
-      `copied ${counted(copied, 'key')}, deleted ${others.count} and verified ${verified} as of version ${mirror.position.version}`,
-    );
+  reporter.info(
+    `copied ${counted(copied, 'key')}, deleted ${others.count} and verified ${verified} as of version ${mirror.position.version}`,
+  );
 }

@@ -3,12 +3,13 @@ import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { Feed } from '../../../../backup/archive/cluster-feed.ts';
+import { TemporaryState } from '../../../../backup/archive/temporary-state.ts';
 import { KvraftError } from '../../../../common/errors.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
 import type { Entry } from '../../../../replication/raft/types.ts';
 import { decodePage } from '../../../../replication/replica/log-export.ts';
 import type { KvStateMachine } from '../../../../state/machine.ts';
-import type { Feed } from '../../../../backup/archive/cluster-feed.ts';
-import { TemporaryState } from '../../../../backup/archive/temporary-state.ts';
 import type { ChangeTracker } from './changes/change-tracker.ts';
 import type { ClusterPosition } from './checkpoint.ts';
 import { replacedCluster } from './failures.ts';
@@ -21,7 +22,7 @@ const DISK_RETRY_MS = 250;
 export interface MirrorOptions {
   readonly connect: Connect;
   readonly follows: boolean;
-  readonly isQuiet: boolean;
+  readonly reporter: Reporter;
   /** The same for each run of one export. */
   readonly name: string;
   /** Interrupts the download. */
@@ -114,11 +115,11 @@ export class Mirror implements AsyncDisposable {
     await this.#state[Symbol.asyncDispose]();
   }
 
-  async #download(feed: Feed, { connect, follows, isQuiet }: MirrorOptions): Promise<void> {
+  async #download(feed: Feed, { connect, follows, reporter }: MirrorOptions): Promise<void> {
     const end = await feed.readLog(null);
     this.clockAheadMs = end.timeMs - Date.now();
     if (follows) this.spool = new LogSpool(connect, end);
-    if (!isQuiet) console.error('receiving a snapshot from kvraft');
+    reporter.info('receiving a snapshot from kvraft');
     await feed.readSnapshot((snapshot, chunks) => {
       this.#timeMs = snapshot.timeMs;
       return this.#state.install(snapshot, chunks);

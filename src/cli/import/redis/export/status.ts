@@ -1,5 +1,6 @@
 /** Reports how far Redis is behind. The operator switches when kvraft is quiet, so a silent cluster must never look like a quiet one. */
 import { counted } from '../../../../base/counted.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
 
 const CHECK_MS = 100;
 /** The interval between reports while nothing changes. */
@@ -17,13 +18,12 @@ export class Status implements Disposable {
   writtenMs = performance.now();
   /** What keeps Redis from being in sync, or null. */
   fault: string | null = null;
-  readonly #isQuiet: boolean;
+  readonly #reporter: Reporter;
   #timer: NodeJS.Timeout | undefined;
   #reported = { kind: '', atMs: 0 };
 
-  /** With `isQuiet`, only problems are reported. */
-  constructor(isQuiet: boolean) {
-    this.#isQuiet = isQuiet;
+  constructor(reporter: Reporter) {
+    this.#reporter = reporter;
   }
 
   get isInSync(): boolean {
@@ -53,8 +53,9 @@ export class Status implements Disposable {
     const kind = text.replaceAll(/\d+/g, '');
     if (kind === this.#reported.kind && atMs - this.#reported.atMs < REPORT_MS) return;
     this.#reported = { kind, atMs };
-    if (!(this.#isQuiet && this.isInSync))
-      console.error(`${counted(this.changes, 'change')} copied, ${text}`);
+    const line = `${counted(this.changes, 'change')} copied, ${text}`;
+    if (this.isInSync) this.#reporter.info(line);
+    else this.#reporter.notice(line);
   }
 
   #text(): string {

@@ -1,3 +1,4 @@
+import type { Reporter } from '../../../../common/reporter.ts';
 import type { ImportTarget } from '../import-target.ts';
 import type { Side } from '../key-reader.ts';
 import type { RedisConnection } from '../redis-connection.ts';
@@ -16,4 +17,5 @@ export interface LiveEnds {
   readonly chosen: readonly number[] | null;
   readonly ignored: IgnoredWrites;
   readonly switchover: Switchover;
+  readonly reporter: Reporter;
 }

@@ -1,9 +1,9 @@
 /** The steps of `kvraft import redis --follow`. See docs/adr/0049-live-import-from-redis.md. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ImportStatus } from '../../../../api/redis/import.ts';
-import { KvraftError, messageOf } from '../../../../common/errors.ts';
-import type { RedisAccess } from '../../../../client/collections.ts';
 import { counted } from '../../../../base/counted.ts';
+import type { RedisAccess } from '../../../../client/collections.ts';
+import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import { databaseSizes, ImportTarget, isSessionLost } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
 import type { ImportOptions } from '../options.ts';
@@ -31,6 +31,7 @@ export async function follow(
   status: ImportStatus,
   options: ImportOptions,
 ): Promise<void> {
+  const { reporter } = ends;
   const databases = ends.chosen ?? ALL_DATABASES;
   const info = await readInfo(ends.source.send);
   const losses = lossesIn(info, ends.chosen);
@@ -38,9 +39,7 @@ export async function follow(
   const checkpoint = parseCheckpoint(status.checkpoint);
   if (checkpoint !== null && !options.startOver) requireHistory(info, checkpoint);
   await warnOfSideEffects(ends, kvraft);
-  await masterInfo(ends.source.endpoint, info).catch((error: unknown) =>
-    console.error(`warning: ${messageOf(error)}`),
-  );
+  await masterInfo(ends.source.endpoint, info).catch((error: unknown) => reporter.warn(messageOf(error)));
   if (status.following.length === 0) await refuseToOverwrite(kvraft, databases, options);
   const target = await ImportTarget.begin(kvraft, databases, options.startOver);
   try {
@@ -49,12 +48,12 @@ export async function follow(
     await target.end();
   } catch (error) {
     if (!(error instanceof KvraftError && error.code === 'LOCK_LOST'))
-      console.error(
+      reporter.notice(
         'the imported databases stay read-only until the import is completed, or ended with --detach',
       );
     throw error;
   }
-  console.error('import complete: start the applications on kvraft');
+  reporter.notice('import complete: start the applications on kvraft');
 }
 
 async function refuseToOverwrite(
@@ -70,18 +69,21 @@ async function refuseToOverwrite(
   );
 }
 
-async function warnOfSideEffects({ side }: Pick<LiveEnds, 'side'>, kvraft: RedisAccess): Promise<void> {
+async function warnOfSideEffects(
+  { side, reporter }: Pick<LiveEnds, 'side' | 'reporter'>,
+  kvraft: RedisAccess,
+): Promise<void> {
   const shiftMs = clockShiftMs(side, await sideOf(kvraft));
   if (shiftMs !== 0)
-    console.error(
-      `warning: the clocks of Redis and kvraft differ by ${Math.round(Math.abs(shiftMs) / 1_000)} s, so replicated keys will expire that much ${shiftMs > 0 ? 'earlier' : 'later'}`,
+    reporter.warn(
+      `the clocks of Redis and kvraft differ by ${Math.round(Math.abs(shiftMs) / 1_000)} s, so replicated keys will expire that much ${shiftMs > 0 ? 'earlier' : 'later'}`,
     );
   if (Number(await readSetting(side.send, 'min-replicas-to-write')) > 0)
-    console.error('warning: Redis counts this import towards min-replicas-to-write');
+    reporter.warn('Redis counts this import towards min-replicas-to-write');
 }
 
 async function followUntilSwitch(ends: LiveEnds): Promise<void> {
-  const { source, target, switchover } = ends;
+  const { source, target, switchover, reporter } = ends;
   for (let canReplicate = true; ;) {
     try {
       return await (canReplicate ? replicate(ends) : followInPasses(ends));
@@ -93,7 +95,7 @@ async function followUntilSwitch(ends: LiveEnds): Promise<void> {
       if (recovery === null || (switchover.stop.aborted && isTransient(error))) throw error;
       if (error instanceof ReplicationForbidden) canReplicate = false;
       switchover.withdraw();
-      console.error(recovery);
+      reporter.notice(recovery);
       await sleep(RETRY_MS, undefined, { signal: switchover.signal });
       source.reconnect();
     }
@@ -110,18 +112,18 @@ function describeRecovery(error: unknown): string | null {
 }
 
 async function replicate(ends: LiveEnds): Promise<void> {
-  const { source, side, target, switchover } = ends;
+  const { source, side, target, switchover, reporter } = ends;
   const [resumes, sinceMs] = [target.checkpoint?.isWhole === true, timeOn(side)];
-  await using link = new ReplicationLink(source.endpoint, switchover.signal);
+  await using link = new ReplicationLink(source.endpoint, switchover.signal, reporter);
   const { start, hasSnapshot } = await link.open(target.checkpoint, resumes);
   if (hasSnapshot) {
-    if (resumes) console.error(`${BACKLOG_LOST}: copying all keys again`);
+    if (resumes) reporter.notice(`${BACKLOG_LOST}: copying all keys again`);
     await target.advance(
       incompleteAt(start),
       target.databases.flatMap((database) => [['SELECT', String(database)], ['FLUSHDB']]),
     );
     const database = await loadSnapshot(link, ends);
     await target.advance({ ...start, isWhole: true, database, sinceMs });
-  } else console.error(`resuming at offset ${start.offset}`);
+  } else reporter.notice(`resuming at offset ${start.offset}`);
   await new Follower(ends, link).run();
 }

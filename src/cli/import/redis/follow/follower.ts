@@ -37,7 +37,7 @@ export class Follower {
   constructor(ends: LiveEnds, link: ReplicationLink) {
     this.#ends = ends;
     this.#link = link;
-    this.#applier = new StreamApplier(link, ends.side, ends.target, ends.chosen, ends.ignored);
+    this.#applier = new StreamApplier(link, ends);
   }
 
   /** Resolves when the operator has asked for the switch, and kvraft has everything. */
@@ -159,7 +159,7 @@ export class Follower {
         : `last write in Redis ${secondsSince(lastWrite.atMs)} s ago`;
     const reason = this.#fault ?? `${counted(this.#link.position.offset - offset, 'byte')} left to apply`;
     const lag = secondsSince(this.#confirmedMs);
-    console.error(
+    this.#ends.reporter.notice(
       `${counted(count, 'change')} copied, ${this.#isInSync ? `lag ${lag} s, ${activity}` : `NOT in sync with Redis for ${lag} s: ${reason}`}`,
     );
   }

@@ -2,14 +2,16 @@
  * Redis replicates some commands whose result it leaves to the platform: stored distances depend on the C library, and the order of
  * equal weights on the sorting algorithm. The keys that such a command writes are therefore copied from Redis afterwards.
  */
-import { decodePayload } from '../../../../api/redis/rdb/payload.ts';
-import { databaseOf, databasePrefix } from '../../../../api/redis/request.ts';
-import { copyText } from '../../../../api/redis/encoding.ts';
 import { call, ReplyError, type RedisKey, type Send } from '../../../../api/collections/commands.ts';
 import { inParts, type Row } from '../../../../api/collections/read.ts';
 import { CollectionWriter } from '../../../../api/collections/write.ts';
-import { namedKeys } from '../../../../state/redis/table.ts';
+import { copyText } from '../../../../api/redis/encoding.ts';
+import { decodePayload } from '../../../../api/redis/rdb/payload.ts';
+import { databaseOf, databasePrefix } from '../../../../api/redis/request.ts';
+import { bytesOf } from '../../../../base/byte-strings.ts';
 import type { RedisAccess } from '../../../../client/collections.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
+import { namedKeys } from '../../../../state/redis/table.ts';
 import { parseInfo, type RedisInfo } from '../redis-info.ts';
 import { isTransient } from '../transient.ts';
 import { positionOf } from './checkpoint.ts';
@@ -27,7 +29,12 @@ export interface Originals {
 export class InexactKeys {
   /** With the prefixes of their databases. */
   readonly #keys = new Set<string>();
+  readonly #reporter: Reporter;
   #canRead = true;
+
+  constructor(reporter: Reporter) {
+    this.#reporter = reporter;
+  }
 
   /** Oldest first. */
   *[Symbol.iterator](): Generator<RedisKey, void> {
@@ -70,8 +77,8 @@ export class InexactKeys {
     const refusal = replies.find((reply) => reply instanceof ReplyError);
     if (refusal !== undefined) {
       if (isTransient(refusal) || refusal === replies[0]) throw refusal;
-      console.error(
-        `warning: stored distances and sorted lists can differ from those of Redis: ${refusal.message}`,
+      this.#reporter.warn(
+        `stored distances and sorted lists can differ from those of Redis: ${refusal.message}`,
       );
       this.#canRead = false;
       this.#keys.clear();
@@ -105,7 +112,7 @@ const INEXACT = new Map<string, (args: readonly string[]) => boolean>([
 
 /** Keeps the expiry time, which the stream has set. */
 async function replaceKey(key: RedisKey, dump: string | null, { send, write }: RedisAccess): Promise<void> {
-  const payload = dump === null ? null : decodePayload(Buffer.from(dump, 'latin1'));
+  const payload = dump === null ? null : decodePayload(bytesOf(dump));
   if (payload?.type !== 'zset' && payload?.type !== 'list') return;
   const rows: Row[] = [];
   // kvraft has computed the same key, so it can represent all of it.

@@ -5,12 +5,13 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { copyText } from '../../../../api/redis/encoding.ts';
 import type { Commands } from '../../../../api/collections/commands.ts';
 import { isOvertaken, type Row } from '../../../../api/collections/read.ts';
-import { messageOf } from '../../../../common/errors.ts';
-import { digestOf } from '../../../../client/collections.ts';
+import { copyText } from '../../../../api/redis/encoding.ts';
 import { counted } from '../../../../base/counted.ts';
+import { digestOf } from '../../../../client/collections.ts';
+import { messageOf } from '../../../../common/errors.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
 import { KeyNames } from '../../key-names.ts';
 import {
   describeKeys,
@@ -44,6 +45,7 @@ export class LiveVerification implements Disposable {
   readonly #confirmedMs: () => number;
   readonly #ended = new AbortController();
   readonly #ignored: IgnoredWrites;
+  readonly #reporter: Reporter;
   /** The names of the busy keys, by database. */
   readonly #busy = new Map<number, readonly string[]>();
   #isComplete = false;
@@ -51,7 +53,7 @@ export class LiveVerification implements Disposable {
 
   /** Starts in the background. `confirmedMs` returns the time up to which kvraft has all writes. */
   constructor(
-    { connect, side, target, ignored }: LiveEnds,
+    { connect, side, target, ignored, reporter }: LiveEnds,
     applier: StreamApplier,
     confirmedMs: () => number,
   ) {
@@ -64,6 +66,7 @@ export class LiveVerification implements Disposable {
     this.#copy = new RedisCopy(...this.#sides, this.#ended.signal);
     this.#applier = applier;
     this.#ignored = ignored;
+    this.#reporter = reporter;
     this.#confirmedMs = confirmedMs;
     this.#run(target.databases).catch((error: unknown) => (this.#failure = error));
   }
@@ -91,8 +94,8 @@ export class LiveVerification implements Disposable {
       for (const name of left) unverified.add(storeKey(database, name));
     }
     if (unverified.count > 0)
-      console.error(
-        `warning: no time to compare ${counted(unverified.count, 'busy key')} in full: ${unverified.text}`,
+      this.#reporter.warn(
+        `no time to compare ${counted(unverified.count, 'busy key')} in full: ${unverified.text}`,
       );
     return differing;
   }
@@ -110,7 +113,7 @@ export class LiveVerification implements Disposable {
         this.#isComplete = true;
       } catch (error) {
         if (this.#ended.signal.aborted || !isTransient(error)) throw error;
-        console.error(`the verification will start again: ${messageOf(error)}`);
+        this.#reporter.notice(`the verification will start again: ${messageOf(error)}`);
         this.#connection.reconnect();
       }
     }
@@ -120,14 +123,14 @@ export class LiveVerification implements Disposable {
     const info = await readInfo(this.#connection.send);
     const used = usedDatabases(info, databases);
     let [seen, changing] = [0, 0];
-    await inDatabases('verifying', used, keyCount(info, used), async (database, onKeys) => {
+    await inDatabases(this.#reporter, 'verifying', used, keyCount(info, used), async (database, onKeys) => {
       const suspects = await this.#findSuspects(database, (count) => {
         seen += count;
         onKeys(count);
       });
       if (suspects.length > 0) changing += await this.#recheck(database, suspects);
     });
-    console.error(
+    this.#reporter.notice(
       `verified ${counted(seen - changing, 'key')}${changing === 0 ? '' : `; ${changing} more changed too often to compare`}`,
     );
   }

@@ -1,8 +1,7 @@
 import { RdbReader } from '../../../../api/redis/rdb/file-reader.ts';
 import type { RdbItem } from '../../../../api/redis/rdb/items.ts';
-import { KvraftError } from '../../../../common/errors.ts';
-import { createProgress } from '../../../client/progress.ts';
 import { counted } from '../../../../base/counted.ts';
+import { KvraftError } from '../../../../common/errors.ts';
 import { KeyLoader } from '../../../rdb/key-loader.ts';
 import { Losses } from '../../../rdb/losses.ts';
 import type { LiveEnds } from './ends.ts';
@@ -11,9 +10,9 @@ import type { ReplicationLink } from './replication-link.ts';
 /** Writes the keys of an RDB file, even expired ones. Returns the database that the stream after it has selected. */
 export async function loadSnapshot(
   link: Pick<ReplicationLink, 'snapshot' | 'fault'>,
-  { target, chosen }: LiveEnds,
+  { target, chosen, reporter }: LiveEnds,
 ): Promise<number> {
-  const [reader, losses, progress] = [new RdbReader(), new Losses(), createProgress('copying', 'bytes')];
+  const [reader, losses, progress] = [new RdbReader(), new Losses(), reporter.progress('copying', 'bytes')];
   const file = link.snapshot;
   const bytes = file.unreadBytes;
   let reported: string | null = null;
@@ -34,7 +33,7 @@ export async function loadSnapshot(
       if (losses.lines().length === 0) await loader.add(items);
       progress.update(bytes - file.unreadBytes, bytes);
       if (link.fault !== null && link.fault !== reported)
-        console.error(`warning: new changes are not being received: ${(reported = link.fault)}`);
+        reporter.warn(`new changes are not being received: ${(reported = link.fault)}`);
     }
     reader.end();
     await loader.finish();
@@ -42,6 +41,6 @@ export async function loadSnapshot(
     progress.end();
   }
   if (losses.lines().length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.lines().join('; ')}`);
-  console.error(`copied ${counted(loader.keys, 'key')}`);
+  reporter.notice(`copied ${counted(loader.keys, 'key')}`);
   return database;
 }

@@ -17,7 +17,7 @@ const PAUSE_MS = 1_000;
 
 /** Resolves when the operator has asked for the switch, and kvraft has everything. */
 export async function followInPasses(ends: LiveEnds): Promise<void> {
-  const { switchover } = ends;
+  const { switchover, reporter } = ends;
   while (!switchover.stop.aborted) {
     // A pass that began before the request proves nothing, so the request ends it.
     try {
@@ -29,7 +29,7 @@ export async function followInPasses(ends: LiveEnds): Promise<void> {
     }
   }
   switchover.signal.throwIfAborted();
-  console.error('copying the last changes');
+  reporter.notice('copying the last changes');
   await finish(ends);
 }
 
@@ -61,7 +61,7 @@ async function countWrites({ source, target, ignored }: LiveEnds): Promise<numbe
 
 /** Returns the keys that differed, except the ignored ones. */
 async function pass(
-  { source, side, target, chosen, ignored }: LiveEnds,
+  { source, side, target, chosen, ignored, reporter }: LiveEnds,
   signal: AbortSignal,
 ): Promise<KeyNames> {
   const startMs = performance.now();
@@ -73,11 +73,11 @@ async function pass(
   copy.onDifference = (database, name) => {
     if (!ignored.hasKey(name)) changed.add(storeKey(database, name));
   };
-  const losses = await copyPass(source.send, copy, chosen, true);
+  const losses = await copyPass(source.send, copy, chosen, true, reporter);
   await findOthers(source.send, copy, chosen, true);
   if (losses.length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.join('; ')}`);
   const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
-  console.error(
+  reporter.notice(
     `copied ${counted(copy.copied, 'key')}, deleted ${copy.others.count} and verified ${copy.same} in ${seconds} s`,
   );
   return changed;

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyError } from '../../../../api/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../../common/errors.ts';
 import { temporaryDirectory, TemporaryDirectoryFull } from '../../../../common/own-directories.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
 import { Spool } from '../../spool.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
 import { readInfo, refuseIfStale } from '../redis-info.ts';
@@ -42,16 +43,23 @@ export class ReplicationLink implements AsyncDisposable {
   failure: unknown = null;
   readonly #endpoint: RedisEndpoint;
   readonly #signal: AbortSignal;
+  readonly #reporter: Reporter;
   readonly #waitingBytesMax: number;
   #socket: RedisSocket | null = null;
   #receiving: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
   /** The link stays disconnected while `commands` has more than `waitingBytesMax`. */
-  constructor(endpoint: RedisEndpoint, signal: AbortSignal, waitingBytesMax = freeTemporaryBytes() / 2) {
+  constructor(
+    endpoint: RedisEndpoint,
+    signal: AbortSignal,
+    reporter: Reporter,
+    waitingBytesMax = freeTemporaryBytes() / 2,
+  ) {
     this.#waitingBytesMax = waitingBytesMax;
     this.#endpoint = { ...endpoint, timeoutMs: Math.max(endpoint.timeoutMs, SILENCE_MS_MIN) };
     this.#signal = signal;
+    this.#reporter = reporter;
     signal.addEventListener('abort', this.#close);
   }
 
@@ -60,7 +68,7 @@ export class ReplicationLink implements AsyncDisposable {
     const { bytes, hasSnapshot, start } = await this.#attach(known, resumes);
     this.position = start;
     if (hasSnapshot) {
-      console.error('receiving a snapshot from Redis');
+      this.#reporter.notice('receiving a snapshot from Redis');
       await this.#store(await receiveSnapshot(bytes, this.snapshot));
     }
     this.#receiving = this.#receive(bytes).catch((error: unknown) => (this.failure = error));

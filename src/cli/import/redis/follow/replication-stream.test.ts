@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Commands, Send } from '../../../../api/collections/commands.ts';
 import { KvraftError } from '../../../../common/errors.ts';
+import { silentReporter } from '../../../../common/reporter.ts';
 import { Spool } from '../../spool.ts';
 import { ImportTarget } from '../import-target.ts';
 import { encodeCommand, RespReader } from '../resp.ts';
@@ -78,7 +79,8 @@ test('a block waits for its EXEC, and a relative TTL of Redis 6 does not grow by
   const send: Send = async () => ['string', 20_000, 50];
   await using commands = new Spool(10);
   const source = { send, write: send, hasExpiryTimes: false, clock: { aheadMs: 0, errorMs: 0 } };
-  const applier = new StreamApplier({ commands, position }, source, target, null, new IgnoredWrites());
+  const ends = { side: source, target, chosen: null, ignored: new IgnoredWrites(), reporter: silentReporter };
+  const applier = new StreamApplier({ commands, position }, ends);
   const [start, end] = [encoded('multi', 'select 3', 'setex k 60 v'), encoded('incr n', 'exec')];
   await commands.write(start);
   await applier.apply(Infinity);

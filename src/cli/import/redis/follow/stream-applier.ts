@@ -1,10 +1,12 @@
 /** Applies the replication stream to kvraft in batches, each in one transaction with its checkpoint. */
 import { KvraftError } from '../../../../common/errors.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
 import type { ImportTarget } from '../import-target.ts';
 import { describeKeys, timeOn, type Side } from '../key-reader.ts';
 import { EXPIRY_TOLERANCE_MS } from '../redis-copy.ts';
 import { RespReader } from '../resp.ts';
 import { Diverged, type Checkpoint } from './checkpoint.ts';
+import type { LiveEnds } from './ends.ts';
 import type { IgnoredWrites } from './ignored-writes.ts';
 import { InexactKeys, type Originals } from './inexact-keys.ts';
 import type { ReplicationLink } from './replication-link.ts';
@@ -32,12 +34,13 @@ export class StreamApplier {
   lastWrite: { readonly text: string; readonly atMs: number } | null = null;
   /** Called for each command after it has been applied. */
   onWrite: ((write: Write) => void) | null = null;
-  readonly inexact: InexactKeys = new InexactKeys();
+  readonly inexact: InexactKeys;
   readonly #link: Pick<ReplicationLink, 'commands' | 'position'>;
   readonly #source: Side;
   readonly #target: ImportTarget;
   readonly #chosen: readonly number[] | null;
   readonly #ignored: IgnoredWrites;
+  readonly #reporter: Reporter;
   readonly #reader = new RespReader();
   readonly #startOffset: number;
   readonly #units: Unit[] = [];
@@ -50,17 +53,22 @@ export class StreamApplier {
 
   constructor(
     link: Pick<ReplicationLink, 'commands' | 'position'>,
-    source: Side,
-    target: ImportTarget,
-    chosen: readonly number[] | null,
-    ignored: IgnoredWrites,
+    {
+      side,
+      target,
+      chosen,
+      ignored,
+      reporter,
+    }: Pick<LiveEnds, 'side' | 'target' | 'chosen' | 'ignored' | 'reporter'>,
   ) {
     const { offset, database, sinceMs } = target.checkpoint as Checkpoint;
     this.#link = link;
-    this.#source = source;
+    this.#source = side;
     this.#target = target;
     this.#chosen = chosen;
     this.#ignored = ignored;
+    this.#reporter = reporter;
+    this.inexact = new InexactKeys(reporter);
     this.offset = this.#startOffset = offset;
     this.#database = database;
     this.sinceMs = sinceMs;
@@ -105,7 +113,7 @@ export class StreamApplier {
   #warnOnce(warning: string | null): void {
     if (warning === null || this.#warnings.has(warning)) return;
     this.#warnings.add(warning);
-    console.error(`warning: ${warning}`);
+    this.#reporter.warn(warning);
   }
 
   /** Halves a refused batch, which either gets it within kvraft's limits or finds the command at fault. */

@@ -1,5 +1,6 @@
 import { KvraftError } from '../../../../common/errors.ts';
-import { asksToSwitch } from '../../../migration/until-stopped.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
+import { asksToSwitch } from '../../stop-signal.ts';
 
 /** Interprets the stop signal. Only Ctrl-C after the announcement completes the import. */
 export class Switchover {
@@ -8,10 +9,12 @@ export class Switchover {
   readonly #interrupted = new AbortController();
   /** Aborted by any stop signal. */
   readonly stop: AbortSignal;
+  readonly #reporter: Reporter;
   #isReady = false;
 
-  constructor(stop: AbortSignal) {
+  constructor(stop: AbortSignal, reporter: Reporter) {
     this.stop = stop;
+    this.#reporter = reporter;
     stop.addEventListener('abort', () => {
       if (this.#isReady && asksToSwitch(stop)) this.isRequested = true;
       else this.#interrupted.abort(stop.reason);
@@ -24,12 +27,13 @@ export class Switchover {
   }
 
   announce(): void {
-    if (!this.#isReady) console.error('ready to switch: stop the writers of Redis, then press Ctrl-C');
+    if (!this.#isReady)
+      this.#reporter.notice('ready to switch: stop the writers of Redis, then press Ctrl-C');
     this.#isReady = true;
   }
 
   withdraw(): void {
-    if (this.#isReady) console.error('NOT ready to switch');
+    if (this.#isReady) this.#reporter.notice('NOT ready to switch');
     this.#isReady = false;
     if (this.stop.aborted) this.#interrupted.abort(this.stop.reason);
   }

@@ -1,10 +1,11 @@
 /** Lets a live import wait for kvraft. Giving up would discard the received changes, which Redis may no longer have. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Send } from '../../../../api/collections/commands.ts';
-import { KvraftError } from '../../../../common/errors.ts';
 import { timerDelay } from '../../../../base/node-clock.ts';
-import type { Client } from '../../../../client/index.ts';
 import { redisOf, type RedisAccess } from '../../../../client/collections.ts';
+import type { Client } from '../../../../client/index.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import type { Reporter } from '../../../../common/reporter.ts';
 
 const RETRY_MS = 1_000;
 const REPORT_MS = 10_000;
@@ -15,12 +16,17 @@ const canSucceedLater = (error: unknown): error is KvraftError =>
   (error.retryable || error.code === 'QUOTA_EXCEEDED' || error.code === 'NO_SPACE');
 
 /** Calls have no deadline, so the client's session resends a write until it is applied once. `timeoutMs` only triggers a message. */
-export function waitingAccess(client: Client, signal: AbortSignal, timeoutMs: number): RedisAccess {
+export function waitingAccess(
+  client: Client,
+  signal: AbortSignal,
+  timeoutMs: number,
+  reporter: Reporter,
+): RedisAccess {
   let reportedMs = -Infinity;
   const report = (reason: string): void => {
     if (performance.now() - reportedMs < REPORT_MS) return;
     reportedMs = performance.now();
-    console.error(`waiting for kvraft: ${reason}`);
+    reporter.notice(`waiting for kvraft: ${reason}`);
   };
   const waiting =
     (send: Send): Send =>

@@ -1,0 +1,41 @@
+/** The command line of `kvraft import etcd`. */
+import { Option, type Command } from 'commander';
+import { addConnectionOptions } from '../client/one-shot-session.ts';
+import { createReporter } from '../client/reporter.ts';
+import { importEtcd, type EtcdImportOptions } from '../import/etcd/import-etcd.ts';
+import { connectBoth } from './etcd-connections.ts';
+import { etcdOptions, type ConnectionOptions } from './etcd-options.ts';
+import { untilStopped } from './until-stopped.ts';
+
+interface ImportOptions extends EtcdImportOptions, ConnectionOptions {
+  readonly to?: string;
+}
+
+export function registerImportEtcd(parent: Command): void {
+  const command = addConnectionOptions(parent.command('etcd'))
+    .description('copy a running etcd, then keep copying its changes while its clients migrate')
+    .argument('<endpoints>', 'etcd endpoints, such as host:2379,host:2379')
+    .option('--to <host:port,…>', 'EtcdPorts of this cluster (default: from the configuration)')
+    .option('--prefix <prefix>', 'copy only keys with this prefix', '')
+    .addOption(
+      new Option('--existing <what>', 'whether to keep or replace different values that kvraft already has')
+        .choices(['keep', 'replace'])
+        .default('keep'),
+    )
+    .option('--delete-others', 'delete keys that etcd does not have, within --prefix if given')
+    .option('--once', 'copy the current data and exit')
+    .addHelpText(
+      'after',
+      '\nWait for the message "following etcd", switch the clients to kvraft one at a\ntime, then stop the import with Ctrl-C.' +
+        '\nUsers are copied without passwords. Set them with kvraft user password <name>,\nthen run kvraft auth on. Until then, all clients can read and write the copy.',
+    )
+    .action(async (endpoints: string, options: ImportOptions) => {
+      const reporter = createReporter({}, '');
+      const ports = { flag: '--to', endpoints: options.to };
+      const { etcd, kvraft, identity, close } = await connectBoth(endpoints, ports, options, reporter);
+      const run = (signal: AbortSignal): Promise<void> =>
+        importEtcd({ source: etcd, target: kvraft }, identity, options, signal, reporter);
+      await untilStopped({ run, close, advice: 'run the import again' });
+    });
+  for (const option of etcdOptions()) command.addOption(option);
+}

@@ -1,0 +1,69 @@
+/** Runs `kvraft import redis`, and prints its results. */
+import type { Command } from 'commander';
+import { counted } from '../../base/counted.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { connectBy } from '../client/one-shot-session.ts';
+import { parseDatabase } from '../client/redis-command.ts';
+import { createReporter } from '../client/reporter.ts';
+import type { CheckReport } from '../import/redis/check.ts';
+import { Switchover } from '../import/redis/follow/switchover.ts';
+import type { ImportOptions } from '../import/redis/options.ts';
+import { RedisConnection } from '../import/redis/redis-connection.ts';
+import { checkImport, detachImport, importRedis } from '../import/redis/run-import.ts';
+import { exitCodes } from '../program/exit-codes.ts';
+import { withPassword } from './redis-options.ts';
+import { untilStopped } from './until-stopped.ts';
+
+export interface RedisImportFlags extends ImportOptions {
+  readonly check?: true;
+  readonly detach?: true;
+}
+
+export async function runRedisImport(
+  url: string | undefined,
+  options: RedisImportFlags,
+  command: Command,
+): Promise<void> {
+  if (options.ignoreWrites !== undefined && !options.follow)
+    throw new KvraftError('INVALID_ARGUMENT', '--ignore-writes requires --follow');
+  if (options.detach) return detach(command);
+  if (url === undefined)
+    throw new KvraftError('INVALID_ARGUMENT', 'the URL of Redis is missing, such as redis://host:6379');
+  const connect = (): RedisConnection => new RedisConnection(url, withPassword(options));
+  const source = connect();
+  await using client = await connectBy(command);
+  const chosen = options.db ?? (source.database === null ? null : [parseDatabase(String(source.database))]);
+  const reporter = createReporter({}, '');
+  const run = async (stop: AbortSignal): Promise<void> => {
+    const switchover = new Switchover(stop, reporter);
+    switchover.signal.addEventListener('abort', () => source.close());
+    const ends = { source, connect, client, chosen, switchover, reporter };
+    const running = options.check ? checkImport(ends).then(printCheck) : importRedis(ends, options);
+    // The connections wrap the signal's reason in errors of their own.
+    const hasSucceeded = await running.finally(() => switchover.signal.throwIfAborted());
+    if (!hasSucceeded) process.exitCode = exitCodes.failed;
+  };
+  await untilStopped({ run, close: () => source.close(), advice: 'run the import again', graceMs: Infinity });
+}
+
+/** Returns true if the check has found no problem. */
+function printCheck({ types, replication, losses, warnings, unknown }: CheckReport): boolean {
+  const counts = Array.from(types, ([type, count]) => `${type} ${count}`).sort();
+  console.log(`keys: ${counts.join(', ') || 'none'}`);
+  console.log(`replication: ${replication}`);
+  for (const loss of losses) console.log(`cannot copy: ${loss}`);
+  for (const warning of warnings) console.log(`warning: ${warning}`);
+  if (unknown.length > 0)
+    console.log(`not checked, because Redis does not reveal them: ${unknown.join(', ')}`);
+  console.log(`found ${counted(losses.length + warnings.length, 'problem')}`);
+  return losses.length + warnings.length === 0;
+}
+
+async function detach(command: Command): Promise<void> {
+  await using client = await connectBy(command);
+  const isWhole = await detachImport(client);
+  console.error(
+    `detached: kvraft accepts writes again, and ${isWhole ? 'may lack the last writes of Redis' : 'its copy may be INCOMPLETE'}`,
+  );
+  if (!isWhole) process.exitCode = exitCodes.failed;
+}
