@@ -56,7 +56,7 @@ const wrappers = {
     'src/web/console/**',
     'src/base/node-clock.ts',
     'src/replication/wal/node-vfs.ts',
-    'src/backup/**',
+    'src/{backup,migration}/**',
     'src/cli/**',
     'examples/**',
     'bin/**',
@@ -106,7 +106,7 @@ export default {
     { files: wrappers.time, rules: { 'no-restricted-imports': 'off', 'no-restricted-globals': 'off' } },
     // Only cli/ parses arguments, prints and exits.
     {
-      files: ['src/backup/**'],
+      files: ['src/{backup,migration}/**'],
       rules: {
         'no-console': 'error',
         'no-restricted-imports': ['error', { paths: ['commander', 'cli-progress'] }],

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { call, type RedisReply, type Send } from '#dist/api/collections/commands.js';
-import { RedisConnection } from '#dist/cli/import/redis/redis-connection.js';
+import { RedisConnection } from '#dist/migration/redis/redis-connection.js';
 import { startRedis, type ServerProcess } from '../fuzz/redis-differential/server-process.ts';
 import { freePorts } from './ports.ts';
 import { until } from './processes.ts';

@@ -10,7 +10,7 @@ import { redisOf } from '../../client/collections.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { noProgress, type Progress } from '../../common/reporter.ts';
-import { KeyNames } from '../import/key-names.ts';
+import { KeyNames } from '../../migration/key-names.ts';
 import { etcdExportOptions } from '../migration/etcd-options.ts';
 import type { EtcdExportFlags } from '../migration/export-etcd.ts';
 import type { runRedisExport, RedisExportFlags } from '../migration/export-redis.ts';

@@ -1,7 +1,7 @@
 import { Option, type Command } from 'commander';
 import { loadFormats, type LoadFormat } from '../../api/export/load-formats.ts';
 import { counted } from '../../base/counted.ts';
-import { isRdbFile } from '../rdb/recognize.ts';
+import { isRdbFile } from '../../migration/rdb/recognize.ts';
 import { redisOf } from '../../client/collections.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { createProgress } from './progress.ts';
@@ -50,7 +50,7 @@ export function registerLoad(program: Command, session: ClientSession): void {
           const onProgress = (bytes: number, total: number): void => progress.update(bytes, total);
           const endProgress = (): void => progress.end();
           if (format === 'rdb' || (format === undefined && (await isRdbFile(source)))) {
-            const { loadRdb } = await import('../rdb/load-rdb.ts');
+            const { loadRdb } = await import('../../migration/rdb/load-rdb.ts');
             const loading = loadRdb(redisOf(client, signal).write, source, {
               skipUnsupported,
               signal,

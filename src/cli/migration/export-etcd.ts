@@ -1,6 +1,6 @@
 /** Runs `kvraft export etcd`. */
 import { createReporter } from '../client/reporter.ts';
-import { exportEtcd, RETRY_ADVICE, type EtcdExportOptions } from '../import/etcd/export-etcd.ts';
+import { exportEtcd, RETRY_ADVICE, type EtcdExportOptions } from '../../migration/etcd/export-etcd.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { connectBoth } from './etcd-connections.ts';
 import type { ConnectionOptions } from './etcd-options.ts';

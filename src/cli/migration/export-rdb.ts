@@ -11,7 +11,7 @@ import { connectorOf } from '../backup/connector.ts';
 import { warnOfImport } from '../backup/import-warning.ts';
 import { createReporter } from '../client/reporter.ts';
 import type { ClientSession } from '../client/session.ts';
-import { exportRdb, type RdbExportOptions } from '../rdb/export-rdb.ts';
+import { exportRdb, type RdbExportOptions } from '../../migration/rdb/export-rdb.ts';
 
 interface RdbExportFlags extends RdbExportOptions {
   readonly prefix?: string;

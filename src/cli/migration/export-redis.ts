@@ -3,9 +3,9 @@ import type { Command } from 'commander';
 import { connectorOf } from '../backup/connector.ts';
 import { connectBy, connectWhenReachable } from '../client/one-shot-session.ts';
 import { createReporter } from '../client/reporter.ts';
-import { exportRedis } from '../import/redis/export/export-redis.ts';
-import type { RedisExportOptions } from '../import/redis/export/options.ts';
-import { EXPORT_CLIENT_NAME, RedisConnection } from '../import/redis/redis-connection.ts';
+import { exportRedis } from '../../migration/redis/export/export-redis.ts';
+import type { RedisExportOptions } from '../../migration/redis/export/options.ts';
+import { EXPORT_CLIENT_NAME, RedisConnection } from '../../migration/redis/redis-connection.ts';
 import { withPassword } from './redis-options.ts';
 import { untilStopped } from './until-stopped.ts';
 

@@ -2,7 +2,7 @@
 import { Option, type Command } from 'commander';
 import { addConnectionOptions } from '../client/one-shot-session.ts';
 import { createReporter } from '../client/reporter.ts';
-import { importEtcd, type EtcdImportOptions } from '../import/etcd/import-etcd.ts';
+import { importEtcd, type EtcdImportOptions } from '../../migration/etcd/import-etcd.ts';
 import { connectBoth } from './etcd-connections.ts';
 import { etcdOptions, type ConnectionOptions } from './etcd-options.ts';
 import { untilStopped } from './until-stopped.ts';

@@ -2,7 +2,7 @@
 import { Option } from 'commander';
 import { trimWord } from '../../common/input/words.ts';
 import { parseDatabase } from '../client/redis-command.ts';
-import type { RedisOptions } from '../import/redis/options.ts';
+import type { RedisOptions } from '../../migration/redis/options.ts';
 
 export const redisOptions = (): Option[] => [
   new Option('--db <number,…>', 'databases to copy (default: the one in the URL, or all)').argParser(

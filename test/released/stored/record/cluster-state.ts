@@ -7,7 +7,7 @@ import { IMPORT } from '#dist/api/redis/import.js';
 import { parseReply } from '#dist/api/rpc/rpc-replies.js';
 import { RELEASE } from '#dist/common/releases.js';
 import { ask } from '#dist/backup/promised.js';
-import type { Checkpoint } from '#dist/cli/import/redis/follow/checkpoint.js';
+import type { Checkpoint } from '#dist/migration/redis/follow/checkpoint.js';
 import { kvraft, kvraftIn } from '../../../support/command.ts';
 import { ProcessCluster, until } from '../../../support/processes.ts';
 import { earlierReleases, releasedBuild } from '../../../support/released.ts';

@@ -1,0 +1,133 @@
+/** `kvraft export --format rdb`: converts the Redis keys of a backup, so that the file is one consistent state. */
+import { RdbWriter } from '../../api/redis/rdb/file-writer.ts';
+import { VERSION } from '../../api/redis/rdb/format.ts';
+import { dependsOnForm, type ListpackForm } from '../../api/redis/rdb/packed.ts';
+import { atSomeServer, preferredServers, type Connector } from '../../backup/servers.ts';
+import type { Chunks } from '../../backup/storage/storage.ts';
+import { takeBackup } from '../../backup/take.ts';
+import type { BackupTarget } from '../../backup/target.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import type { Client } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Progress, Reporter } from '../../common/reporter.ts';
+import { outlineOf } from '../../state/redis/value-rows.ts';
+import { SavedState } from '../saved-state.ts';
+import { savedParts, savedValues, type SavedPart } from './saved-parts.ts';
+
+export interface RdbExportOptions {
+  readonly rdbVersion?: string;
+  readonly rdbListpacks?: ListpackForm;
+  readonly stale?: true;
+}
+
+export interface RdbExport {
+  readonly client: Client;
+  readonly connector: Connector;
+  readonly signal: AbortSignal;
+  readonly reporter: Reporter;
+  /** A byte string. */
+  readonly prefix: string;
+  readonly options: RdbExportOptions;
+}
+
+interface Run extends RdbExport {
+  readonly state: SavedState;
+}
+
+interface Contents {
+  readonly keys: number;
+  readonly version: number;
+}
+
+export async function exportRdb(
+  target: BackupTarget,
+  request: RdbExport,
+): Promise<Contents & { readonly location: string }> {
+  const { prefix, options, reporter } = request;
+  await using state = await SavedState.create(prefix);
+  const run = { ...request, state };
+  await withProgress('reading', reporter, (progress) => download(run, progress));
+  const { keys, version: needed } = await survey(run);
+  const version = Number(options.rdbVersion ?? needed);
+  const location = await withProgress('exporting', reporter, (progress) =>
+    target.write(chunksOf(run, { keys, version }, progress), {
+      takenAtMs: Date.now(),
+      isEmpty: keys === 0,
+    }),
+  );
+  if (version < needed) {
+    const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';
+    reporter.warn(`RDB version ${version} lacks ${lost}the time at which each consumer was last active`);
+  }
+  return { keys, version, location };
+}
+
+function withProgress<T>(
+  what: string,
+  reporter: Reporter,
+  work: (progress: Progress) => Promise<T>,
+): Promise<T> {
+  const progress = reporter.progress(what, 'keys');
+  return work(progress).finally(() => progress.end());
+}
+
+async function download(
+  { client, connector, signal, state, options }: Run,
+  progress: Progress,
+): Promise<void> {
+  const stale = options.stale === true;
+  const target: BackupTarget = { canRestart: true, write: (chunks) => state.save(chunks).then(() => '') };
+  const onProgress = (keys: number, total: number): void => progress.update(keys, total);
+  const servers = stale ? [] : await preferredServers(client, signal);
+  await atSomeServer(servers, (server) => takeBackup(server, target, { stale, signal, onProgress }), {
+    client,
+    connector,
+    signal,
+    target,
+  });
+}
+
+/** The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own. */
+async function survey({ state, prefix, signal }: Run): Promise<Contents> {
+  let keys = 0;
+  let version: number = VERSION.streams;
+  for await (const values of savedValues(await state.open(), prefix)) {
+    stopIfAborted(signal);
+    for (const { value } of values) {
+      keys++;
+      version = Math.max(version, outlineOf(value).version);
+    }
+  }
+  return { keys, version };
+}
+
+async function* chunksOf(
+  { state, prefix, signal, options }: Run,
+  { keys, version }: Contents,
+  progress: Progress,
+): Chunks {
+  const writer = new RdbWriter(version, Date.now(), options.rdbListpacks);
+  let done = 0;
+  for await (const parts of savedParts(await state.open(), prefix)) {
+    stopIfAborted(signal);
+    if (options.rdbListpacks === undefined) parts.forEach(requirePortable);
+    yield writer.write(parts);
+    progress.update((done += parts.filter(({ hasMore }) => !hasMore).length), keys);
+  }
+  yield writer.end();
+}
+
+/** A server that does not validate the file would load the wrong form, and fail only when it reads the entry. */
+function requirePortable({ type, name, rows }: SavedPart): void {
+  if (type !== 'stream' || !rows.some((row) => row.some(dependsOnForm))) return;
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    `versions of Redis encode an entry of the stream ${JSON.stringify(decodeUtf8(name))} differently: ` +
+      'add --rdb-listpacks padded for Redis up to 7.2, or --rdb-listpacks compact for Redis 8.8, Valkey 9.1 and later; ' +
+      'for another version, use the one that its redis-check-rdb accepts',
+  );
+}
+
+function stopIfAborted(signal: AbortSignal): void {
+  if (signal.aborted) throw new KvraftError('ABORTED', 'the export was interrupted');
+}

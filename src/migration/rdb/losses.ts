@@ -1,0 +1,23 @@
+import { LOSSES, type Loss } from '../../api/redis/rdb/items.ts';
+import { bytesOf } from '../../base/byte-strings.ts';
+import { limits } from '../../common/limits.ts';
+import { KeyNames } from '../key-names.ts';
+
+/** Summarizes what kvraft cannot represent of an RDB file. */
+export class Losses {
+  readonly #names = new Map<string, KeyNames>();
+
+  add({ what, name, database, moduleType }: Loss): void {
+    const title = LOSSES[what] + (moduleType === undefined ? '' : ` of type ${moduleType}`);
+    const names = this.#names.get(title) ?? new KeyNames();
+    this.#names.set(title, names);
+    const shown =
+      name.length > limits.describedCharsMax ? `${name.slice(0, limits.describedCharsMax)}...` : name;
+    names.add(bytesOf(database === null ? shown : `redis/${database}/${shown}`));
+  }
+
+  /** One line for each kind, with its count and the first names. */
+  lines(): string[] {
+    return Array.from(this.#names, ([title, { count, text }]) => `${title} (${count}): ${text}`);
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Converts the commands of a replication stream to those that kvraft has. Redis propagates a conditional write only if it took effect,
+ * so conditions can be dropped. Unknown commands and options pass unchanged, and kvraft's refusal stops the import.
+ */
+import { DATABASES, type Commands } from '../../../api/collections/commands.ts';
+import { pairsOf } from '../../../api/collections/read.ts';
+import { ALL_DATABASES } from '../redis-info.ts';
+import { Diverged, SnapshotNeeded } from './checkpoint.ts';
+
+type Args = readonly string[];
+
+export interface Write {
+  readonly database: number;
+  readonly args: Args;
+}
+
+/** The commands that change no key. Subscribers have already received their messages from Redis. */
+const IGNORED = new Set([
+  'ping',
+  'replconf',
+  'select',
+  'multi',
+  'exec',
+  'publish',
+  'spublish',
+  'script',
+  'function',
+]);
+
+export const wordOf = (arg = ''): string => arg.toLowerCase();
+
+export const indexOfWord = (args: Args, word: string, from: number): number =>
+  args.findIndex((arg, at) => at >= from && wordOf(arg) === word);
+
+/** `chosen` are the databases to import, or null for all. */
+export function translate(args: Args, database: number, chosen: readonly number[] | null): Write[] {
+  const name = wordOf(args[0]);
+  if (IGNORED.has(name)) return [];
+  if (name === 'eval' || name === 'evalsha')
+    throw new Diverged('Redis replicates scripts instead of their writes: set lua-replicate-commands to yes');
+  if (name === 'flushall')
+    return (chosen ?? ALL_DATABASES).map((each) => ({ database: each, args: ['FLUSHDB'] }));
+  if (name === 'swapdb') {
+    if (args.slice(1).some((each) => chosen?.includes(Number(each)) ?? true))
+      throw new SnapshotNeeded('Redis has swapped two databases');
+    return [];
+  }
+  const [isFromChosen, isToChosen] = [
+    isChosen(database, chosen),
+    isChosen(destinationOf(name, args) ?? database, chosen),
+  ];
+  if (isToChosen && !isFromChosen)
+    throw new SnapshotNeeded(`a key has come from database ${database}, which is not imported`);
+  if (!isToChosen)
+    return isFromChosen && name === 'move' ? [{ database, args: ['DEL', args[1] as string] }] : [];
+  return (REWRITES.get(name)?.(args) ?? [args]).map((each) => ({ database, args: each }));
+}
+
+/** Returns what the operator should know about a command that the import survives, or null. `name` is in lower case. */
+export function warningFor(name: string, args: Args): string | null {
+  if (name === 'function' && /^(load|restore)$/i.test(args[1] ?? ''))
+    return 'Redis has loaded functions, which kvraft does not support';
+  if (name === 'zremrangebylex')
+    return 'ZREMRANGEBYLEX can select other members than in Redis unless their scores are equal';
+  return null;
+}
+
+function isChosen(database: number, chosen: readonly number[] | null): boolean {
+  if (chosen === null && database >= DATABASES)
+    throw new Diverged(
+      `Redis uses database ${database}, which kvraft does not have: choose the others with --db`,
+    );
+  return chosen?.includes(database) ?? true;
+}
+
+/** The other database that MOVE or COPY writes to, if any. */
+export function destinationOf(name: string, args: Args): number | null {
+  if (name === 'move') return Number(args[2]);
+  const at = name === 'copy' ? args.map(wordOf).lastIndexOf('db') : -1;
+  return at >= 3 ? Number(args[at + 1]) : null;
+}
+
+/** Removes the conditions from the options of SET or MSETEX. */
+function expiryOptions(options: Args): string[] {
+  const kept: string[] = [];
+  for (let at = 0; at < options.length; at++) {
+    const option = options[at] as string;
+    if (/^ifd?(eq|ne)$/i.test(option)) at++;
+    else if (!/^(nx|xx|get)$/i.test(option)) kept.push(option);
+  }
+  return kept;
+}
+
+function msetex([, count, ...rest]: Args): Commands {
+  const options = expiryOptions(rest.splice(2 * Number(count)));
+  return pairsOf(rest).map((pair) => ['SET'].concat(pair, options));
+}
+
+function refuseFieldTtl([, key]: Args): never {
+  throw new Diverged(`a field of the hash ${JSON.stringify(key)} has a TTL, which kvraft does not support`);
+}
+
+function hsetex(args: Args): Commands {
+  const at = indexOfWord(args, 'fields', 2);
+  const end = at + 2 + 2 * Number(args[at + 1]);
+  if (![...args.slice(2, at), ...args.slice(end)].every((option) => /^(f?[nx]x|keepttl)$/i.test(option)))
+    refuseFieldTtl(args);
+  return [['HSET', args[1] as string, ...args.slice(at + 2, end)]];
+}
+
+/** Redis makes an approximate trim exact, but leaves its LIMIT, which only a replica accepts. KEEPREF is the default. */
+function exactTrim(args: Args): Commands {
+  const kept = args.slice(0, 2);
+  for (let at = 2; ; at++) {
+    const option = wordOf(args[at]);
+    if (option === 'limit') at++;
+    else if (option === 'maxlen' || option === 'minid')
+      kept.push(option, args[(at += args[at + 1] === '=' ? 2 : 1)] as string);
+    else if (option !== 'keepref' && option !== 'nomkstream') return [kept.concat(args.slice(at))];
+  }
+}
+
+function xdelex(args: Args): Commands {
+  const [word, , ...ids] = args.slice(2).filter((arg) => wordOf(arg) !== 'keepref');
+  return [wordOf(word) === 'ids' ? ['XDEL', args[1] as string, ...ids] : args];
+}
+
+const REWRITES = new Map<string, (args: Args) => Commands>([
+  ['set', (args) => [args.slice(0, 3).concat(expiryOptions(args.slice(3)))]],
+  ['msetex', msetex],
+  ['pexpireat', (args) => [args.slice(0, 3)]],
+  ['delex', ([, key = '']) => [['DEL', key]]],
+  ['hgetdel', ([, key = '', , , ...fields]) => [['HDEL', key, ...fields]]],
+  ['hsetex', hsetex],
+  ['hpexpireat', refuseFieldTtl],
+  ['xadd', exactTrim],
+  ['xtrim', exactTrim],
+  ['xdelex', xdelex],
+]);
+
+/** The TTL that a translated command gives its key, or null. From version 7, Redis propagates only absolute times. */
+export function relativeTtlMs(args: Args): number | null {
+  const name = wordOf(args[0]);
+  const [unit, amount] = name === 'set' ? [wordOf(args[3]), args[4]] : [name, args[2]];
+  if (unit === 'restore') return indexOfWord(args, 'absttl', 4) === -1 ? Number(amount) || null : null;
+  if (unit === 'ex' || unit === 'setex' || unit === 'expire') return 1_000 * Number(amount);
+  return unit === 'px' || unit === 'psetex' || unit === 'pexpire' ? Number(amount) : null;
+}

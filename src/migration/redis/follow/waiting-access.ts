@@ -1,0 +1,49 @@
+/** Lets a live import wait for kvraft. Giving up would discard the received changes, which Redis may no longer have. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Send } from '../../../api/collections/commands.ts';
+import { timerDelay } from '../../../base/node-clock.ts';
+import { redisOf, type RedisAccess } from '../../../client/collections.ts';
+import type { Client } from '../../../client/index.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { Reporter } from '../../../common/reporter.ts';
+
+const RETRY_MS = 1_000;
+const REPORT_MS = 10_000;
+
+const canSucceedLater = (error: unknown): error is KvraftError =>
+  error instanceof KvraftError &&
+  error.outcome === 'not-applied' &&
+  (error.retryable || error.code === 'QUOTA_EXCEEDED' || error.code === 'NO_SPACE');
+
+/** Calls have no deadline, so the client's session resends a write until it is applied once. `timeoutMs` only triggers a message. */
+export function waitingAccess(
+  client: Client,
+  signal: AbortSignal,
+  timeoutMs: number,
+  reporter: Reporter,
+): RedisAccess {
+  let reportedMs = -Infinity;
+  const report = (reason: string): void => {
+    if (performance.now() - reportedMs < REPORT_MS) return;
+    reportedMs = performance.now();
+    reporter.notice(`waiting for kvraft: ${reason}`);
+  };
+  const waiting =
+    (send: Send): Send =>
+    async (database, commands) => {
+      for (;;) {
+        const timer = setInterval(report, timerDelay(timeoutMs), 'the cluster is unavailable or overloaded');
+        try {
+          return await send(database, commands);
+        } catch (error) {
+          if (!canSucceedLater(error)) throw error;
+          report(error.message);
+        } finally {
+          clearInterval(timer);
+        }
+        await sleep(RETRY_MS, undefined, { signal });
+      }
+    };
+  const { send, write } = redisOf(client, signal, { timeout: Infinity });
+  return { send: waiting(send), write: waiting(write) };
+}

@@ -1,0 +1,112 @@
+/** The databases of kvraft during a live import. `api/redis/import.ts` describes the requests. */
+import { randomUUID } from 'node:crypto';
+import { IMPORT, NO_IMPORT, START_OVER, type ImportStatus } from '../../api/redis/import.ts';
+import {
+  call,
+  ReplyError,
+  type Commands,
+  type RedisReply,
+  type Send,
+} from '../../api/collections/commands.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { releaseOf } from '../../common/releases.ts';
+import type { RedisAccess } from '../../client/collections.ts';
+import { parseCheckpoint, type Checkpoint } from './follow/checkpoint.ts';
+
+/** Whether the request was refused by a server or a cluster of an earlier version. */
+const isTooOld = (error: unknown): boolean =>
+  error instanceof KvraftError && /unknown command|not a data command/.test(error.message);
+
+/** After a very long outage, the client cannot find out whether a write was applied. It will not be applied later. */
+export const isSessionLost = (error: unknown): boolean =>
+  error instanceof KvraftError && error.code === 'SESSION_EXPIRED';
+
+export async function importStatus(send: Send): Promise<ImportStatus> {
+  try {
+    return JSON.parse((await call(send, 0, [IMPORT.status]))[0] as string) as ImportStatus;
+  } catch (error) {
+    if (isTooOld(error)) return NO_IMPORT;
+    throw error;
+  }
+}
+
+export async function databaseSizes(send: Send, databases: readonly number[]): Promise<number[]> {
+  const replies = await call(
+    send,
+    0,
+    ...databases.flatMap((database) => [['SELECT', String(database)], ['DBSIZE']]),
+  );
+  return replies.filter((reply) => typeof reply === 'number');
+}
+
+export class ImportTarget implements RedisAccess {
+  readonly databases: readonly number[];
+  readonly send: Send;
+  /** The checkpoint that kvraft has stored, or null before the first. */
+  checkpoint: Checkpoint | null = null;
+  readonly #write: Send;
+  readonly #token = randomUUID();
+
+  private constructor({ send, write }: RedisAccess, databases: readonly number[]) {
+    this.send = send;
+    this.#write = write;
+    this.databases = databases;
+  }
+
+  /** From now on, kvraft refuses the writes of applications and of any earlier importer, even those that are in flight. */
+  static async begin(
+    kvraft: RedisAccess,
+    databases: readonly number[],
+    startsOver = false,
+  ): Promise<ImportTarget> {
+    const target = new ImportTarget(kvraft, databases);
+    const args = [...(startsOver ? [START_OVER] : []), ...databases.map(String)];
+    let reply: RedisReply | undefined = null;
+    try {
+      while (reply === null) [reply] = await target.#call(0, [[IMPORT.begin, target.#token, ...args]]);
+    } catch (error) {
+      if (!isTooOld(error)) throw error;
+      throw new KvraftError(
+        'UNSUPPORTED_VERSION',
+        `--follow requires cluster version ${releaseOf('liveImport')}`,
+      );
+    }
+    target.checkpoint = parseCheckpoint(reply as string);
+    return target;
+  }
+
+  /** Rejects, and changes nothing, if any command fails. Replies other than integers become `OK`. */
+  readonly write: Send = async (database, commands) =>
+    (await this.#call(database, [[IMPORT.apply, this.#token], ...commands])).slice(1);
+
+  /** Like `write` in database 0, and stores the checkpoint in the same transaction. The replies are missing if the session was lost. */
+  async advance(checkpoint: Checkpoint, commands: Commands = []): Promise<readonly RedisReply[]> {
+    let replies: readonly RedisReply[] = [];
+    try {
+      replies = await this.#call(0, [[IMPORT.apply, this.#token, JSON.stringify(checkpoint)], ...commands]);
+    } catch (error) {
+      if (!isSessionLost(error)) throw error;
+      const stored = parseCheckpoint((await importStatus(this.send)).checkpoint);
+      if (JSON.stringify(stored) === JSON.stringify(this.checkpoint))
+        return this.advance(checkpoint, commands);
+    }
+    this.checkpoint = checkpoint;
+    return replies.slice(1);
+  }
+
+  /** Makes the databases writable, and lets their keys expire. */
+  async end(): Promise<void> {
+    await this.#call(0, [[IMPORT.end, this.#token]]);
+  }
+
+  async #call(database: number, commands: Commands): Promise<readonly RedisReply[]> {
+    try {
+      const replies = await this.#write(database, commands);
+      if (replies[0] instanceof ReplyError) throw replies[0];
+      return replies;
+    } catch (error) {
+      if (!(error instanceof ReplyError && error.message.startsWith('FENCED '))) throw error;
+      throw new KvraftError('LOCK_LOST', error.message.slice('FENCED '.length));
+    }
+  }
+}

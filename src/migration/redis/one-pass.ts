@@ -1,0 +1,86 @@
+/** An import that scans Redis once, and what it reports. */
+import type { Send } from '../../api/collections/commands.ts';
+import { counted } from '../../base/counted.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import type { ImportOptions } from './options.ts';
+import { inDatabases, type RedisCopy } from './redis-copy.ts';
+import { ALL_DATABASES, keyCount, readInfo, refuseIfStale, usedDatabases } from './redis-info.ts';
+import { lossesIn } from './survey.ts';
+
+/** Writes the differences, and returns what kvraft cannot hold. `chosen` are the databases, or null for all. */
+export async function copyPass(
+  source: Send,
+  copy: RedisCopy,
+  chosen: readonly number[] | null,
+  replaces: boolean,
+  reporter: Reporter,
+): Promise<string[]> {
+  const databases = chosen ?? ALL_DATABASES;
+  const info = await readInfo(source);
+  refuseIfStale(info);
+  await inDatabases(
+    reporter,
+    'copying',
+    usedDatabases(info, databases),
+    keyCount(info, databases),
+    (database, onKeys) => copy.copy(database, replaces, onKeys),
+  );
+  const refused = Array.from(
+    copy.refused,
+    ([reason, { count, text }]) => `${counted(count, 'key')} (${reason}): ${text}`,
+  );
+  return [...lossesIn(info, chosen), ...refused];
+}
+
+/** Finds the keys that only kvraft has, also in the databases that Redis has drained and that INFO therefore omits. */
+export async function findOthers(
+  source: Send,
+  copy: RedisCopy,
+  chosen: readonly number[] | null,
+  deletes: boolean,
+): Promise<void> {
+  refuseIfStale(await readInfo(source));
+  for (const database of chosen ?? ALL_DATABASES) await copy.findOthers(database, deletes);
+}
+
+/** Resolves with true if kvraft has exactly the data of Redis. */
+export async function importOnce(
+  source: Send,
+  copy: RedisCopy,
+  chosen: readonly number[] | null,
+  options: ImportOptions,
+  reporter: Reporter,
+): Promise<boolean> {
+  const losses = await copyPass(source, copy, chosen, options.existing === 'replace', reporter);
+  const info = await readInfo(source);
+  const used = usedDatabases(info, chosen ?? ALL_DATABASES);
+  await inDatabases(reporter, 'verifying', used, keyCount(info, used), (database, onKeys) =>
+    copy.verify(database, onKeys),
+  );
+  await findOthers(source, copy, chosen, options.deleteOthers === true);
+  report(copy, losses, options.deleteOthers === true, reporter);
+  return losses.length + copy.different.count + (options.deleteOthers ? 0 : copy.others.count) === 0;
+}
+
+function report(
+  copy: RedisCopy,
+  losses: readonly string[],
+  deletesOthers: boolean,
+  reporter: Reporter,
+): void {
+  const { copied, kept, verified, different, others } = copy;
+  const existing = kept === 0 ? '' : `, kept ${counted(kept, 'existing key')}`;
+  reporter.notice(`copied ${counted(copied, 'key')}${existing} and verified ${verified}`);
+  for (const loss of losses) reporter.notice(`not copied: ${loss}`);
+  if (different.count > 0)
+    reporter.notice(
+      `the two sides differ in ${counted(different.count, 'key')} that changed during the import or already existed: ${different.text}\n` +
+        'Stop the writers of Redis, then run the import again with --existing replace',
+    );
+  if (others.count > 0)
+    reporter.notice(
+      deletesOthers
+        ? `deleted ${counted(others.count, 'key')} that Redis does not have: ${others.text}`
+        : `Redis does not have ${counted(others.count, 'key')} of this cluster: ${others.text}\nUse --delete-others to delete them`,
+    );
+}

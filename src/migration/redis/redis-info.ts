@@ -1,0 +1,69 @@
+/** Reads INFO. Redis and Valkey have different names for some fields. */
+import { call, DATABASES, type Send } from '../../api/collections/commands.ts';
+import { KvraftError } from '../../common/errors.ts';
+
+/** The databases of kvraft. */
+export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
+
+export interface DatabaseInfo {
+  readonly database: number;
+  readonly keys: number;
+  readonly hashesWithFieldTtls: number;
+}
+
+export interface RedisInfo {
+  readonly fields: ReadonlyMap<string, string>;
+  /** The databases that have keys. */
+  readonly databases: readonly DatabaseInfo[];
+}
+
+export async function readInfo(send: Send, ...sections: readonly string[]): Promise<RedisInfo> {
+  return parseInfo((await call(send, 0, ['INFO', ...sections]))[0] as string);
+}
+
+export function parseInfo(text: string): RedisInfo {
+  const databases = text.matchAll(/^db(\d+):keys=(\d+)(?:.*(?:subexpiry|keys_with_volatile_items)=(\d+))?/gm);
+  return {
+    fields: new Map(
+      Array.from(text.matchAll(/^([^#:\s]+):(.*)/gm), ([, name = '', value = '']) => [name, value]),
+    ),
+    databases: Array.from(databases, ([, database, keys, hashes]) => ({
+      database: Number(database),
+      keys: Number(keys),
+      hashesWithFieldTtls: Number(hashes ?? 0),
+    })),
+  };
+}
+
+export function refuseUnlessStandalone({ fields }: RedisInfo): void {
+  const mode = fields.get('redis_mode') ?? fields.get('server_mode');
+  if (mode === 'sentinel')
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      "the URL names a Sentinel: use the master's address, which SENTINEL MASTERS shows",
+    );
+  if (mode === 'cluster' || fields.get('cluster_enabled') === '1')
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      'the URL must name a standalone Redis, not a Redis Cluster node',
+    );
+}
+
+export function refuseIfStale(info: RedisInfo): void {
+  const reason = whyStale(info);
+  if (reason !== null) throw new KvraftError('UNREACHABLE', `${reason}, so its keys may be old or missing`);
+}
+
+export const keyCount = (info: RedisInfo, databases: readonly number[]): number =>
+  info.databases.reduce((sum, { database, keys }) => sum + (databases.includes(database) ? keys : 0), 0);
+
+/** Returns why the server's data may be old or incomplete, or null. */
+function whyStale({ fields }: RedisInfo): string | null {
+  if (fields.get('loading') === '1') return 'Redis is still loading its data';
+  return fields.get('master_link_status') === 'down'
+    ? 'this Redis is a replica that is not connected to its master'
+    : null;
+}
+
+export const usedDatabases = (info: RedisInfo, databases: readonly number[]): number[] =>
+  databases.filter((database) => keyCount(info, [database]) > 0);
