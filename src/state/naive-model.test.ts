@@ -12,8 +12,9 @@ import { tooNew } from '../api/operations.ts';
 import type { KvOptions } from './options.ts';
 import type { OpResult } from '../api/replies.ts';
 import { encodeResult } from '../api/transaction-codec.ts';
+import { soak } from '#test/support/full.js';
 
-const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 400 : 20_000;
+const runs = soak ? 20_000 : 400;
 
 /** Purges in small batches, and otherwise avoids limits that the model does not implement. */
 const options: Partial<KvOptions> = { purgedRecordsMax: 2, sessionTtlMs: 1e12 };

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import type { Client } from '#dist/client/index.js';
 import { ConsoleFixture, noBrowser, seen } from '../support/browser.ts';
 import { kvraft } from '../support/command.ts';
-import { full } from '../support/full.ts';
+import { soak } from '../support/full.ts';
 import { until } from '../support/processes.ts';
 
 const options = { skip: noBrowser };
@@ -249,7 +249,7 @@ test('folders come first with their counts, also behind many keys or in large nu
   await startsWith('z/ 1 key', '0 1 byte');
 });
 
-const many = full ? 1_000_000 : 5_000;
+const many = soak ? 1_000_000 : 5_000;
 
 test(`a folder of ${many} keys opens quickly and renders only the visible rows`, options, async () => {
   await using fixture = await ConsoleFixture.open(1);

@@ -1,35 +1,69 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { parse } from 'yaml';
 import { root } from './root.ts';
 
-const { NAMED_FILES, testFiles, tiers } = await import(
-  pathToFileURL(join(root, 'scripts', 'test-tiers.mjs')).href
-);
-const passes: { name: string; includes: (file: string) => boolean; env?: object }[] = tiers.full.passes;
+type Pass = { name: string; includes: (file: string) => boolean; env?: object };
 
-test('exactly one pass of the full tier runs each test file with all its cases', () => {
-  const files = testFiles() as string[];
-  const complete = passes.filter(({ env = {} }) => 'KVRAFT_TEST_FULL' in env);
-  for (const file of files) assert.equal(complete.filter(({ includes }) => includes(file)).length, 1, file);
+const script = (name: string) => import(pathToFileURL(join(root, 'scripts', 'tests', name)).href);
+const { NAMED_FILES, soakPasses, testFiles, tiers } = await script('tiers.mjs');
+const { affectedBy, AREAS } = await script('affected.mjs');
+const passes: Pass[] = tiers.full.passes;
+const files: string[] = testFiles();
+
+test('the full tier runs every test file', () => {
+  for (const file of files)
+    assert.ok(
+      passes.some(({ includes }) => includes(file)),
+      file,
+    );
   for (const { name, includes } of passes) assert.ok(files.some(includes), `${name} has no files`);
 });
 
-test('every file that a tier names exists', () => {
-  const files = new Set(testFiles());
-  assert.deepEqual(
-    NAMED_FILES.filter((file: string) => !files.has(file)),
-    [],
-  );
+test('exactly one pass sets each switch that a test file reads', () => {
+  const switches: [Pass[], string, RegExp][] = [
+    [passes, 'KVRAFT_TEST_FULL', /\bfull \?|!full\b|byTier\(|'only in the full/],
+    [soakPasses, 'KVRAFT_TEST_SOAK', /\bsoak \?|!soak\b|byTier\(|'only in the soak/],
+  ];
+  for (const file of files.filter((each) => join(root, each) !== import.meta.filename)) {
+    const text = readFileSync(join(root, file), 'utf8');
+    for (const [all, variable, use] of switches) {
+      assert.ok(!text.includes(variable), `${file} must use test/support/full.ts`);
+      if (use.test(text))
+        assert.equal(
+          all.filter(({ env = {}, includes }) => variable in env && includes(file)).length,
+          1,
+          file,
+        );
+    }
+  }
 });
 
-test('the daily workflow runs every pass of the full tier', () => {
-  const { jobs } = parse(readFileSync(join(root, '.github', 'workflows', 'full.yml'), 'utf8'));
-  assert.deepEqual(
-    jobs.full.strategy.matrix.pass,
-    passes.map(({ name }) => name),
-  );
+test('every file and area that the runner names exists', () => {
+  for (const path of [...NAMED_FILES, ...Object.keys(AREAS)]) assert.ok(existsSync(join(root, path)), path);
+});
+
+test('the daily workflow runs every pass of the soak', () => {
+  const { jobs } = parse(readFileSync(join(root, '.github', 'workflows', 'daily.yml'), 'utf8'));
+  assert.deepEqual(jobs.tests.strategy.matrix.pass, ['full', ...soakPasses.map(({ name }: Pass) => name)]);
+});
+
+test('a change selects the tests that import it, run it or read it', () => {
+  const tests = [
+    'replication/wal/crash',
+    'test/process/cluster/crashes',
+    'test/browser/console',
+    'test/process/docs/tutorial',
+  ].map((name) => `dist/${name}.slow.test.js`);
+  const [wal, crashes, browser, tutorial] = tests;
+  const selected = (change: string) => affectedBy([change], tests);
+  assert.deepEqual(selected('src/replication/wal/format.ts'), tests);
+  assert.deepEqual(selected('package-lock.json'), tests);
+  assert.deepEqual(selected('src/server/runtime/server.ts'), [crashes, browser, tutorial]);
+  assert.deepEqual(selected('src/replication/wal/crash.slow.test.ts'), [wal]);
+  assert.deepEqual(selected('docs/tutorial.md'), [tutorial]);
+  assert.deepEqual(affectedBy(['src/web/console/new.tsx'], [wal, crashes, browser]), [browser]);
 });

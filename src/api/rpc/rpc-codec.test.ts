@@ -8,8 +8,9 @@ import { decodeAnswer, decodeHello, encodeHello, encodeRefusal, encodeWelcome } 
 import { rpcLimits } from './rpc-limits.ts';
 import { batchVerdicts, decodeReply, encodeReply, parseReply } from './rpc-replies.ts';
 import { decodeRequest, encodeRequest, type RpcRequest } from './rpc-requests.ts';
+import { soak } from '#test/support/full.js';
 
-const run = { seed: 20_251, numRuns: process.env['KVRAFT_TEST_FULL'] === undefined ? 300 : 20_000 };
+const run = { seed: 20_251, numRuns: soak ? 20_000 : 300 };
 
 const uint = fc.oneof(fc.nat(300), fc.maxSafeInteger().map(Math.abs));
 const id = uint.map((id) => Math.max(1, id));

@@ -13,6 +13,7 @@ import { many, shapes, writesAt, type Shape } from '#test/support/replication/st
 import { openReadOnly } from './lmdb-read-only.ts';
 import { at, contents, realClock, text } from '#test/support/replication/store/store.js';
 import type { Position, StateKey } from './store.ts';
+import { full } from '#test/support/full.js';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-kill-'));
 after(() => fs.rmSync(root, { recursive: true }));
@@ -20,7 +21,7 @@ after(() => fs.rmSync(root, { recursive: true }));
 const CHILD = fileURLToPath(new URL('../../test/support/replication/store/lmdb-child.js', import.meta.url));
 const prng = createPrng(1);
 /** The number of kills in each test. */
-const KILLS = process.env['KVRAFT_TEST_FULL'] === '1' ? 10 : 2;
+const KILLS = full ? 10 : 2;
 
 /** Resolves with the index in the last message once `count` messages have arrived. */
 function messages(from: ChildProcess | Worker, count: number): Promise<number> {

@@ -4,8 +4,9 @@ import type { Prng } from '../../base/prng.ts';
 import { NO_MEMBER, type HardState } from '../raft/types.ts';
 import { LogModel } from '#test/support/replication/wal/log-model.js';
 import { WalBench, batch, hardState } from '#test/support/replication/wal/wal-bench.js';
+import { byTier } from '#test/support/full.js';
 
-const seeds = process.env['KVRAFT_TEST_FULL'] === '1' ? 3_000 : 300;
+const seeds = byTier(300, 600, 3_000);
 
 test('after random operations and a random crash, the log recovers everything that was durable', () => {
   let crashes = 0;

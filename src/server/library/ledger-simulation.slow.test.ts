@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LedgerSimulation } from '#test/support/server/library/ledger-simulation.js';
+import { byTier } from '#test/support/full.js';
 
-const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 1_000 : 10));
+const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? byTier(10, 30, 1_000));
 
 test(`in ${SEEDS} simulations with faults, replicas agree and every command runs once, as reported to its client`, () => {
   const counts = new Map<string, number>();

@@ -8,6 +8,7 @@ import { allOps } from '#test/support/state/op-arbitraries.js';
 import type { Op } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
 import type { OpResult } from '../../api/replies.ts';
+import { soak } from '#test/support/full.js';
 
 const many = (count: number, more: Parameters<typeof set>[2], prefix = 'k'): Op[] =>
   Array.from({ length: count }, (_, i) => set(`${prefix}${100 + i}`, 'x', more));
@@ -94,7 +95,7 @@ test('a removal batch of large values stops at its byte limit', () => {
   assert.equal(machine.keyCount, 3);
 });
 
-const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 300 : 10_000;
+const runs = soak ? 10_000 : 300;
 const keys = ['a', 'b', 'c', 'd', 'e', 'f'];
 const ops = allOps({
   key: fc.constantFrom(...keys),

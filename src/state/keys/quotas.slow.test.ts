@@ -15,6 +15,7 @@ import {
 import type { KvStateMachine } from '../machine.ts';
 import type { Op } from '../../api/ops.ts';
 import type { OpResult } from '../../api/replies.ts';
+import { byTier } from '#test/support/full.js';
 
 /** A release 2 state machine that counts two keys per batch. */
 class Bench {
@@ -217,6 +218,6 @@ test('during incremental counting, every change is counted once and no write exc
   fc.assert(property, {
     seed: 41,
     examples: [[SWAP]],
-    numRuns: process.env['KVRAFT_TEST_FULL'] === undefined ? 200 : 5_000,
+    numRuns: byTier(200, 2_000, 5_000),
   });
 });

@@ -8,9 +8,10 @@ import { Redis } from '#test/support/state/redis/redis.js';
 import { EntryLog } from '../history/entry-log.ts';
 import { getSaved } from '../history/saved-history.ts';
 import { bytesOf } from '../history/segment.ts';
+import { soak } from '#test/support/full.js';
 
 const MIB = 1024 * 1024;
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === undefined ? 4 : 200;
+const SEEDS = soak ? 200 : 4;
 
 const read = ({ opened }: Redis, line: string, at?: number): string =>
   opened.machine.redis.read({ database: 0, resp: 2, commands: [line.split(' ')], at }, NO_ORIGIN, 1, null)

@@ -9,8 +9,9 @@ import { RELEASE } from '../../common/releases.ts';
 import { StateBackup } from '../backup/backup.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import { PAGE_KEY_BYTES } from '../pages/pages.ts';
+import { soak } from '#test/support/full.js';
 
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 15 : 3;
+const SEEDS = soak ? 15 : 3;
 const STEPS = 40;
 /** A leaf holds one element, and a branch of a sorted set only a few long keys, so the trees are deep. */
 const element = (at: number): string => String(at).padStart(2_100, '0');

@@ -16,6 +16,7 @@ import { StateBackup } from '../backup/backup.ts';
 import { isValueFile } from './reference.ts';
 import { openWorkload, verifyDirectory, Workload } from '#test/support/state/values/workload.js';
 import { flipBit } from '#test/support/damage.js';
+import { soak } from '#test/support/full.js';
 
 const root = fs.mkdtempSync(`${os.tmpdir()}/kvraft-values-`);
 after(() => fs.rmSync(root, { recursive: true }));
@@ -66,7 +67,7 @@ test('a checkpoint that writes, moves and removes values survives a fault or a p
 
 test('a process that is killed while it collects garbage and shrinks its files loses nothing', async () => {
   const prng = createPrng(1);
-  const kills = Number(process.env['KILLS'] ?? (process.env['KVRAFT_TEST_FULL'] === '1' ? 20 : 2));
+  const kills = Number(process.env['KILLS'] ?? (soak ? 20 : 2));
   for (let kill = 0; kill < kills; kill++) {
     const directory = `${root}/killed-${kill >> 2}`;
     const child = fork(

@@ -6,8 +6,9 @@ import { Work } from '../../state/redis/work.ts';
 import { append, checkSaved, remove } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { RedisCommands } from './redis-commands.ts';
+import { soak } from '#test/support/full.js';
 
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 300 : 6;
+const SEEDS = soak ? 300 : 6;
 /** The rewrite budget is small, so that a fast path that used it would defer other operations. */
 const OPTIONS = { valueBytesMax: 4_096, longValueBytes: 100, rewrittenBytesMax: 3_000 };
 

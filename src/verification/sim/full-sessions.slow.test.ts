@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { full } from '#test/support/full.js';
+import { soak } from '#test/support/full.js';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { KvStateMachine } from '../../state/machine.ts';
 import { Txn } from '../../state/txn/txn.ts';
 import { runPrimaryBackupWorld } from './primary-backup/world.ts';
 import { runWorld } from './world.ts';
 
-const SEEDS = full ? 100 : 8;
+const SEEDS = soak ? 100 : 8;
 /** A few ordinary replies fill a session, so that servers acknowledge them at once and checkpoints wait for that. */
 const world = { mixesReleases: false, kvLimits: { sessionReplyBytesMax: 200 } };
 

@@ -5,15 +5,18 @@ import { faultKinds, type WorldOptions } from './world-options.ts';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { Scheduler } from './scheduler.ts';
 import { runWorld } from './world.ts';
+import { byTier } from '#test/support/full.js';
 
-/** The default sample is small. `npm run test:full` runs more seeds, and `npm run soak` any number. */
-const full = process.env['KVRAFT_TEST_FULL'] === '1';
-const SEEDS = full ? 1_000 : 40;
+const SEEDS = byTier(40, 200, 1_000);
 /** The number of seeds for the slower tests: the determinism tests and those for specific groups of faults. */
-const FEWER_SEEDS = full ? 40 : 6;
+const FEWER_SEEDS = byTier(6, 10, 40);
 
 test(`${SEEDS} simulations with random faults pass all checks`, () => {
   runSeeds(SEEDS, (seed) => runWorld(seed));
+});
+
+test('seeds that once failed pass', () => {
+  for (const seed of [183, 1_270, 70_182]) assert.equal(runWorld(seed).failure, null, `seed ${seed}`);
 });
 
 /** Runs simulations with these fault rates. `assertCoverage` gets a function that says how often a fault or event occurred. */

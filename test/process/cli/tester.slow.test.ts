@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Command, kvraft, type CommandResult } from '../../support/command.ts';
-import { full } from '../../support/full.ts';
+import { full, soak } from '../../support/full.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
@@ -42,8 +42,9 @@ const dialects = full ? ['kvraft', 'raft-golang', 'redirect', 'redirect-legacy']
 /** The quick run includes a check that kills servers, one that needs redirects, and one that needs neither. */
 const only = full ? [] : ['--only', 'basic/cas,redirect/,failure/leader-election'];
 
-for (const size of sizes) {
-  for (const dialect of dialects) {
+for (const [at, dialect] of dialects.entries()) {
+  // Only the soak runs every dialect at every size.
+  for (const size of soak ? sizes : [sizes[at % sizes.length]!]) {
     test(`the tester passes ${size} servers in the dialect ${dialect}, and leaves none of them running`, async () => {
       await using cluster = await ProcessCluster.create(size, { dialect });
       const junit = join(cluster.folder, 'junit.xml');

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Client, type WatchEvent } from '#dist/client/index.js';
 import { Appenders } from '../../support/appenders.ts';
-import { full } from '../../support/full.ts';
+import { soak } from '../../support/full.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
-const LEADER_KILLS = full ? 30 : 6;
+const LEADER_KILLS = soak ? 30 : 6;
 const CLIENTS = 3;
 const WRITERS_EACH = 4;
 /** Longer than any outage that these tests cause. */

@@ -11,13 +11,13 @@ import { randomPrng } from '#dist/base/random-prng.js';
 import { connect, KvraftError } from '#dist/client/index.js';
 import { openClient } from '#dist/client/open-client.js';
 import { tcpDial } from '#dist/client/tcp-dial.js';
-import { full } from '../../support/full.ts';
+import { soak } from '../../support/full.ts';
 import { ProcessCluster } from '../../support/processes.ts';
 import { RawSocket } from '../../support/raw-socket.ts';
 
 /** More bytes than the exchange has in either direction. */
 const CUT_MAX = 180;
-const CUT_EVERY = full ? 1 : 9;
+const CUT_EVERY = soak ? 1 : 9;
 const AT_ONCE = 20;
 const TIMEOUT_MS = 500;
 const HANG_MS = 30_000;

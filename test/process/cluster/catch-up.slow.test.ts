@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { full } from '../../support/full.ts';
+import { soak } from '../../support/full.ts';
 import { writePastTheLog } from '../../support/past-the-log.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { Workload } from '../../support/workload.ts';
 
 const MIB = 1024 * 1024;
-const ROUNDS = full ? 2 : 1;
+const ROUNDS = soak ? 2 : 1;
 
 test('a follower that was down during log compaction catches up from a snapshot under load', async () => {
   await using cluster = await ProcessCluster.create(3, { logBytesMax: MIB });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { full } from '../../support/full.ts';
+import { byTier, full } from '../../support/full.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { Workload } from '../../support/workload.ts';
 
 const SERVERS = full ? 5 : 3;
-const LEADER_KILLS = full ? 20 : 3;
+const LEADER_KILLS = byTier(3, 6, 20);
 const POWER_LOSSES = full ? 5 : 1;
 
 const progress = (workload: Workload, writes: number): Promise<true> => {

@@ -17,8 +17,8 @@ import { DamagedCluster, LARGE, OLD, SMALL } from '../../support/damaged-cluster
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
+import { soak } from '../../support/full.ts';
 
-const isFull = process.env['KVRAFT_TEST_FULL'] === '1';
 /** A few election timeouts, with a margin for a busy machine. */
 const FAILOVER_MS_MAX = 10_000;
 const SCRUBBED = { scrubIntervalMs: 1_000 };
@@ -90,7 +90,7 @@ async function stopWithCrashingPage(cluster: DamagedCluster, id: number): Promis
 
 const cases = Object.entries(kinds).flatMap(([name, kind], at) =>
   (kind.only === undefined ? ['running', 'stopped'] : [kind.only]).flatMap((when, turn) =>
-    (isFull ? [true, false] : [(at + turn) % 2 === 0]).map((isLeader) => ({ ...kind, name, when, isLeader })),
+    (soak ? [true, false] : [(at + turn) % 2 === 0]).map((isLeader) => ({ ...kind, name, when, isLeader })),
   ),
 );
 

@@ -16,8 +16,7 @@ import type { ServerStatus } from '#dist/server/status/status.js';
 import { createServer } from '#dist/server/embedded/create-server.js';
 import type { EmbeddedServer } from '#dist/server/embedded/embedded-server.js';
 import { freePorts } from '../../support/ports.ts';
-
-const full = process.env['KVRAFT_TEST_FULL'] === '1';
+import { full } from '../../support/full.ts';
 
 async function makeConfig(size: number): Promise<ConfigInput> {
   const ports = await freePorts(2 * size);

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { createPrng } from '#dist/base/prng.js';
 import { Command, kvraft } from '../../support/command.ts';
-import { full } from '../../support/full.ts';
+import { byTier, full } from '../../support/full.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { until } from '../../support/processes.ts';
@@ -15,7 +15,7 @@ import { Proxy } from '../../support/proxy.ts';
 import { PutHashChain } from '../../support/put-hash-chain.ts';
 import { Workload } from '../../support/workload.ts';
 
-const KILLS = full ? 20 : 2;
+const KILLS = byTier(2, 5, 20);
 
 test('a spare steps in after each of two primary failures, and every server returns the data', async () => {
   await using cluster = await PrimaryBackupCluster.create(3, 1);

@@ -1,7 +1,7 @@
 /** Runs the twelve Raft fault scenarios on real processes, with proxies for network faults and SIGKILL for crashes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { full } from '../../support/full.ts';
+import { full, soak } from '../../support/full.ts';
 import { UNRELIABLE } from '../../support/proxy.ts';
 import { ProcessStage, until, type ClientsOf } from '../../support/scenarios/process-stage.ts';
 import { RpcKvClients } from '../../support/scenarios/rpc-kv-clients.ts';
@@ -84,7 +84,7 @@ async function persist(
 ): Promise<void> {
   if (unreliable) stage.network.setFaults(UNRELIABLE);
   const work = await stage.append({ clients });
-  for (let crash = 0; crash < (full ? 3 : 1); crash++) {
+  for (let crash = 0; crash < (soak ? 3 : 1); crash++) {
     await work.progress(10);
     if (partitions) await stage.repartition(2);
     await stage.crashAll();

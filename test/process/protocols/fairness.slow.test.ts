@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Bystander } from '../../support/bystander.ts';
-import { full } from '../../support/full.ts';
+import { byTier, full } from '../../support/full.ts';
 import { ProcessCluster, useProductionTimeouts } from '../../support/processes.ts';
 import type { TextClient } from '../../support/text-client.ts';
 
 useProductionTimeouts();
 
 const MIB = 1024 * 1024;
-const LOAD_MS = full ? 60_000 : 8_000;
+const LOAD_MS = byTier(8_000, 20_000, 60_000);
 const LONG_KEYS = 20;
 
 /** Latency limits for small requests under any other load. They are looser when other tests share the machine. */

@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { etcdAnswers } from '#dist/server/protocols/etcd/etcd-answers.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';
-import { full } from '../../support/full.ts';
+import { soak } from '../../support/full.ts';
 import { backendOf, bytesOf, serve, type EtcdClient } from '../../support/server/protocols/etcd/etcd.ts';
 import { start } from '../../support/server/protocols/http/http.ts';
 import { GuardedStore } from '../../support/server/service/access/guarded-store.ts';
@@ -16,8 +16,8 @@ import { ValueReads } from '../../support/state/values/value-reads.ts';
 
 /** `keys` is the larger size. Even a tenth of it is too much to be deleted at once. */
 const SHAPES = [
-  { name: 'many keys', keys: full ? 1_000_000 : 25_000, valueBytes: 10 },
-  { name: 'large values', keys: full ? 1_000 : 100, valueBytes: full ? 1_000_000 : 100_000 },
+  { name: 'many keys', keys: soak ? 1_000_000 : 25_000, valueBytes: 10 },
+  { name: 'large values', keys: soak ? 1_000 : 100, valueBytes: soak ? 1_000_000 : 100_000 },
 ];
 const PAGE = 5;
 const ALL = { key: bytesOf('key/'), range_end: bytesOf('key0') };

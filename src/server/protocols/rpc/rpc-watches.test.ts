@@ -5,6 +5,7 @@ import { AccessScript } from '#test/support/state/access/access-script.js';
 import { decodeReply, parseReply, type RpcWatchPage } from '../../../api/rpc/rpc-replies.ts';
 import { encodeRequest, type Op } from '../../../api/rpc/rpc-requests.ts';
 import { MIB, RpcBench, set, type RpcTestClient } from '#test/support/server/protocols/rpc/connection.js';
+import { soak } from '#test/support/full.js';
 
 function write(bench: RpcBench, client: RpcTestClient, ops: readonly Op[]): void {
   client.batch(ops);
@@ -155,7 +156,7 @@ function follow(seed: number): void {
 }
 
 test('watches that are scheduled in turns get every change once and in order', () => {
-  for (let seed = 1; seed <= (process.env['KVRAFT_TEST_FULL'] === '1' ? 100 : 8); seed++) {
+  for (let seed = 1; seed <= (soak ? 100 : 8); seed++) {
     try {
       follow(seed);
     } catch (error) {

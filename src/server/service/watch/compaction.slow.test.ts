@@ -18,8 +18,9 @@ import type { KvStateMachine } from '../../../state/machine.ts';
 import { readChanges, type ChangePage } from './pages.ts';
 import { TransactionReader } from './transaction-reader.ts';
 import type { Watch } from './watch.ts';
+import { soak } from '#test/support/full.js';
 
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 10 : 2;
+const SEEDS = soak ? 10 : 2;
 const STEPS = 600;
 const LIMITS = { bytesMax: 256 * 1024, msMax: 3_600_000 };
 const OPTIONS = {

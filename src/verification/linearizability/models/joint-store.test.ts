@@ -5,6 +5,7 @@ import { checkHistory, type Verdict } from '../checker.ts';
 import { history, operation, type Span } from '#test/support/verification/linearizability/handmade.js';
 import type { Invocation, KeyCondition, Operation, OperationResult } from '../history.ts';
 import { transactionOf } from '../transactions.ts';
+import { full } from '#test/support/full.js';
 
 const verdictOf = (...operations: Operation[]): Verdict =>
   checkHistory(history(operations, { model: 'versioned', clockToleranceMs: 0 })).verdict;
@@ -263,7 +264,7 @@ function otherAnswer(prng: Prng, result: OperationResult): OperationResult {
 
 test('the verdict matches brute force on small histories with transactions', () => {
   const verdicts = { ok: 0, illegal: 0 };
-  const runs = process.env['KVRAFT_TEST_FULL'] === undefined ? 1_000 : 5_000;
+  const runs = full ? 5_000 : 1_000;
   for (let seed = 0; seed < runs; seed++) {
     const prng = createPrng(seed);
     let cells = nothing;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { primaryBackupScenarios, runPrimaryBackupScenario } from './scenarios.ts';
+import { byTier } from '#test/support/full.js';
 
-/** The default sample is small. `npm run test:full` runs more seeds. */
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 100 : 1;
+const SEEDS = byTier(1, 3, 100);
 
 for (const scenario of primaryBackupScenarios) {
   test(`${scenario.name}: ${scenario.about}`, () => {

@@ -11,8 +11,9 @@ import type { SimServer } from '../sim-server.ts';
 import { World } from '../world.ts';
 import { drawWorld, type WorldOptions } from '../world-options.ts';
 import { ClockClients } from './clock-clients.ts';
+import { soak } from '#test/support/full.js';
 
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 15 : 2;
+const SEEDS = soak ? 15 : 2;
 const HOUR_MS = 3_600_000;
 /** The offset of a correct wall clock from the scheduler's time. */
 const TRUE_OFFSET_MS = 1_000 * HOUR_MS;

@@ -4,9 +4,9 @@ import { runPrimaryBackupWorld } from '../primary-backup/world.ts';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { runWorld } from '../world.ts';
 import { redisWorld } from '#test/support/verification/sim/redis/world.js';
+import { byTier } from '#test/support/full.js';
 
-/** The default sample is small. `npm run test:full` runs more seeds. */
-const SEEDS = process.env['KVRAFT_TEST_FULL'] === '1' ? 60 : 2;
+const SEEDS = byTier(2, 4, 60);
 
 for (const [engine, run] of [
   ['Raft', runWorld],

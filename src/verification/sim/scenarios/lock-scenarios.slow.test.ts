@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { handOver } from './lock-scenarios.ts';
 import { Stage } from './stage.ts';
+import { soak } from '#test/support/full.js';
 
 /** Passes one lock around under kills and pauses, and returns what its holders encountered. Throws if a check fails. */
 function play(seed: number, times: number, fenced: boolean) {
@@ -14,7 +15,7 @@ function play(seed: number, times: number, fenced: boolean) {
 }
 
 test("no former lock holder's write is accepted while clients and servers are killed and paused", () => {
-  const [seeds, times] = process.env['KVRAFT_TEST_FULL'] === undefined ? [2, 150] : [4, 2_000];
+  const [seeds, times] = soak ? [4, 2_000] : [2, 150];
   const met = { fenced: 0, lost: 0, stale: 0 };
   for (let seed = 1; seed <= seeds; seed++) {
     const { fenced, lost, stale, acquired } = play(seed, times, true);

@@ -6,10 +6,9 @@ import { partitionScenarios } from './partition-scenarios.ts';
 import { persistScenarios } from './persist-scenarios.ts';
 import type { Stage } from './stage.ts';
 import { TypedRoute } from './typed-route.ts';
+import { byTier } from '#test/support/full.js';
 
-/** The default sample is small. `npm run test:full` runs more seeds. */
-const full = process.env['KVRAFT_TEST_FULL'] === '1';
-const SEEDS = full ? 20 : 1;
+const SEEDS = byTier(1, 2, 20);
 
 function play(scenario: Scenario, seeds: number): void {
   for (let seed = 1; seed <= seeds; seed++) {
@@ -21,6 +20,12 @@ function play(scenario: Scenario, seeds: number): void {
 for (const scenario of scenarios) {
   test(`${scenario.name}: ${scenario.about}`, () => play(scenario, SEEDS));
 }
+
+test('seeds that once failed pass', () => {
+  const outages = scenarios.filter(({ name }) => name.startsWith('leases-through-'));
+  assert.ok(outages.length > 0);
+  for (const scenario of outages) assert.equal(runScenario(scenario, 11).failure, null, scenario.name);
+});
 
 /** The twelve key-value, partition and persistence scenarios, which also run with typed clients. */
 const twelve = [...keyValueScenarios, ...partitionScenarios, ...persistScenarios];

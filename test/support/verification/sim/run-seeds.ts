@@ -24,7 +24,7 @@ function passes(check: () => void): boolean {
  * has the transcript of the first.
  *
  * `assertCoverage` checks that the simulations have met the events that the test is about. The fixed seeds must satisfy it
- * as they are. `npm run test:full` also starts at a random seed, and such a run continues until it has met enough events.
+ * as they are. `npm run soak` also starts at a random seed, and such a run continues until it has met enough events.
  */
 export function runSeeds(
   seeds: number,

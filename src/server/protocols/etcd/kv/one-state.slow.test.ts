@@ -12,8 +12,9 @@ import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import type { RequestOp } from '../wire/messages/kv.ts';
 import { boundsOf, KvBench, textOf, type Watching } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
+import { soak } from '#test/support/full.js';
 
-const seeds = process.env['KVRAFT_TEST_FULL'] === undefined ? 12 : 1_000;
+const seeds = soak ? 1_000 : 12;
 const OPTIONS = {
   eagerKeysMax: 3,
   expiredKeysMax: 1,

@@ -19,6 +19,6 @@ function sourceOf(location, file, line, column) {
   return `${resolve(dirname(path), originalSource)}:${originalLine + 1}:${originalColumn + 1}`;
 }
 
-export default async function* report(events) {
+export async function* format(events) {
   for await (const text of compose(events, new spec())) yield String(text).replace(LOCATION, sourceOf);
 }

@@ -1,4 +1,4 @@
-name: full
+name: daily
 
 on:
   schedule:
@@ -9,13 +9,13 @@ permissions:
   contents: read
 
 jobs:
-  full:
+  tests:
     runs-on: ubuntu-24.04
-    # Together, the passes take longer than a job is allowed to run.
+    # The release check, and each pass of the soak.
     strategy:
       fail-fast: false
       matrix:
-        pass: [general, upgrades, production-size, simulations, fresh-seeds, deployed]
+        pass: [full, simulations, clusters, timing, upgrades, production-size, fresh-seeds, search]
     timeout-minutes: 360
     container:
       # The setup installs Debian packages. The tests of a full disk mount small file systems.
@@ -37,4 +37,16 @@ jobs:
             ~/.npm
             ~/.cache/kvraft/releases
           key: full-${{ hashFiles('**/package-lock.json', 'test/support/released.ts') }}
-      - run: npm run test:full -- --pass ${{ matrix.pass }}
+      - if: matrix.pass == 'full'
+        run: npm run test:full
+      - if: matrix.pass == 'full' && !cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-results
+          path: .build/test-results
+          include-hidden-files: true
+      - if: matrix.pass != 'full'
+        run: npm run soak -- --pass ${{ matrix.pass }} --minutes "$MINUTES"
+        env:
+          # Only these two passes always use all their time.
+          MINUTES: ${{ (matrix.pass == 'fresh-seeds' || matrix.pass == 'search') && 60 || 320 }}

@@ -1,0 +1,171 @@
+// Which test files each tier runs, and under which conditions. CONTRIBUTING.md describes the tiers.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+
+const root = join(import.meta.dirname, '..', '..');
+
+/** The paths of all compiled test files, relative to the checkout and sorted. */
+export const testFiles = () =>
+  readdirSync(join(root, 'dist'), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && entry.name.endsWith('.test.js'))
+    .map((entry) => relative(root, join(entry.parentPath, entry.name)))
+    .sort();
+
+/** The slow tests that are part of the gate, besides `test/smoke/`. */
+const SLOW_IN_GATE = [
+  'dist/replication/wal/node-vfs.test.js',
+  'dist/replication/store/lmdb-kill.slow.test.js',
+  'dist/state/values/value-files.slow.test.js',
+  'dist/test/process/access/policy-matrix.slow.test.js',
+  'dist/test/released/stored.slow.test.js',
+  'dist/test/released/stored-latest.slow.test.js',
+];
+
+/** The longest files of their passes. If one of them started late, it would still run when all others have finished. */
+const STARTS_FIRST = [
+  'dist/test/process/access/policy-matrix.slow.test.js',
+  'dist/test/released/stored.slow.test.js',
+  'dist/test/released/stored-latest.slow.test.js',
+];
+
+/** The slow tests that the `deployed` pass runs besides those of the gate, because they depend on the runtime and its threads. */
+const SLOW_WHEN_DEPLOYED = [
+  'dist/test/process/cluster/basics.slow.test.js',
+  'dist/test/process/protocols/client-threads.slow.test.js',
+  'dist/test/process/protocols/http.slow.test.js',
+];
+
+const BACKLOGS = 'dist/test/third-party/redis/backlogs.slow.test.js';
+
+/** In the soak, these files work on a million elements or 200,000 jobs. */
+const PRODUCTION_SIZE = [
+  BACKLOGS,
+  'dist/test/third-party/redis/round-trip.slow.test.js',
+  'dist/test/third-party/redis/sizes.slow.test.js',
+];
+
+/** Every file that is named above. A test checks that they exist, because a renamed one would silently leave its pass. */
+export const NAMED_FILES = [...SLOW_IN_GATE, ...STARTS_FIRST, ...SLOW_WHEN_DEPLOYED, ...PRODUCTION_SIZE];
+
+/** Parts of a layer whose quick tests take long enough for a process of their own. The first match applies. */
+const LARGE_AREAS = [
+  'dist/client/adapters',
+  'dist/server/protocols/etcd',
+  'dist/server/protocols/redis',
+  'dist/server/protocols',
+  'dist/state/redis',
+];
+
+/** The quick tests of a layer share a process. With one for each directory, loading and compiling take a quarter of the time. */
+const areaOf = (file) =>
+  LARGE_AREAS.find((area) => file.startsWith(`${area}/`)) ?? file.split('/', 2).join('/');
+
+const isSlow = (file) => file.endsWith('.slow.test.js');
+const isSmoke = (file) => file.startsWith('dist/test/smoke/');
+const isQuick = (file) => !isSlow(file) && !isSmoke(file);
+const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
+const isUnit = (file) => !/^dist\/(test|bench)\//.test(file);
+const isUpgrade = (file) => file.startsWith('dist/test/released/mixed/');
+const textOf = (file) => readFileSync(join(root, file), 'utf8');
+const contains = (file, text) => textOf(file).includes(text);
+
+/** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
+const runsAlone = (file) => contains(file, 'useProductionTimeouts(');
+
+/** Whether a file imports one of these switches of test/support/full.ts. */
+const imports = (file, switches) =>
+  new RegExp(`\\b(${switches.join('|')})\\b[^\\n]*/full\\.js`).test(textOf(file));
+const growsInFull = (file) => imports(file, ['full', 'byTier']) || isUpgrade(file);
+const growsInSoak = (file) => imports(file, ['soak', 'byTier']) || isUpgrade(file);
+
+/** Quick unit tests share a process with their area. Every other file has its own. */
+export function jobsOf(files) {
+  const jobs = new Map();
+  for (const file of new Set([...STARTS_FIRST.filter((first) => files.includes(first)), ...files])) {
+    const name = (isUnit(file) && isQuick(file) ? areaOf(file) : file).replace(/^dist\/|\.test\.js$/g, '');
+    jobs.set(name, [...(jobs.get(name) ?? []), file]);
+  }
+  return [...jobs].map(([name, members]) => ({ name, files: members }));
+}
+
+function imageNode() {
+  const [, major] = /^FROM node:(\d+)/m.exec(readFileSync(join(root, 'deploy', 'Dockerfile'), 'utf8'));
+  return join(root, 'test', 'third-party', 'platforms', 'node_modules', `node-${major}`, 'bin', 'node');
+}
+
+/*
+ * A pass runs the files that `includes` accepts, `concurrency` jobs at a time. Its optional fields are `env`, `node`,
+ * `isOnDisk`, `only` (a pattern for the names of tests) and `timeoutMinutes` (for each job, by default 15).
+ */
+
+/** Tests with real servers often wait, so three of them share two cores. Simulations never wait. */
+const CONCURRENCY = { simulations: 2, clusters: 3, timing: 1, upgrades: 1 };
+
+function kindOf(file) {
+  if (isUnit(file)) return 'simulations';
+  if (isUpgrade(file)) return 'upgrades';
+  return runsAlone(file) ? 'timing' : 'clusters';
+}
+
+/** One pass for each kind of test, so that simulations never take the processors from real servers. */
+const byKind = (accepts, conditions = {}) =>
+  Object.entries(CONCURRENCY).map(([name, concurrency]) => ({
+    name,
+    concurrency,
+    includes: (file) => accepts(file) && kindOf(file) === name,
+    ...conditions,
+  }));
+
+const FULL = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' } };
+const SOAK = { isOnDisk: true, env: { KVRAFT_TEST_SOAK: '1' }, timeoutMinutes: 240 };
+
+export const FULL_MINUTES_MAX = 90;
+
+/** `setup` is the scope of scripts/setup.mjs that a tier needs. */
+export const tiers = {
+  any: { passes: byKind(() => true, { timeoutMinutes: SOAK.timeoutMinutes }) },
+  quick: { passes: [{ name: 'quick', concurrency: 3, includes: isQuick }] },
+  smoke: {
+    setup: 'gate',
+    passes: [{ name: 'smoke', concurrency: 3, includes: isInSmokeTier, isOnDisk: true }],
+  },
+  long: { setup: 'all', passes: byKind(isSlow) },
+  full: {
+    setup: 'all',
+    passes: [
+      {
+        name: 'deployed',
+        concurrency: 3,
+        includes: (file) => isQuick(file) || isInSmokeTier(file) || SLOW_WHEN_DEPLOYED.includes(file),
+        isOnDisk: true,
+        node: imageNode(),
+        env: { KVRAFT_TEST_CLIENT_THREADS: '2' },
+      },
+      ...byKind((file) => (isSlow(file) && !isInSmokeTier(file)) || growsInFull(file), FULL),
+      {
+        ...SOAK,
+        name: 'production-size',
+        concurrency: 1,
+        includes: (file) => file === BACKLOGS,
+        only: '^BullMQ (drains|retries)',
+        timeoutMinutes: 20,
+      },
+    ],
+  },
+};
+
+/** The last pass of the soak is `kvraft soak`, which runs no test files. */
+export const SEARCH = { name: 'search' };
+
+export const soakPasses = [
+  ...byKind((file) => growsInSoak(file) && !PRODUCTION_SIZE.includes(file), SOAK),
+  { name: 'production-size', concurrency: 1, includes: (file) => PRODUCTION_SIZE.includes(file), ...SOAK },
+  {
+    name: 'fresh-seeds',
+    // One of these files runs real servers.
+    concurrency: 1,
+    includes: (file) => isSlow(file) && (contains(file, 'runSeeds(') || contains(file, 'KVRAFT_FIRST_SEED')),
+    hasFreshSeeds: true,
+  },
+  SEARCH,
+];
