@@ -129,6 +129,14 @@ function compile(folder) {
   runCompiler('-p', folder, '--incremental', '--tsBuildInfoFile', known);
 }
 
+/** The compiler sees `server/` as one project, so the linter's rule checks the direction of its imports. */
+function checkServerImports() {
+  const options = ['--config', 'scripts/layers.json', '--ignore-pattern', '*.test.ts', '--format', 'unix'];
+  run(process.execPath, [join(modules, 'oxlint', 'bin', 'oxlint'), ...options, 'src/server'], {
+    stdio: ['ignore', 2, 2],
+  });
+}
+
 const SOURCE_FOLDERS = ['src', 'test', 'bench', 'examples'];
 
 /** Removes `dist` if a source file was deleted, because tsc leaves stale output behind. */
@@ -171,6 +179,7 @@ export function build() {
   run(process.execPath, [join(import.meta.dirname, 'bundle.mjs')]);
   writeCommonJs(root, manifest.exports);
   if (isWhole) {
+    checkServerImports();
     buildClientPackage();
     for (const folder of ['bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page']) compile(folder);
   }

@@ -1,5 +1,5 @@
-// The lint rule `layers/direction`. The build enforces which of the layers in `src/` can import which (see their
-// tsconfig.json). This rule enforces the finer boundaries within and across them. Paths are relative to `src/`.
+// The lint rule `layers/direction`, which the build also runs (layers.json). The compiler enforces which of the layers in
+// `src/` can import which, and this rule the finer boundaries within and across them. Paths are relative to `src/`.
 import { dirname, relative, resolve, sep } from 'node:path';
 
 const replication = (...names) => names.map((name) => `replication/${name}`);
@@ -58,6 +58,13 @@ const uses = {
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual/'],
 };
 
+/** The directories of `server/`, from the bottom up. Each can import only those before it. */
+const SERVER_ORDER = [
+  ...['service', 'listeners', 'protocols', 'host', 'config', 'security', 'status', 'metrics', 'problems'],
+  ...['recovery', 'peers', 'members', 'integrity', 'space', 'cluster', 'admin', 'ports', 'runtime'],
+  ...['pod', 'embedded', 'library'],
+];
+
 /** Raft internals. Primary/backup shares only the log and its replication. */
 const RAFT_INTERNALS = /^replication\/raft\/(step[\w-]*|raw-node|raft|election|index)\.ts$/;
 
@@ -91,6 +98,11 @@ const codecsOf = (path) => /^server\/protocols\/[^/]+\/wire\//.exec(path)?.[0];
 /** Returns why the import is refused, or undefined if it is allowed. */
 function refusal(importer, target, isType) {
   const [from, to] = [directoryOf(importer), directoryOf(target)];
+  if (importer.startsWith('server/') && target.startsWith('server/')) {
+    const [own, other] = [importer, target].map((path) => SERVER_ORDER.indexOf(path.split('/')[1]));
+    if (own < 0 || other < 0) return 'every file of server/ belongs in a directory of SERVER_ORDER';
+    if (own < other) return `server/${SERVER_ORDER[own]} is below server/${SERVER_ORDER[other]}`;
+  }
   if (from === undefined || to === 'base' || to === 'common') return undefined;
   if (from === 'replication/primary-backup' && RAFT_INTERNALS.test(target))
     return 'primary/backup shares only the log and its replication with Raft';

@@ -76,6 +76,17 @@ test('the linter keeps protocols and listeners away from the state machine, the 
   assert.deepEqual([...new Set(found)].toSorted(), expected.toSorted(), stderr);
 });
 
+test('imports inside the server go one way, and it has no loose files', async (t) => {
+  const { stdout, stderr } = await lint(t, {
+    'server/config/up.ts': ["import type { T } from '../runtime/server.ts';"],
+    'server/runtime/down.ts': ["import type { T } from '../config/config.ts';"],
+    'server/runtime/sideways.ts': ["await import('../loose.ts');"],
+    'server/unlisted/new.ts': ["export * from '../config/config.ts';"],
+  });
+  const found = [...stdout.matchAll(/(\w+)\.ts:.*layers\(direction\)/g)].map(([, name]) => name);
+  assert.deepEqual(found.toSorted(), ['new', 'sideways', 'up'], stderr);
+});
+
 test('the linter keeps inexact arithmetic out of the state machine', async (t) => {
   const inexact = [
     'Math.sin(x);',
