@@ -1,4 +1,4 @@
-/** Checks every figure in the table of limits in docs/redis.md, just below and just above the limit. */
+/** Checks every figure in the table of Redis limits in docs/limits.md, just below and just above the limit. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -13,8 +13,8 @@ const UNITS: Readonly<Record<string, number>> = { KiB: 1024, MiB: MIB, seconds: 
 const SOCKET_BYTES_MAX = 16 * MIB;
 const SUCCESS = /^[+:$*]/;
 
-const manual = readFileSync(new URL('../../../../docs/redis.md', import.meta.url), 'utf8');
-const table = /^## Limits\n[^]*?^((?:\|.*\n)+)/m.exec(manual)?.[1] ?? '';
+const manual = readFileSync(new URL('../../../../docs/limits.md', import.meta.url), 'utf8');
+const table = /^## Redis\n[^]*?^((?:\|.*\n)+)/m.exec(manual)?.[1] ?? '';
 
 /** The figures of each row, by its name. Links contain none. */
 const figures = new Map(
