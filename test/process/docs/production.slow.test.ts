@@ -108,7 +108,7 @@ for (const [family, subnet] of [
   ['IPv4', '10.0.0.'],
   ['IPv6', 'fd00::'],
 ] as const)
-  test(`five commands give a secure cluster with backups, over ${family}`, { skip }, async (t) => {
+  test(`the page gives a secure cluster with backups, over ${family}`, { skip }, async (t) => {
     await using site = createSite(subnet);
     const asAdmin = (command: string): Promise<string> =>
       site.shell(status.replace('kvraft status', command));

@@ -1,6 +1,6 @@
 /**
- * Runs the commands of docs/recovery.md with users and TLS on. Each section with shell blocks needs an entry in
- * `scenarios`, which causes the accident and calls `runBlock` once for each block.
+ * Runs the commands of docs/recovery.md and docs/primary-backup.md with users and TLS on. Each section with shell
+ * blocks needs an entry in `scenarios`, which causes the accident and calls `runBlock` once for each block.
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -133,10 +133,12 @@ async function backUpContinuously(cluster: SecureCluster): Promise<() => Promise
 }
 
 /** The commands of these sections need a service manager. packaging/kubernetes.slow.test.ts recovers a pod. */
-const NOT_RUN = ['With systemd', 'In Kubernetes'];
+const NOT_RUN = ['In Kubernetes'];
+
+const manual = ['recovery.md', 'primary-backup.md'].map(readDocument).join('\n');
 
 const sections = new Map(
-  readDocument('recovery.md')
+  manual
     .split(/^## /m)
     .map((text) => [text.slice(0, text.indexOf('\n')), blocksOf(text, 'sh')] as const)
     .filter(([, blocks]) => blocks.length > 0),
@@ -163,7 +165,7 @@ function installCommand(directory: string): void {
 
 test('every section with commands has a scenario', () => {
   assert.deepEqual([...sections.keys()].sort(), [...Object.keys(scenarios), ...NOT_RUN].sort());
-  assert.doesNotMatch(readDocument('recovery.md'), /^ +```/m, 'an indented block would not be run');
+  assert.doesNotMatch(manual, /^ +```/m, 'an indented block would not be run');
 });
 
 for (const [heading, { monitors, play }] of Object.entries(scenarios)) {

@@ -16,8 +16,8 @@ function commands(): string[] {
 }
 
 test('the documented commands enable authentication and recover administrator access', async () => {
-  const [create = '', watch, switchOn = '', backupUser = '', deny = '', restart, recover = '', ...more] =
-    commands();
+  const [create = '', watch, switchOn = '', backupUser = '', deny = '', restart, ...recovery] = commands();
+  const [logIn = '', newToken = '', newPassword = '', cleanUp = '', ...more] = recovery;
   assert.deepEqual(
     [watch, restart, more].map(String).map((text) => text.trim()),
     [
@@ -56,7 +56,9 @@ test('the documented commands enable authentication and recover administrator ac
   const file = join(folder, 'admin.token');
   cluster.startWith(0, '--admin-token', file);
   await until('the token file is written', async () => existsSync(file) && readFileSync(file, 'utf8') !== '');
-  await shell(recover, { ADA_PASSWORD: 'a new one' });
+  const created = await shell(logIn + newToken.replace('admin', 'ada'), {});
+  await shell(logIn + newPassword + cleanUp, { ADA_PASSWORD: 'a new one' });
+  await shell('kvraft put config/color blue', { KVRAFT_TOKEN: created.stdout.trim() });
   const { stdout } = await shell('kvraft user list', { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'a new one' });
   assert.match(stdout, /^ada .*\nbackup .*\nshop /m);
   assert.doesNotMatch(stdout, /recovery/);
