@@ -20,7 +20,7 @@ const skip =
   skipWithout(imageNode) ||
   whyWithout('buildah', 'runc', 'debian-bookworm.tar', 'docker-compose', 'redis-server', 'etcdctl');
 
-const manual = blocks('sh', 'docs/deploying.md', 'docs/production.md', 'docs/recovery.md');
+const manual = blocks('sh', 'docs/deploying.md', 'docs/production.md');
 /** The first block of the manual that contains this text. */
 const block = (text: string): string => manual.find((each) => each.includes(text)) ?? assert.fail(text);
 const lines = (text: string): string[] => block(text).replaceAll('\\\n', '').trim().split('\n');
