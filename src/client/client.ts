@@ -115,8 +115,7 @@ export type WatchEvent =
  * in the future. In that case, read the keys again and watch from the version of that read.
  *
  * It fails with `OVERLOADED` if the client already has 1,024 watches, counting calls that wait for a lock or
- * an election. Each watch adds work to every write, so share one among several listeners, or open another
- * client.
+ * an election. To stay below that limit, share one watch among several listeners, or open another client.
  */
 export interface Watch extends AsyncIterable<WatchEvent>, AsyncDisposable {
   /** Resolves with the watch's start version. Every change from that version on will be delivered. */

@@ -15,7 +15,7 @@ export interface ConnectOptions {
   readonly servers: string | readonly (string | ServerAddress)[];
   /**
    * A name for this client, such as `mailer-3`, which operators see with its locks, leases and slow requests. Up to 128
-   * printable ASCII characters. Servers before version 0.3.0 ignore it.
+   * printable ASCII characters.
    */
   readonly name?: string;
   /** Aborting cancels the connection attempt, or closes the client if it is already connected. */

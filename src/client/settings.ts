@@ -15,7 +15,7 @@ export interface SettingInfo {
 export interface Settings {
   /** Lists the settings with the values that are in effect. */
   list(options?: CallOptions): Promise<SettingInfo[]>;
-  /** Changes a setting on all servers. Requires cluster version 4. */
+  /** Changes a setting on all servers. */
   set(name: string, value: number, options?: CallOptions): Promise<void>;
   /** Restores the default of a setting. */
   reset(name: string, options?: CallOptions): Promise<void>;

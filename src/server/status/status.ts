@@ -117,7 +117,7 @@ export interface ServerStatus {
   readonly waiting: string;
   /** The kvraft version that the server runs. Absent before version 0.2.0. */
   readonly program?: string;
-  /** The cluster version, as applied by this server (see docs/operations.md). Absent means 1. */
+  /** The cluster version, as applied by this server (see docs/upgrading.md). Absent means 1. */
   readonly release?: number;
   /**
    * What the cluster is waiting for before it upgrades to the newest release that this server supports. Empty
