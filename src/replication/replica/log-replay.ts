@@ -3,9 +3,8 @@ import { decodeConfEntry } from '../raft/confchange/encoding.ts';
 import type { ConfState, Entry } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
 import { applyRelease } from './cluster-release.ts';
-import { decodeEntry, type Proposal } from './envelope.ts';
+import { EntryApplier } from './entry-applier.ts';
 import { AddressBook } from './members/address-book.ts';
-import { membersOf } from './members/membership.ts';
 import { SlicedCommands } from './sliced-commands.ts';
 
 type Machine = Pick<StateMachine, 'apply' | 'upgrade'>;
@@ -18,38 +17,29 @@ export const confOf = ({ type, data }: Entry): ConfState | null =>
 export class LogReplay {
   readonly sliced: SlicedCommands;
   readonly #store: Store;
-  readonly #machine: Machine;
-  readonly #addressBook: AddressBook;
+  readonly #applier: EntryApplier<unknown>;
 
   constructor(store: Store, machine: Machine) {
     this.sliced = new SlicedCommands(store);
     this.#store = store;
-    this.#machine = machine;
-    this.#addressBook = new AddressBook(store);
+    const addressBook = new AddressBook(store);
+    this.#applier = new EntryApplier({
+      machine,
+      sliced: this.sliced,
+      observer: null,
+      confOf,
+      runLong: (work) => work(),
+      upgrade: (record, stampMs) => applyRelease({ store, machine }, record, stampMs),
+      applyOther(entry, record) {
+        const conf = confOf(entry);
+        if (conf !== null) addressBook.retain(conf, () => false);
+        if (record?.record === 'servers') addressBook.apply(record);
+      },
+    });
   }
 
   apply(entry: Entry): void {
-    const conf = confOf(entry);
-    if (conf === null) this.#applyNormal(entry);
-    else {
-      this.sliced.retain(membersOf(conf));
-      this.#addressBook.retain(conf, () => false);
-    }
+    this.#applier.apply(entry);
     this.#store.advance(entry);
-  }
-
-  #applyNormal({ data, stampMs, index }: Entry): void {
-    const run = ({ origin, boot, command }: Proposal, at: number): void => {
-      if (at === 0) this.sliced.hear(origin, boot);
-      this.#machine.apply(command, stampMs, at === 0, index);
-    };
-    const content = decodeEntry(data);
-    if (content.kind === 'proposals') content.proposals.forEach(run);
-    const completed = content.kind === 'slice' ? this.sliced.take(content.slice) : null;
-    if (completed !== null) run(completed, 0);
-    const record = content.kind === 'record' ? content.record : null;
-    if (record?.record === 'release')
-      applyRelease({ store: this.#store, machine: this.#machine }, record, stampMs);
-    if (record?.record === 'servers') this.#addressBook.apply(record);
   }
 }

@@ -1,14 +1,15 @@
 import { assert } from '../../base/assert.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { KvraftError } from '../../common/errors.ts';
-import type { SpaceLevel } from '../../common/state-machine.ts';
+import { needFor } from '../../common/releases.ts';
+import type { SpaceLevel, StateMachine } from '../../common/state-machine.ts';
 import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
 import type { PrepareOk } from '../primary-backup/types.ts';
 import type { Ready } from '../raft/ready.ts';
 import { NO_MEMBER, serverOf, type AppendEntriesResponse, type Entry, type MemberId } from '../raft/types.ts';
-import { needFor } from '../../common/releases.ts';
 import { ClusterRelease } from './cluster-release.ts';
-import { decodeEntry, proposalsOf, releaseNeededBy } from './envelope.ts';
+import { EntryApplier } from './entry-applier.ts';
+import { proposalsOf, releaseNeededBy } from './envelope.ts';
 import { Damage } from './integrity/damage.ts';
 import { StateHashes } from './integrity/state-hashes.ts';
 import { LeaderContact } from './leader-contact.ts';
@@ -17,23 +18,22 @@ import { exportLog, type EntryId, type LogPage } from './log-export.ts';
 import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
 import { LongWork } from './long-work.ts';
-import { isOtherCluster, membersOf } from './members/membership.ts';
+import { isOtherCluster } from './members/membership.ts';
 import { formerClusterIds } from './recovery/former-clusters.ts';
 import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { ReplicaStatus } from './replica-status.ts';
-import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, StateHolder, Sender } from './replicator.ts';
+import type { HoldOutcome, ReadOutcome, ReadRefusal, Replicator, Sender, StateHolder } from './replicator.ts';
 import { Requests, stoppedError, type Measures } from './requests.ts';
-import { endsLargeCommand } from './sliced-commands.ts';
+import { SlicedCommands } from './sliced-commands.ts';
 import { SnapshotTraffic } from './snapshot-traffic.ts';
 import { SpaceReserve } from './space-reserve.ts';
-import type { StateMachine } from '../../common/state-machine.ts';
 import { Stalls } from './stalls.ts';
 import { StateHolds } from './state-holds.ts';
 import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';
 import { Traces } from './traces/traces.ts';
-import { isFull, Unapplied } from './unapplied.ts';
 import { afterTransientState } from './transient-state.ts';
+import { isFull, Unapplied } from './unapplied.ts';
 
 /**
  * A follower normally learns of a commit with the next entry, and acknowledges that entry only after it has applied the committed one.
@@ -63,6 +63,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #node: Core;
   readonly #logTime: LogTime;
   readonly #requests: Requests<Result>;
+  readonly #sliced: SlicedCommands;
   readonly #snapshots: SnapshotTraffic;
   readonly #unapplied: Unapplied;
   readonly #longWork: LongWork;
@@ -132,8 +133,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const releaseNow = (): number => this.#release.current;
     const stalls = new Stalls(parts);
     this.stalls = stalls;
+    const sliced = new SlicedCommands(store);
+    this.#sliced = sliced;
     this.#requests = new Requests(parts, {
-      ...{ stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
+      ...{ sliced, stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
       voters: () => this.engine.voters,
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
@@ -141,11 +144,20 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const propose = (command: Uint8Array, deadlineMs: number): void =>
       this.propose(command, deadlineMs, () => undefined);
     store.beforeFreeze = afterTransientState({ ...parts, logTime, propose }, (bytesMax) => {
-      this.#requests.save();
+      sliced.save();
       return save(bytesMax);
     });
+    const applier = new EntryApplier({
+      machine: parts.machine,
+      sliced,
+      observer: this.#requests,
+      confOf: ({ index }) => node.confStateAt(index),
+      runLong: (work, isLarge) => this.runLong(work, isLarge),
+      upgrade: (record, stampMs) => this.#release.apply(record, stampMs),
+      applyOther: (entry, record) => this.engine.execute?.(entry, record),
+    });
     this.#unapplied = new Unapplied(parts, (entry) => {
-      this.#execute(entry);
+      applier.apply(entry);
       this.hashes.applied(entry.index);
     });
     this.#holds = new StateHolds(parts, (...read) => this.readBarrier(...read), schedule);
@@ -631,26 +643,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       machine.load();
       this.#release.load();
       this.formerClusterIds = formerClusterIds(this.#parts.store);
+      this.#sliced.load();
       this.#requests.replacedState();
       this.engine.installed(snapshot.index);
     });
     this.#node.applied(snapshot.index);
     wal.reset(snapshot.index, snapshot.term, hardState, () => undefined);
-  }
-
-  /** `LogReplay` must pass the same commands to its state machine. */
-  #execute(entry: Entry): void {
-    const content = entry.type === 'normal' ? decodeEntry(entry.data) : null;
-    if (content?.kind === 'proposals') return this.#requests.apply(content.proposals, entry);
-    if (content?.kind === 'slice')
-      return this.runLong(
-        () => this.#requests.applySlice(content.slice, entry),
-        endsLargeCommand(content.slice),
-      );
-    if (entry.type === 'conf-change') this.#requests.retain(membersOf(this.#node.confStateAt(entry.index)));
-    const record = content?.kind === 'record' ? content.record : null;
-    if (record?.record === 'release') this.#release.apply(record, entry.stampMs);
-    else this.engine.execute?.(entry, record);
   }
 
   /** Only the leader of a bootstrapped cluster accepts proposals, and only while its store keeps up. */

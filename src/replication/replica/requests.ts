@@ -1,22 +1,23 @@
 import type { Durations } from '../../base/durations.ts';
+import type { Prng } from '../../base/prng.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { Prng } from '../../base/prng.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import type { Forward, ForwardRefused, Transport } from '../net/transport.ts';
 import type { CoreNode } from '../raft/core-node.ts';
-import { NO_MEMBER, type Entry, type MemberId, type ReadState } from '../raft/types.ts';
+import { NO_MEMBER, type MemberId, type ReadState } from '../raft/types.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import { BatchScheduler } from './batch-scheduler.ts';
 import { ClockKeeper, type ClockKeeperHooks } from './clock-keeper.ts';
+import type { ProposalObserver } from './entry-applier.ts';
 import type { Proposal, Slice } from './envelope.ts';
 import { Deadlines, type DeadlineParts, type LogTime } from './log-time.ts';
 import type { ReplicaOptions } from './options.ts';
 import { ProposalRouter, type ProposalNode } from './proposal-router.ts';
 import { Reads } from './reads.ts';
 import type { ProposeOutcome, ReadOutcome, ReadRefusal, Sender } from './replicator.ts';
-import { SlicedCommands } from './sliced-commands.ts';
+import type { SlicedCommands } from './sliced-commands.ts';
 import type { Stalls } from './stalls.ts';
 import type { Traces } from './traces/traces.ts';
 
@@ -64,6 +65,7 @@ interface RequestParts<Result> extends DeadlineParts {
 
 interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithoutCommand'> {
   readonly logTime: LogTime;
+  readonly sliced: SlicedCommands;
   readonly stalls: Stalls;
   readonly traces: Traces;
   /** Whether this server is the leader and accepts proposals. */
@@ -78,7 +80,7 @@ interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithout
  * Handles a replica's proposals and reads from call to completion. Both are sent in batches, after an expiry
  * entry if a deadline has passed, and after the entry that records a downtime.
  */
-export class Requests<Result> {
+export class Requests<Result> implements ProposalObserver<Result> {
   readonly #parts: RequestParts<Result>;
   readonly #hooks: RequestHooks;
   readonly #router: ProposalRouter<Result>;
@@ -88,7 +90,6 @@ export class Requests<Result> {
   readonly #heldReads: (readonly [context: number, from: MemberId])[] = [];
   readonly #reads: Reads;
   readonly #batches: BatchScheduler;
-  readonly #sliced: SlicedCommands;
   #stopped = false;
   /** The error with which a running server rejects all requests, or null if it accepts them. */
   #refusal: KvraftError | null = null;
@@ -98,7 +99,6 @@ export class Requests<Result> {
     const { logTime, schedule, traces, release } = hooks;
     this.#parts = parts;
     this.#hooks = hooks;
-    this.#sliced = new SlicedCommands(store);
     // An entry must fit into a segment.
     const fittingBytes = wal.segmentBytes / 2;
     const entryBytes = Math.min(limits.appendBytesMax, fittingBytes);
@@ -110,7 +110,7 @@ export class Requests<Result> {
       entryBytes,
       wholeBytesMax: Math.min(options.sliceBytes ?? WHOLE_BYTES_MAX, fittingBytes),
       sliceBytes: Math.min(options.sliceBytes ?? SLICE_BYTES, fittingBytes),
-      sliced: () => (supports(release(), 'slicedCommands') ? this.#sliced : null),
+      sliced: () => (supports(release(), 'slicedCommands') ? hooks.sliced : null),
       logTimeMs: () => logTime.nowMs(),
       backlog: () => store.dirtyBytes / options.dirtyBytesMax,
       schedule,
@@ -181,43 +181,26 @@ export class Requests<Result> {
     if (due.reads) this.#askReads(due.nowMs);
   }
 
-  /** Applies the proposals of an entry, and completes those that this server made. */
-  apply(proposals: readonly Proposal[], { index, stampMs }: Entry): void {
-    const { machine, node } = this.#parts;
-    const [first] = proposals;
-    if (first !== undefined && this.#sliced.begun.size > 0) this.#sliced.hear(first.origin, first.boot);
-    let beginsEntry = true;
-    for (const { origin, boot, id, command } of proposals) {
-      const result = machine.apply(command, stampMs, beginsEntry, index);
-      if (origin === node.id) this.#router.applied(boot, id, result, index);
-      // All proposals of an entry come from one server, so trace only the first.
-      else if (beginsEntry) this.#hooks.traces.led(origin, command, index);
-      beginsEntry = false;
-    }
+  /** Completes the proposal if this server made it. */
+  onApplied(
+    { origin, boot, id, command }: Proposal,
+    result: Result,
+    index: number,
+    beginsEntry: boolean,
+  ): void {
+    if (origin === this.#parts.node.id) this.#router.applied(boot, id, result, index);
+    // All proposals of an entry come from one server, so trace only the first.
+    else if (beginsEntry) this.#hooks.traces.led(origin, command, index);
   }
 
-  /** Applies a slice of a large proposal. The last slice applies the whole command. */
-  applySlice(slice: Slice, entry: Entry): void {
+  onSlice(slice: Slice): void {
     const { origin, boot, id } = slice;
-    const proposal = this.#sliced.take(slice);
-    if (proposal !== null) this.apply([proposal], entry);
-    else if (origin === this.#parts.node.id)
-      this.#router.sliceExecuted(boot, slice, this.#sliced.arrivedBytes(origin, boot, id));
-  }
-
-  /** Saves the partially received sliced commands to the store. */
-  save(): void {
-    this.#sliced.save();
-  }
-
-  /** Drops the partially received commands of servers that are not among these members. */
-  retain(members: readonly MemberId[]): void {
-    this.#sliced.retain(members);
+    if (origin === this.#parts.node.id)
+      this.#router.sliceExecuted(boot, slice, this.#hooks.sliced.arrivedBytes(origin, boot, id));
   }
 
   /** Called when a snapshot has replaced the state. */
   replacedState(): void {
-    this.#sliced.load();
     this.#router.replacedState();
   }
 
