@@ -19,7 +19,7 @@ test('a server that has voted keeps its original bootstrap configuration', () =>
   const { replica } = start(0, 1, 2);
   run();
   const vote = { type: 'RequestVote', from: 1, to: 0, term: 1, preVote: false, transfer: false } as const;
-  replica.onMessage(1, { ...vote, lastLogIndex: 0, lastLogTerm: 0 });
+  replica.peers.onMessage(1, { ...vote, lastLogIndex: 0, lastLogTerm: 0 });
   run();
   const { node } = start(0).replica;
   assert.equal(node.votedFor, 1);
@@ -39,17 +39,17 @@ test('a new cluster with a long election timeout holds its first election soon a
     return sent.splice(0).filter(({ type }) => type === 'RequestVote').length;
   };
   const replica = start();
-  replica.onConnected(1);
+  replica.peers.onConnected(1);
   assert.equal(voteRequestsWithin(10_000), 0, 'a server is missing');
-  replica.onConnected(2);
+  replica.peers.onConnected(2);
   assert.equal(voteRequestsWithin(2_000), 2);
-  replica.onConnected(2);
+  replica.peers.onConnected(2);
   assert.equal(voteRequestsWithin(10_000), 0, 'later attempts use the configured timeout');
 
   const vote = { type: 'RequestVote', from: 1, to: 0, term: 1, preVote: false, transfer: false } as const;
-  replica.onMessage(1, { ...vote, lastLogIndex: 0, lastLogTerm: 0 });
+  replica.peers.onMessage(1, { ...vote, lastLogIndex: 0, lastLogTerm: 0 });
   run();
   const restarted = start();
-  for (const peer of [1, 2]) restarted.onConnected(peer);
+  for (const peer of [1, 2]) restarted.peers.onConnected(peer);
   assert.equal(voteRequestsWithin(10_000), 0, 'a leader may exist');
 });

@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { RELEASE } from '../../common/releases.ts';
 import { MessageEncoder } from '../net/peer-codec.ts';
-import type { PeerMessage } from '../net/transport.ts';
+import type { TransportHandler } from '../net/transport.ts';
 import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
 import { ClusterRelease } from './cluster-release.ts';
 import { inRelease1 } from './replica.ts';
@@ -15,7 +15,7 @@ test('a message that was waiting for a disk write is dropped if its term has end
   run();
   const vote = { type: 'RequestVote', to: 0, preVote: false, transfer: false } as const;
   const ask = (from: number, term: number): void =>
-    replica.onMessage(from, { ...vote, from, term, lastLogIndex: 0, lastLogTerm: 0 });
+    replica.peers.onMessage(from, { ...vote, from, term, lastLogIndex: 0, lastLogTerm: 0 });
   const termsOfVotes = (): number[] =>
     sent.flatMap((message) => (message.type === 'RequestVoteResponse' ? [message.term] : []));
   ask(1, 1);
@@ -35,7 +35,7 @@ test('a server that has lost acknowledged entries logs an error once', () => {
   const { start, run } = lonelyServer(logger);
   const { replica } = start(0, 1, 2);
   const heartbeat = { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0 } as const;
-  replica.onMessage(1, { ...heartbeat, leaderCommit: 5 });
+  replica.peers.onMessage(1, { ...heartbeat, leaderCommit: 5 });
   run();
   assert.equal(errors.length, 1);
   assert.match(errors[0] ?? '', /to be rebuilt from the others: it has acknowledged entries up to 5/);
@@ -101,12 +101,12 @@ test('entries that are committed together are applied in separate turns if each 
     advance(...position);
   });
   // A follower answers only once it has stored the term.
-  replica.onMessage(1, { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 0 });
+  replica.peers.onMessage(1, { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 0 });
   run(100);
   const data = new Uint8Array(0);
   const entries = [1, 2, 3].map((index) => ({ index, term: 1, type: 'normal' as const, stampMs: 0, data }));
   const base = { from: 1, to: 0, term: 1, prevLogIndex: 0, prevLogTerm: 0 };
-  replica.onMessage(1, { type: 'AppendEntries', ...base, entries, leaderCommit: 3 });
+  replica.peers.onMessage(1, { type: 'AppendEntries', ...base, entries, leaderCommit: 3 });
   run();
   assert.equal(store.position.index, 3);
   assert.equal(new Set(turns).size, 3);
@@ -114,10 +114,10 @@ test('entries that are committed together are applied in separate turns if each 
 });
 
 /** Appends one empty entry from the leader 1, which has committed the one before. */
-function appendAt(replica: { onMessage(from: number, message: PeerMessage): void }, index: number): void {
+function appendAt(replica: { readonly peers: TransportHandler }, index: number): void {
   const entries = [{ index, term: 1, type: 'normal' as const, stampMs: 0, data: new Uint8Array(0) }];
   const before = { prevLogIndex: index - 1, prevLogTerm: Math.min(1, index - 1), leaderCommit: index - 1 };
-  replica.onMessage(1, { type: 'AppendEntries', from: 1, to: 0, term: 1, ...before, entries });
+  replica.peers.onMessage(1, { type: 'AppendEntries', from: 1, to: 0, term: 1, ...before, entries });
 }
 
 test('a follower asks to learn of commits at once while its entries take long to apply', (t) => {
@@ -156,7 +156,7 @@ test('the messages of a turn are sent before its entries are applied', (t) => {
     advance(...position);
   });
   sent.length = 0;
-  replica.onMessage(1, { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 1 });
+  replica.peers.onMessage(1, { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 1 });
   run(20);
   assert.deepEqual(lastFlushed, ['HeartbeatResponse']);
 });

@@ -1,12 +1,9 @@
 import { assert } from '../../base/assert.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { KvraftError } from '../../common/errors.ts';
-import { needFor } from '../../common/releases.ts';
 import type { SpaceLevel, StateMachine } from '../../common/state-machine.ts';
-import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
-import type { PrepareOk } from '../primary-backup/types.ts';
 import type { Ready } from '../raft/ready.ts';
-import { NO_MEMBER, serverOf, type AppendEntriesResponse, type Entry, type MemberId } from '../raft/types.ts';
+import { NO_MEMBER, serverOf, type Entry } from '../raft/types.ts';
 import { ClusterRelease } from './cluster-release.ts';
 import { EntryApplier } from './entry-applier.ts';
 import { proposalsOf, releaseNeededBy } from './envelope.ts';
@@ -18,7 +15,7 @@ import { exportLog, type EntryId, type LogPage } from './log-export.ts';
 import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
 import { LongWork } from './long-work.ts';
-import { isOtherCluster } from './members/membership.ts';
+import { isAcknowledgement, PeerHandler } from './peer-handler.ts';
 import { formerClusterIds } from './recovery/former-clusters.ts';
 import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { ReplicaStatus } from './replica-status.ts';
@@ -52,9 +49,10 @@ export interface ReplicaParts<Result> extends EngineParts {
  * turn.
  */
 export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
-  implements Replicator<Result>, StateHolder, TransportHandler
+  implements Replicator<Result>, StateHolder
 {
   readonly engine: Engine;
+  readonly peers: PeerHandler<Result>;
   readonly leaderContact: LeaderContact;
   readonly stalls: Stalls;
   readonly damage: Damage;
@@ -88,8 +86,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   onClockCheck: () => void = () => undefined;
   /** Called repeatedly while an entry or a read stalls this server or a peer, as long as it makes progress. */
   onProgress: () => void = () => undefined;
-  /** Called with this server's cluster id at each handshake of a peer that belongs to another cluster. */
-  onOtherCluster: (ownClusterId: string) => void = () => undefined;
   /** The clusters that this one has replaced through a recovery. */
   formerClusterIds: readonly string[];
   #executedIndex = 0;
@@ -175,6 +171,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       onEnd: () => this.#requests.reportStall(),
     });
     this.#reserve = new SpaceReserve(parts, { engine: this.engine, release: releaseNow });
+    this.peers = this.#createPeerHandler();
     const { heartbeats } = this.#longWork;
     store.onAccess = () => heartbeats.step();
     const onCheckpoint = store.onCheckpoint;
@@ -184,8 +181,27 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     };
   }
 
+  #createPeerHandler(): PeerHandler<Result> {
+    return new PeerHandler(this.#parts, {
+      engine: this.engine,
+      requests: this.#requests,
+      snapshots: this.#snapshots,
+      reserve: this.#reserve,
+      ticks: this.#ticks,
+      logTime: this.#logTime,
+      timeBroadcaster: this.#timeBroadcaster,
+      traces: this.#traces,
+      stalls: this.stalls,
+      damage: this.damage,
+      isStopped: () => this.#stopped,
+      schedule: () => this.#schedule(),
+      contain: (error) => this.#contain(error),
+      onProgress: () => this.onProgress(),
+    });
+  }
+
   start(): void {
-    this.#parts.transport.start(this);
+    this.#parts.transport.start(this.peers);
     this.#ticks.start();
     this.engine.start();
     this.#schedule();
@@ -338,107 +354,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#snapshots.stop();
     this.#requests.stop();
     this.#holds.stop(stoppedError());
-  }
-
-  // Transport callbacks.
-
-  identity(): PeerIdentity {
-    const { clusterId, member, incarnation, release, needs } = this.#parts.identity;
-    const { draft } = needFor(release);
-    const { ownAddress } = this.engine;
-    return {
-      clusterId: this.engine.clusterId || clusterId,
-      member,
-      incarnation,
-      release,
-      ...(draft !== undefined && { draft }),
-      needs,
-      ...(ownAddress !== undefined && { place: ownAddress }),
-    };
-  }
-
-  admit(peer: PeerIdentity): string | null {
-    const self = this.identity();
-    if (isOtherCluster(peer.clusterId, self.clusterId)) this.onOtherCluster(self.clusterId);
-    return this.engine.admit(peer, self);
-  }
-
-  onConnected(peer: MemberId): void {
-    this.#ticks.wake();
-    this.#timeBroadcaster.onConnected(peer);
-    this.#requests.clockKeeper.onConnected();
-    this.#snapshots.onConnected(peer);
-    this.#reserve.onConnected(peer);
-    this.engine.onConnected(peer);
-    this.#schedule();
-  }
-
-  onDisconnected(serverId: number, refused: boolean): void {
-    this.#ticks.wake();
-    const node = this.#node;
-    // A refused connection does not prove that the server is down: it may have moved and be connected at its
-    // new address.
-    const isGone = refused && !this.#parts.transport.connected(serverId);
-    if (isGone && node.leaderId !== node.id && serverOf(node.leaderId) === serverId) node.forgetLeader();
-    for (const { member } of node.progress()) {
-      if (serverOf(member) === serverId) node.reportUnreachable(member);
-    }
-    this.#schedule();
-  }
-
-  onMessage(from: MemberId, message: PeerMessage): void {
-    if (this.#stopped || (this.damage.isQuarantined && NEEDS_STATE.has(message.type))) return;
-    try {
-      this.#receive(from, message);
-    } catch (error) {
-      this.#contain(error);
-    }
-  }
-
-  #receive(from: MemberId, message: PeerMessage): void {
-    if (isIdleTraffic(message)) this.#ticks.catchUp();
-    else this.#ticks.wake();
-    this.#traces.times.heard(from, message);
-    switch (message.type) {
-      case 'Forward':
-        this.#requests.onForward(from, message);
-        break;
-      case 'ForwardRefused':
-        this.#requests.onRefused(from, message);
-        break;
-      case 'SnapshotChunk':
-        this.#snapshots.onChunk(from, message);
-        break;
-      case 'SnapshotAck':
-        this.#snapshots.onAck(from, message);
-        break;
-      case 'InstallSnapshot':
-        break; // Only the local snapshot receiver may pass this message to the core.
-      case 'LogTime':
-        this.#logTime.onNotice(message);
-        break;
-      case 'ClockRequest':
-        this.#requests.clockKeeper.onRequest(from, message);
-        break;
-      case 'ClockResponse':
-        this.#requests.clockKeeper.onResponse(from, message);
-        break;
-      case 'DiskSpace':
-        this.#reserve.onNotice(from, message.level);
-        break;
-      case 'Stalled':
-        this.stalls.observe(message.elapsedMs, from === this.#node.leaderId);
-        this.onProgress();
-        break;
-      default:
-        this.engine.onMessage(from, message);
-        if (isAcknowledgement(message) && message.isWatched === true)
-          this.#requests.awaits(from, message.index);
-    }
-    if (message.type === 'Heartbeat') this.#ticks.restart();
-    // Skip needless turns: on an idle server, a turn costs as much as handling the message.
-    const changesNothing = this.#ticks.isIdle && !this.#node.hasReady();
-    if (!changesNothing) this.#schedule();
   }
 
   // One turn of the loop.
@@ -676,26 +591,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 }
 
-/** The messages that a quarantined server drops. Their senders repeat them, at the latest to the next leader. */
-const NEEDS_STATE: ReadonlySet<PeerMessage['type']> = new Set([
-  'Forward',
-  'ReadIndex',
-  'AskRead',
-  'Join',
-  'SnapshotChunk',
-  'SnapshotAck',
-  'ClockResponse',
-] as const);
-
-/** Whether this is one of the messages that idle servers exchange. */
-const isIdleTraffic = ({ type }: PeerMessage): boolean =>
-  type === 'Heartbeat' ||
-  type === 'HeartbeatResponse' ||
-  type === 'LogTime' ||
-  type === 'DiskSpace' ||
-  type === 'ClockRequest' ||
-  type === 'ClockResponse';
-
 /**
  * Removes `isSilent` from a heartbeat. Release 1 servers answer every heartbeat, and close the connection on
  * an unknown message kind.
@@ -705,6 +600,3 @@ export const inRelease1 = (message: CoreMessage): CoreMessage => {
   const { isSilent: _isSilent, ...heartbeat } = message;
   return heartbeat;
 };
-
-const isAcknowledgement = (message: PeerMessage): message is AppendEntriesResponse | PrepareOk =>
-  message.type === 'AppendEntriesResponse' || message.type === 'PrepareOk';

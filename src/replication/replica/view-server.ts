@@ -99,7 +99,7 @@ class ViewServer {
 
   #notice(): ViewNotice {
     const { machine, replica } = this.#parts;
-    return this.#service.notice(machine.state, replica.identity().clusterId);
+    return this.#service.notice(machine.state, replica.peers.identity().clusterId);
   }
 
   #setTimer(): void {

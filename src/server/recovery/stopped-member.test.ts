@@ -59,7 +59,7 @@ function survivor(): Server {
   }));
   const server = lonelyServer();
   const { replica } = server.start(0, 1, 2);
-  replica.onMessage(1, {
+  replica.peers.onMessage(1, {
     type: 'AppendEntries',
     from: 1,
     to: 0,

@@ -427,7 +427,7 @@ class Server implements OpenServer {
 
   async start(): Promise<void> {
     const { replica } = this.#open;
-    replica.onOtherCluster = successorCheck(
+    replica.peers.onOtherCluster = successorCheck(
       () => statusesOf(this.others),
       (waiting) => this.#supersede(waiting),
     );

@@ -238,7 +238,7 @@ function viewServerLosesData(stage: PrimaryBackupStage): void {
   network.onDelivery = (from, to, message, checksum) => {
     onDelivery(from, to, message, checksum);
     const server = servers.find(({ id }) => id === to);
-    if (message.type === 'ViewNotice') server?.open?.replica.onMessage(from, message);
+    if (message.type === 'ViewNotice') server?.open?.replica.peers.onMessage(from, message);
   };
   viewServer.crash();
   viewServer.disk.wipe();
