@@ -23,10 +23,14 @@ const FEATURES = {
   history: 2,
   /** The addresses of the members are in the log, instead of each server's configuration. */
   replicatedAddresses: 2,
+  /** A leader can send heartbeats that need no response. */
+  silentHeartbeats: 2,
   /** A large command is split across several log entries. */
   slicedCommands: 2,
   /** `identity.json` and the state header have the formats that name their release. */
   storedRelease: 2,
+  /** An acknowledgement has the follower's sync time, and can ask to be notified of the commit at once. */
+  syncInfo: 2,
 
   /** The keys of an expired or revoked lease are removed in one transaction. */
   atomicRemoval: 3,

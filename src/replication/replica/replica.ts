@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { KvraftError } from '../../common/errors.ts';
+import { supports } from '../../common/releases.ts';
 import type { SpaceLevel, StateMachine } from '../../common/state-machine.ts';
 import type { Ready } from '../raft/ready.ts';
 import { NO_MEMBER, serverOf, type Entry } from '../raft/types.ts';
@@ -485,7 +486,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     // Read the clock once for the whole Ready: reading it for each step would cost as much as the steps themselves.
     const nowMs = this.#parts.clock.monotonicMs();
     this.#traces.times.began(ready, nowMs);
-    this.#send(this.#release.current < 2 ? ready.messages.map(inRelease1) : ready.messages);
+    const { messages } = ready;
+    this.#send(supports(this.#release.current, 'silentHeartbeats') ? messages : messages.map(inRelease1));
     if (ready.snapshot !== null) this.#install(ready);
     this.#persist(ready, nowMs);
     if (this.damage.isQuarantined) return;
@@ -525,9 +527,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       if (this.#node.term === term) {
         this.#traces.times.wrote(entries.at(-1)?.index ?? 0, nowMs, syncMs);
         this.#send(
-          this.#release.current < 2
-            ? messages
-            : messages.map((message) => this.#withSyncInfo(message, syncMs)),
+          supports(this.#release.current, 'syncInfo')
+            ? messages.map((message) => this.#withSyncInfo(message, syncMs))
+            : messages,
         );
       }
       this.#schedule();
@@ -536,7 +538,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   /**
    * Adds the sync time to an acknowledgement, so that the leader can tell a slow disk from a slow network,
-   * and whether this server wants to learn of the commit at once. Since release 2.
+   * and whether this server wants to learn of the commit at once.
    */
   #withSyncInfo(message: CoreMessage, syncMs: number): CoreMessage {
     if (!isAcknowledgement(message)) return message;
