@@ -37,14 +37,21 @@ export const parseJson = (content: Buffer, name: string): unknown => {
   }
 };
 
+export class DamagedBackup extends KvraftError {
+  /** The message without its advice, which suits only a single backup file. */
+  readonly fault: string;
+
+  constructor(fault: string, options?: { readonly cause: unknown }) {
+    super('STORE_DAMAGED', `${fault}; use another copy or another backup`, options);
+    this.fault = fault;
+  }
+}
+
 export const damaged = (name: string, what: string): KvraftError =>
-  new KvraftError('STORE_DAMAGED', `${name} is damaged: ${what}; use another copy or another backup`);
+  new DamagedBackup(`${name} is damaged: ${what}`);
 
 export const truncated = (name: string, end: number): KvraftError =>
-  new KvraftError(
-    'STORE_DAMAGED',
-    `${name} is truncated: it ends at byte ${end}, before its last block; use another copy or another backup`,
-  );
+  new DamagedBackup(`${name} is truncated: it ends at byte ${end}, before its last block`);
 
 /** Reads exact byte counts from a stream of chunks. */
 export class ByteSource {

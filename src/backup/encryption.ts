@@ -4,6 +4,7 @@ import { ReadableStream } from 'node:stream/web';
 import type { Decrypter } from 'age-encryption';
 import { isSystemError, KvraftError, messageOf } from '../common/errors.ts';
 import { decodeLeniently, splitLines } from '../common/input/text.ts';
+import { DamagedBackup } from './blocks.ts';
 import type { Chunks } from './storage/storage.ts';
 
 const MAGIC = 'age-encryption.org/';
@@ -17,7 +18,7 @@ export interface RecipientOptions {
 
 export type Encrypt = (chunks: Chunks) => Chunks;
 
-/** The age format cannot tell a wrong key from a damaged header. */
+/** The age format cannot distinguish a wrong key from a damaged header. */
 export class NoMatchingKey extends KvraftError {}
 
 interface Key {
@@ -117,8 +118,8 @@ export async function* decrypted(chunks: Chunks, name: string, decrypter: Decryp
         'INVALID_ARGUMENT',
         `${name} is not encrypted to any of the keys in --identity, or its header is damaged`,
       );
-    const message = `${name} is damaged or truncated: decryption failed (${messageOf(cause)}); use another copy or another backup`;
-    throw new KvraftError('STORE_DAMAGED', message, { cause });
+    const message = `${name} is damaged or truncated: decryption failed (${messageOf(cause)})`;
+    throw new DamagedBackup(message, { cause });
   }
 }
 

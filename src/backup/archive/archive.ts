@@ -3,6 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
+import { DamagedBackup } from '../blocks.ts';
 import { decrypted, NoMatchingKey } from '../encryption.ts';
 import type { Chunks, Storage } from '../storage/storage.ts';
 import { DeletionFinder, type Deletion } from './deletions.ts';
@@ -44,8 +45,7 @@ const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown 
 const isAbsent = (error: unknown): boolean => codeOf(error) === 'NOT_FOUND' || codeOf(error) === 'ENOENT';
 const isUnusable = (error: unknown): boolean =>
   isAbsent(error) || codeOf(error) === 'STORE_DAMAGED' || error instanceof NoMatchingKey;
-/** Omits the advice that suits a single backup file. */
-const causeOf = (error: unknown): string => messageOf(error).replace(/; use another copy.*/, '');
+const causeOf = (error: unknown): string => (error instanceof DamagedBackup ? error.fault : messageOf(error));
 
 export class Archive {
   readonly #storage: Storage;
