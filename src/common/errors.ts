@@ -88,6 +88,10 @@ export function isSystemError(error: unknown): boolean {
   return error instanceof Error && 'syscall' in error;
 }
 
+/** Whether this is a `KvraftError` or a system error with this code. */
+export const hasCode = (error: unknown, code: ErrorCode | `E${string}`): boolean =>
+  (error as { readonly code?: unknown } | null)?.code === code;
+
 /**
  * System errors that may clear without intervention, when another process exits, a network comes up or a disk recovers.
  */

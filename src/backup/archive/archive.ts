@@ -1,7 +1,7 @@
 /** Reads a continuous backup. */
 import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
 import { DamagedBackup } from '../blocks.ts';
 import { decrypted, NoMatchingKey } from '../encryption.ts';
@@ -41,10 +41,9 @@ export interface ReplayOptions extends PointSelection {
   readonly reporter: Reporter;
 }
 
-const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | null)?.code;
-const isAbsent = (error: unknown): boolean => codeOf(error) === 'NOT_FOUND' || codeOf(error) === 'ENOENT';
+const isAbsent = (error: unknown): boolean => hasCode(error, 'NOT_FOUND') || hasCode(error, 'ENOENT');
 const isUnusable = (error: unknown): boolean =>
-  isAbsent(error) || codeOf(error) === 'STORE_DAMAGED' || error instanceof NoMatchingKey;
+  isAbsent(error) || hasCode(error, 'STORE_DAMAGED') || error instanceof NoMatchingKey;
 const causeOf = (error: unknown): string => (error instanceof DamagedBackup ? error.fault : messageOf(error));
 
 export class Archive {

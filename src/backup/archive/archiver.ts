@@ -1,7 +1,7 @@
 /** `kvraft backup --continuous`. See docs/adr/0044-continuous-backup.md. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { timerDelay } from '../../base/node-clock.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { StorageError } from '../storage/storage.ts';
 import type { Feed } from './cluster-feed.ts';
@@ -53,9 +53,6 @@ interface Current {
   maintained: { readonly timeMs: number; readonly bytes: number; readonly delayMs: number };
   failures: number;
 }
-
-const hasCode = (error: unknown, code: string): boolean =>
-  error instanceof KvraftError && error.code === code;
 
 /** A step of the cluster's clock in either direction ends a wait. */
 const hasPassed = (delayMs: number, sinceMs: number, { timeMs }: Mark): boolean =>

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import * as fs from 'node:fs';
-import * as net from 'node:net';
-import { KvraftError, messageOf, refusedBySystem } from '../../common/errors.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
+import { hasCode, KvraftError, messageOf, refusedBySystem } from '../../common/errors.ts';
 import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';
 import { socketDirectory, type SocketDirectory } from './socket-directory.ts';
+import * as fs from 'node:fs';
+import * as net from 'node:net';
 
 /** This process's exclusive lock on a data directory. */
 export interface DirectoryLock {
@@ -180,5 +180,3 @@ function ask(path: string): Promise<Owner> {
     });
   });
 }
-
-const hasCode = (error: unknown, code: string): boolean => (error as { code?: unknown }).code === code;
