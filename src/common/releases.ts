@@ -147,6 +147,10 @@ export interface ReleaseDraft {
   readonly draft?: number;
 }
 
+/** Copies only the release and the draft, for a message or a file header. */
+export const releaseDraftOf = ({ release, draft }: ReleaseDraft): ReleaseDraft =>
+  draft === undefined ? { release } : { release, draft };
+
 /** What a build must support to use some data. Stored as JSON in the log, the state, snapshots and `identity.json`. */
 export interface ReleaseNeed extends ReleaseDraft {
   /** The first version of kvraft that supports the release. Older builds print it when they refuse the data. */

@@ -1,4 +1,5 @@
 import type { RpcLogPage, RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
+import { releaseDraftOf } from '../../common/releases.ts';
 import { decodeEntry } from '../../replication/replica/envelope.ts';
 import { decodePage } from '../../replication/replica/log-export.ts';
 import { compress } from '../../state/backup/format.ts';
@@ -124,14 +125,9 @@ export class TimelineWriter {
     async function* blocks(): Chunks {
       for await (const chunk of chunks) yield await compress(chunk);
     }
-    const { index, stampMs, release, draft } = snapshot;
+    const { index, stampMs } = snapshot;
     this.#snapshotIndex = index;
-    return this.#write(
-      snapshot,
-      null,
-      { snapshot: { stampMs, release, ...(draft !== undefined && { draft }) } },
-      blocks(),
-    );
+    return this.#write(snapshot, null, { snapshot: { stampMs, ...releaseDraftOf(snapshot) } }, blocks());
   }
 
   #writeSegment({ after, end, stateHash, compressed }: Pages): Promise<string> {

@@ -1,4 +1,4 @@
-import { needFor } from '../../common/releases.ts';
+import { needFor, releaseDraftOf } from '../../common/releases.ts';
 import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
 import type { PrepareOk } from '../primary-backup/types.ts';
 import { serverOf, type AppendEntriesResponse, type MemberId } from '../raft/types.ts';
@@ -50,14 +50,12 @@ export class PeerHandler<Result> implements TransportHandler {
 
   identity(): PeerIdentity {
     const { clusterId, member, incarnation, release, needs } = this.#parts.identity;
-    const { draft } = needFor(release);
     const { ownAddress } = this.#loop.engine;
     return {
       clusterId: this.#loop.engine.clusterId || clusterId,
       member,
       incarnation,
-      release,
-      ...(draft !== undefined && { draft }),
+      ...releaseDraftOf(needFor(release)),
       needs,
       ...(ownAddress !== undefined && { place: ownAddress }),
     };

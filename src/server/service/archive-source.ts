@@ -1,7 +1,7 @@
 /** What a continuous backup reads from a server: snapshots of the whole state, and the committed log. */
 import type { RpcLogPage, RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { needFor, releaseOf, supports } from '../../common/releases.ts';
+import { needFor, releaseDraftOf, releaseOf, supports } from '../../common/releases.ts';
 import { StateExport, type LogPage } from '../../replication/replica/log-export.ts';
 import type { HoldOutcome } from '../../replication/replica/replicator.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
@@ -28,8 +28,7 @@ export function archiveSnapshot(
 ): ArchiveSnapshot {
   const { version, wallTimeMs: timeMs } = new StateBackup(state, stampMs).facts;
   if (timeMs === undefined) throw withoutClock(machine);
-  const { release, draft } = needFor(machine.release);
-  const facts = { ...state.position, version, timeMs, release, ...(draft !== undefined && { draft }) };
+  const facts = { ...state.position, version, timeMs, ...releaseDraftOf(needFor(machine.release)) };
   return { facts, state: new StateExport(state) };
 }
 
