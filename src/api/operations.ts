@@ -366,7 +366,9 @@ function needOf(op: Op): { readonly name: string; readonly release: number } {
     return { name: 'the backup permission', release: releaseOf('backupPermission') };
   if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.deny !== undefined)
     return { name: 'denying commands', release: releaseOf('deniedCommands') };
-  return 'clientName' in op ? { name: 'storing a client name', release: 3 } : rowOf(op);
+  return 'clientName' in op
+    ? { name: 'storing a client name', release: releaseOf('leaseClientNames') }
+    : rowOf(op);
 }
 
 /** Returns the error for operations that are too new for this cluster version, or null if all may be proposed. */

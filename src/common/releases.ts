@@ -58,6 +58,8 @@ const FEATURES = {
   resumeCommand: 3,
   /** A single write begins its own transaction, instead of reusing the versions of the previous one. */
   singleWriteTransactions: 3,
+  /** A server accepts standby connections, which carry the heartbeats of a peer whose event loop is blocked. */
+  standbyConnections: 3,
   /** Large values are stored in value files. */
   valueFiles: 3,
 

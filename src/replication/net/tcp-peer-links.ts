@@ -1,10 +1,11 @@
+import { supports } from '../../common/releases.ts';
 import type { MemberId } from '../raft/types.ts';
 import type { QueuedChannel } from './transport.ts';
 import type { TcpContext } from './tcp-context.ts';
 import type { FrameSender } from './tcp-frame-sender.ts';
 import { OutgoingLink } from './tcp-outgoing-link.ts';
 import type { Address } from './tcp-sockets.ts';
-import { STANDBY_RELEASE, StandbyLink } from './tcp-standby.ts';
+import { StandbyLink } from './tcp-standby.ts';
 
 /**
  * The control and bulk links to one address of a server. Only the control link reports connection changes to
@@ -33,7 +34,8 @@ export class PeerLinks {
       {
         onEstablished: ({ member, release }) => {
           this.#lost = false;
-          if (release >= STANDBY_RELEASE) this.standby = new StandbyLink(context, serverId, address);
+          if (supports(release, 'standbyConnections'))
+            this.standby = new StandbyLink(context, serverId, address);
           handler.onConnected(member);
         },
         onLost: () => {

@@ -17,9 +17,6 @@ import { OutgoingLink } from './tcp-outgoing-link.ts';
 import type { Address } from './tcp-sockets.ts';
 import { RENEWAL_INTERVALS, type PeerMessage, type Repetition } from './transport.ts';
 
-/** The first release that accepts standby connections. */
-export const STANDBY_RELEASE = 3;
-
 const nothing = (): void => undefined;
 
 /** The outgoing standby connection to one address. It sends no keepalives. */

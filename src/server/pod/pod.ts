@@ -9,6 +9,7 @@ import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
@@ -253,8 +254,9 @@ export class Pod {
   /** On the leader: removes the surplus pods that have not left by themselves. */
   async #updateMembers(status: ServerStatus): Promise<void> {
     const { serverId, statefulSet, logger } = this.#setup;
+    const canReplicate = supports(status.release ?? 1, 'replicatedAddresses');
     // Moving a server to its own address records all addresses, so that they no longer depend on when each pod started.
-    if (status.arePlacesReplicated !== true && status.voters.length > 1 && (status.release ?? 1) > 1)
+    if (status.arePlacesReplicated !== true && status.voters.length > 1 && canReplicate)
       await this.#change({ kind: 'move', server: serverId, place: endpointsOf(this.#own) });
     for (const change of planRemovals(status, await statefulSet.replicas(), this.#isPod)) {
       // One removal may have to wait for another, so a failure must not end the loop.

@@ -1,7 +1,7 @@
 /** The key size limit, which depends on the cluster version. The decoders accept the limit of the newest release. */
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { supports, versionFor } from '../../common/releases.ts';
+import { releaseOf, supports, versionFor } from '../../common/releases.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import { touchedBy, type TransactionRequest } from '../../api/transaction.ts';
 
@@ -21,7 +21,7 @@ export function keyTooLong(bytes: number, release: number): KvraftError | null {
   const advice =
     bytes > limits.keyBytesCeiling
       ? ''
-      : `: for up to ${limits.keyBytesCeiling}, upgrade every server to kvraft ${versionFor(4)} or newer and run kvraft upgrade --finish`;
+      : `: for up to ${limits.keyBytesCeiling}, upgrade every server to kvraft ${versionFor(releaseOf('longKeys'))} or newer and run kvraft upgrade --finish`;
   return new KvraftError('TOO_LARGE', `a key of ${bytes} bytes exceeds the limit of ${ceiling}${advice}`);
 }
 

@@ -1,5 +1,6 @@
 import { computed, signal } from '@preact/signals';
 import type { Access, AccessChange, Role, User } from '../../../api/http/access.ts';
+import { supports } from '../../../common/releases.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { account, readAccount } from './account.ts';
 import { isLeaderless, ownState } from './cluster.ts';
@@ -14,7 +15,9 @@ export const access = signal<Access | null>(null);
 export const accessFault = signal<ApiError | null>(null);
 
 /** True if the cluster version is too old for users, quotas and the time of the last backup. */
-export const needsUpgrade = computed(() => ownState.value !== null && (ownState.value.release ?? 1) < 2);
+export const needsUpgrade = computed(
+  () => ownState.value !== null && !supports(ownState.value.release ?? 1, 'extendedCommands'),
+);
 
 export const isChangeable = computed(() => isReached.value && !isLeaderless.value && !needsUpgrade.value);
 
