@@ -210,7 +210,8 @@ export class ClockKeeper {
   #changesState({ epochMsMin, epochMsMax }: Epochs, answers: readonly Epochs[]): boolean {
     const { epochMs, epochMsMax: boundMs = Infinity } = this.#parts.machine;
     if (epochMsMin > (epochMs ?? 0) + TOLERANCE_MS || epochMsMax < boundMs - TOLERANCE_MS) return true;
-    // A slow answer widens the range too, so the bound rises only if some clock has certainly passed it.
+    // A member's `epochMsMax` includes the delay of the request, so it can exceed the stored bound although no clock has moved.
+    // Delays never increase `epochMsMin`. The bound therefore rises only if some member's `epochMsMin` exceeds it too.
     const isPast = (ms: number): boolean => ms > boundMs + TOLERANCE_MS;
     return isPast(epochMsMax) && answers.some((answer) => isPast(answer.epochMsMin));
   }

@@ -19,7 +19,7 @@ export interface KeyChange extends ChangeEvent {
 
 /**
  * The last changes of a key below version `before`, newest first. Returns at most `limit`. It also stops once it has
- * two or more changes with more bytes than a reply can hold, so that the caller can tell that its reply is incomplete.
+ * two or more changes with more bytes than a reply can hold, so that the caller can detect that its reply is incomplete.
  */
 export function changesOfKey(parts: HistoryParts, key: string, before: number, limit: number): KeyChange[] {
   const { history, clock } = parts;

@@ -10,7 +10,10 @@ import { KeyIndex } from './key-index.ts';
 import { type Moment, Moments, type MutableMoment, pass } from './moment.ts';
 import { RemovedKeys } from './removed-keys.ts';
 
-/** The distance between indexed moments, which bounds the scan for any other moment. */
+/**
+ * A segment's index records the store's version and log time (a `Moment`) once per this many bytes of entries. A lookup by
+ * version or time starts at the preceding record, so it scans at most about this much.
+ */
 const MOMENT_EVERY_BYTES = 32 * 1024;
 /** The size of the first read for a single entry. Most entries are shorter. */
 const ENTRY_WINDOW_BYTES = 2 * 1024;
