@@ -1,5 +1,5 @@
 import type { SettingName } from './settings.ts';
-import { createPacker } from '../base/packer.ts';
+import { packer } from '../base/packer.ts';
 import { isBytes, isUint, isUint32 } from './fields.ts';
 import type { Blocked, KeyAccess } from './redis/request.ts';
 import type { TransactionResult } from './transaction.ts';
@@ -133,8 +133,6 @@ const statuses = new Map<unknown, OpStatus>(
 
 export const statusCode = (status: OpStatus): number => statusCodes[status];
 
-const packr = createPacker({ useRecords: false });
-
 /** Encodes a result as an array: the status code and version, followed by any other fields at fixed positions. */
 export function resultFields(result: OpResult): unknown[] {
   const { status, version, value, flags = 0, lease, expiresAtMs, marks = 0 } = result;
@@ -172,13 +170,13 @@ function parseVisited(
 
 /** Encodes results for the storage. */
 export const encodeResults = (results: readonly OpResult[]): Uint8Array =>
-  packr.pack(results.map(resultFields));
+  packer.pack(results.map(resultFields));
 
 /** The inverse of `encodeResults`. Returns null if the bytes are malformed. */
 export function decodeResults(bytes: Uint8Array): OpResult[] | null {
   let encoded: unknown;
   try {
-    encoded = packr.unpack(bytes);
+    encoded = packer.unpack(bytes);
   } catch {
     return null;
   }

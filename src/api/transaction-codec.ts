@@ -2,7 +2,7 @@
  * The encoding of transactions and their results: MessagePack arrays with a fixed meaning for each position.
  * Keys and values are byte strings, and enumerations are indexes into a list.
  */
-import { createPacker } from '../base/packer.ts';
+import { packer } from '../base/packer.ts';
 import { textOf } from '../base/byte-strings.ts';
 import { limits } from '../common/limits.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from './fields.ts';
@@ -21,8 +21,6 @@ import {
   type TransactionStep,
 } from './transaction.ts';
 
-const packr = createPacker({ useRecords: false });
-
 /** These codes are stored in logs and must never change. */
 const CODE = { get: 1, put: 2, delete: 3, transaction: 4 } as const;
 
@@ -33,7 +31,7 @@ const wanted = ['all', 'keys', 'count'] as const;
 const BOUND_BYTES_MAX = limits.keyBytesCeiling + 1;
 
 export const encodeTransaction = (transaction: TransactionRequest): Uint8Array =>
-  packr.pack(transaction.omitsLarge ? [...fieldsOf(transaction), true] : fieldsOf(transaction));
+  packer.pack(transaction.omitsLarge ? [...fieldsOf(transaction), true] : fieldsOf(transaction));
 
 const fieldsOf = ({ conditions, ifHeld, otherwise }: TransactionRequest): unknown[] => [
   conditions.map(({ range, by, relation, operand }) => [
@@ -73,7 +71,7 @@ function stepFields(step: TransactionStep): unknown[] {
 /** Returns null if the bytes are not a valid transaction. Its values are views of the bytes. */
 export function decodeTransaction(bytes: Uint8Array): TransactionRequest | null {
   try {
-    const fields: unknown = packr.unpack(bytes);
+    const fields: unknown = packer.unpack(bytes);
     if (!Array.isArray(fields)) return null;
     const omitsLarge = fields.length === 4 && fields[3] === true;
     const transaction = parse(omitsLarge ? fields.slice(0, 3) : fields, limits.transactionDepthMax);
@@ -182,7 +180,7 @@ export const OWN_VERSION = Number.MAX_SAFE_INTEGER;
 
 // Encoded results carry no step types: the decoder takes them from the transaction. Only an omitted result has one field.
 
-export const encodeResult = (result: TransactionResult): Uint8Array => packr.pack(resultFields(result));
+export const encodeResult = (result: TransactionResult): Uint8Array => packer.pack(resultFields(result));
 
 const resultFields = ({ held, results }: TransactionResult): unknown[] => [
   held,
@@ -219,7 +217,7 @@ export function decodeResult(
   version: number,
   bytes: Uint8Array,
 ): TransactionResult {
-  return readResult(transaction, version, packr.unpack(bytes) as readonly unknown[]);
+  return readResult(transaction, version, packer.unpack(bytes) as readonly unknown[]);
 }
 
 /**

@@ -24,3 +24,6 @@ export function createPacker(options: Options): Packer {
     unpack: (bytes) => packr.unpack(bytes) as unknown,
   };
 }
+
+/** Writes standard MessagePack, without msgpackr's extension for records. */
+export const packer = /* @__PURE__ */ createPacker({ useRecords: false });

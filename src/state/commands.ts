@@ -1,4 +1,4 @@
-import { createPacker } from '../base/packer.ts';
+import { packer } from '../base/packer.ts';
 import { RELEASE, supports } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
@@ -143,27 +143,25 @@ const newInRelease2: ReadonlySet<Command['command']> = new Set([
  * with a fixed meaning for each position. Strings are deliberately excluded: decoders disagree about invalid
  * UTF-8, and replicas must not.
  */
-const packr = createPacker({ useRecords: false });
-
 export function encodeCommand(command: Command): Uint8Array {
   switch (command.command) {
     case 'batch':
       return encodePlainBatch(command) ?? encodeBatch(command);
     case 'register': {
       const { sparedMs, user = 0 } = command;
-      if (user !== 0) return packr.pack([CODE.register, sparedMs ?? null, user]);
-      return packr.pack(sparedMs === undefined ? [CODE.register] : [CODE.register, sparedMs]);
+      if (user !== 0) return packer.pack([CODE.register, sparedMs ?? null, user]);
+      return packer.pack(sparedMs === undefined ? [CODE.register] : [CODE.register, sparedMs]);
     }
     case 'keep-alive':
-      return packr.pack([CODE.keepAlive, command.session, ...userFields(command)]);
+      return packer.pack([CODE.keepAlive, command.session, ...userFields(command)]);
     case 'end-session':
-      return packr.pack([CODE.endSession, command.session, ...userFields(command)]);
+      return packer.pack([CODE.endSession, command.session, ...userFields(command)]);
     case 'expire':
-      return packr.pack([CODE.expire, ...expireFields(command)]);
+      return packer.pack([CODE.expire, ...expireFields(command)]);
     case 'resume':
-      return packr.pack([CODE.resume, command.lastStampMs, command.durationMs]);
+      return packer.pack([CODE.resume, command.lastStampMs, command.durationMs]);
     case 'clock':
-      return packr.pack([CODE.clock, command.epochMsMin, command.epochMsMax, command.isAfterDowntime]);
+      return packer.pack([CODE.clock, command.epochMsMin, command.epochMsMax, command.isAfterDowntime]);
     case 'restore-begin': {
       const { backup, attempt, version, logTimeMs, takenAtMs } = command;
       const fields = [idBytes(backup), attempt, version, logTimeMs];
@@ -199,7 +197,7 @@ export function encodeCommand(command: Command): Uint8Array {
 const idBytes = (backup: string): Uint8Array => Buffer.from(backup, 'hex');
 
 const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Uint8Array =>
-  packr.pack(access === undefined ? fields : [...fields, access]);
+  packer.pack(access === undefined ? fields : [...fields, access]);
 
 const EXPIRE_DEFAULTS = [true, null, null, null, null];
 
@@ -217,7 +215,7 @@ function encodeBatch({ session, number, lowest, atomic, ops, fence, access }: Ba
   if (fence !== undefined) fields.push(encodeKey(fence.lock), fence.token);
   else if (access !== undefined) fields.push(null, 0);
   if (access !== undefined) fields.push(access.user, access.version);
-  return packr.pack(fields);
+  return packer.pack(fields);
 }
 
 /**
@@ -229,7 +227,7 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
   if (bytes[0] === PLAIN_BATCH) return known(decodePlainBatch(bytes), clusterRelease);
   let fields: unknown;
   try {
-    fields = packr.unpack(bytes);
+    fields = packer.unpack(bytes);
   } catch {
     // The bytes are truncated, not MessagePack, or nested too deeply for the stack.
     return null;
