@@ -17,6 +17,11 @@ export const timings = {
   bytesPerTickMin: 50 * 1024,
   /** After this long without a leader, the client switches to a server that has one. */
   leaderlessTicksMax: 5,
+  /**
+   * How long an administrative command waits for its login on a server without a leader. Its requests work without a quorum,
+   * and a busy server can take seconds to check a password.
+   */
+  adminLoginLeaderlessTicksMax: 50,
   /** The range of the exponential backoff between attempts. Jitter shortens each delay by up to half. */
   backoffMsMin: 50,
   backoffMsMax: 2_000,

@@ -4,6 +4,7 @@ import { addressText, type ServerAddress } from '../../client/address.ts';
 import type { Credentials } from '../../client/credentials.ts';
 import { Link, type LinkOptions } from '../../client/link.ts';
 import { tcpDial } from '../../client/tcp-dial.ts';
+import { timings } from '../../client/timings.ts';
 import type { ServerDescription } from '../../server/status/description.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
@@ -29,8 +30,7 @@ export const linkOptions = (
   clock: nodeClock,
   clusterId: '',
   credentials: credentials && ((done) => done(credentials)),
-  // These requests work without a quorum, and a busy server can take seconds to check a password.
-  loginLeaderlessTicksMax: 50,
+  loginLeaderlessTicksMax: timings.adminLoginLeaderlessTicksMax,
 });
 
 /** Requests a server's status and member list through a client port. Rejects with the cause of the failure. */

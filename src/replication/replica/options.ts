@@ -44,14 +44,12 @@ export interface ReplicaOptions {
   readonly finishUpgradeMs: number;
 }
 
-/** No shorter than `netLimits.stableMsMin`, because peers are slow to notice a crash over a younger connection. */
-export const FIRST_ELECTION_TIMEOUT_MS = 1_000;
-
 export const defaultReplicaOptions: ReplicaOptions = {
   tickMs: 25,
   heartbeatIntervalMs: 50,
   electionTimeoutMs: 500,
-  firstElectionTimeoutMs: FIRST_ELECTION_TIMEOUT_MS,
+  // No shorter than `netLimits.stableMsMin`, because peers are slow to notice a crash over a younger connection.
+  firstElectionTimeoutMs: 1_000,
   diskStallMsMax: 2_000,
   logBytesMax: limits.logBytesMax,
   dirtyBytesMax: limits.unflushedBytesMax,

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { limits } from '../../common/limits.ts';
 import { readRecords } from './batch-format.ts';
 import { POSITION_KEY } from './keys.ts';
-import { CHUNK_BYTES_MAX, SnapshotDecoder, SnapshotEncoder } from './snapshot-format.ts';
+import { SnapshotDecoder, SnapshotEncoder } from './snapshot-format.ts';
 import { at, bytes } from '#test/support/replication/store/store.js';
 import type { StateKey } from './store.ts';
 
@@ -107,11 +107,12 @@ test('an oversized frame is rejected before memory is allocated for it', () => {
 
 test('an entry of any size, also one that no message holds, is sent in chunks of a bounded size', () => {
   // The frame of the first entry alone has 17 bytes besides the value.
-  const exact = [CHUNK_BYTES_MAX - 17, 2 * CHUNK_BYTES_MAX - 17];
+  const exact = [limits.snapshotChunkBytesMax - 17, 2 * limits.snapshotChunkBytesMax - 17];
   for (const size of [...exact.flatMap((each) => [each - 1, each, each + 1]), limits.frameBytesMax + 1]) {
     const value = Buffer.alloc(size, 'a pattern of 23 letters');
     const chunks = encode([['ka', value], pair('kb', 'after')]);
-    for (const { length } of chunks) assert.ok(length > 0 && length <= CHUNK_BYTES_MAX, `${length} bytes`);
+    for (const { length } of chunks)
+      assert.ok(length > 0 && length <= limits.snapshotChunkBytesMax, `${length} bytes`);
     const { pairs, complete } = decode(chunks);
     assert.ok(complete);
     assert.ok(value.equals(pairs[0]![1]), `a value of ${size} bytes`);

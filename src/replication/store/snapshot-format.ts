@@ -25,8 +25,6 @@ const FORMAT = 1;
 const FRAME_HEADER_BYTES = 8;
 const HEADER_PAYLOAD_BYTES = 33;
 const END_PAYLOAD_BYTES = 13;
-/** A frame with a large entry is split into chunks of this size, because it may not fit into a message. */
-export const CHUNK_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Encodes a state as a snapshot, one chunk per call. */
 export class SnapshotEncoder {
@@ -46,11 +44,12 @@ export class SnapshotEncoder {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** Returns the next chunk of about `chunkBytes` (up to `CHUNK_BYTES_MAX` for a large value), or null after the last. */
+  /** Returns the next chunk of about `chunkBytes` (up to `limits.snapshotChunkBytesMax` for a large value), or null after the last. */
   next(): Uint8Array | null {
     const bytes = this.#rest ?? this.#nextFrame();
-    this.#rest = bytes !== null && bytes.length > CHUNK_BYTES_MAX ? bytes.subarray(CHUNK_BYTES_MAX) : null;
-    return bytes?.subarray(0, CHUNK_BYTES_MAX) ?? null;
+    const bytesMax = limits.snapshotChunkBytesMax;
+    this.#rest = bytes !== null && bytes.length > bytesMax ? bytes.subarray(bytesMax) : null;
+    return bytes?.subarray(0, bytesMax) ?? null;
   }
 
   #nextFrame(): Uint8Array | null {

@@ -5,11 +5,7 @@ import { decodeLeniently } from '../../common/input/text.ts';
 import { limits } from '../../common/limits.ts';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
-import {
-  defaultReplicaOptions,
-  FIRST_ELECTION_TIMEOUT_MS,
-  type ReplicaOptions,
-} from '../../replication/replica/options.ts';
+import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { parseAnnouncements, type Announcement } from './announce.ts';
 import { parseHost, resolveHost, type HostEntry, type HostConfig } from './bind.ts';
@@ -256,10 +252,10 @@ function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptio
     );
   }
   return {
+    ...defaults,
     tickMs: Math.min(defaults.tickMs, heartbeatIntervalMs),
     heartbeatIntervalMs,
     electionTimeoutMs,
-    firstElectionTimeoutMs: FIRST_ELECTION_TIMEOUT_MS,
     diskStallMsMax: top.milliseconds('diskStallMsMax', 100, 600_000, defaults.diskStallMsMax),
     logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, memory.logBytesMax),
     dirtyBytesMax: top.integer('unflushedBytesMax', MIB, 1_024 * MIB, memory.unflushedBytesMax),
