@@ -1,12 +1,20 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planChange } from './plan.ts';
+import { planChange, type PresentMembers } from './plan.ts';
 
 const endpointsAt = (id: number, host = `kv-${id}`) => ({ host, logPort: 9000, clients: ['kvraft:8000'] });
 const addresses = [0, 1, 2].map((id) => ({ id, at: endpointsAt(id) }));
+const healthy: PresentMembers = {
+  addresses,
+  voters: [0, 1, 2],
+  running: [0, 1, 2],
+  refusals: new Map(),
+  hasSecret: false,
+  hasTls: false,
+};
 
 const planLines = (host: string, running: readonly number[]): readonly string[] => {
-  const members = { addresses, voters: [0, 1, 2], running, hasSecret: false, hasTls: false };
+  const members = { ...healthy, running };
   const plan = planChange({ kind: 'move', server: 0, place: endpointsAt(0, host) }, members);
   return [...plan.costs, ...plan.done([0, 1, 2]).split('\n')];
 };
@@ -33,7 +41,7 @@ test('moving a server to its current address changes nothing, and suggests a reb
 });
 
 test('the steps for joining a cluster with TLS name the variables for its files', () => {
-  const members = { addresses, voters: [0, 1, 2], running: [0, 1, 2], hasSecret: false, hasTls: true };
+  const members = { ...healthy, hasTls: true };
   const plan = planChange({ kind: 'add', server: 3, place: endpointsAt(3), copy: false }, members);
   assert.match(plan.done([]), /KVRAFT_TLS_CERT and KVRAFT_TLS_KEY .* for kv-3, and KVRAFT_TLS_CA/);
 });
@@ -43,14 +51,7 @@ test('the leadership is not transferred to a server that rejects writes', () => 
     [1, ''],
     [2, 'the disk is full'],
   ]);
-  const members = {
-    addresses,
-    voters: [0, 1, 2],
-    running: [0, 1, 2],
-    refusals,
-    hasSecret: false,
-    hasTls: false,
-  };
+  const members = { ...healthy, refusals };
   for (const server of [0, 1])
     assert.equal(planChange({ kind: 'transfer', server }, members).change.server, server);
   assert.throws(() => planChange({ kind: 'transfer', server: 2 }, members), {

@@ -12,7 +12,7 @@ export interface PresentMembers {
   readonly voters: readonly number[];
   readonly running: readonly number[];
   /** The reasons for which running servers reject writes, by id. The others have none, or an empty one. */
-  readonly refusals?: ReadonlyMap<number, string>;
+  readonly refusals: ReadonlyMap<number, string>;
   /** True if a server needs the cluster secret to join. */
   readonly hasSecret: boolean;
   /** True if a server needs a certificate to join. */
@@ -20,6 +20,9 @@ export interface PresentMembers {
   /** The shell assignments that name the secret and TLS files, each followed by a space. Undefined if the paths are unknown. */
   readonly variables?: string | undefined;
 }
+
+/** What the instructions for starting a new server depend on. */
+type JoinFacts = Omit<PresentMembers, 'voters' | 'refusals'>;
 
 /** A validated membership change with its description. */
 export interface ChangePlan {
@@ -86,7 +89,7 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
 
 /** As the leader, such a server would refuse the writes of the whole cluster until it has passed the leadership on. */
 function refuseUnwritable(server: number, { refusals }: PresentMembers): void {
-  const refusal = refusals?.get(server) ?? '';
+  const refusal = refusals.get(server) ?? '';
   if (refusal === '') return;
   const message = `server ${server} cannot become the leader while it rejects writes: ${refusal}`;
   throw new KvraftError('INVALID_ARGUMENT', message);
@@ -135,7 +138,7 @@ const sameAddressAdvice = (server: number, { host }: ServerEndpoints, running: r
 export function remainingSteps(
   server: number,
   { at, to }: { readonly at: ServerEndpoints | null; readonly to: ServerEndpoints },
-  members: Omit<PresentMembers, 'voters'>,
+  members: JoinFacts,
 ): string {
   const isMove = at !== null;
   return [
@@ -151,10 +154,7 @@ export function remainingSteps(
 }
 
 /** What the new server's machine needs before the command can run. */
-function preparations(
-  host: string,
-  { hasSecret, hasTls, variables }: Omit<PresentMembers, 'voters'>,
-): string[] {
+function preparations(host: string, { hasSecret, hasTls, variables }: JoinFacts): string[] {
   const [secret, tls] =
     variables === undefined
       ? [
@@ -171,7 +171,7 @@ function preparations(
 /**
  * The command that starts an expected server. It joins through a LogPort, which needs the cluster secret but no user.
  */
-function joinLine(server: number, { addresses, running }: Omit<PresentMembers, 'voters'>): string {
+function joinLine(server: number, { addresses, running }: JoinFacts): string {
   const at = addresses.find(({ id, at }) => id !== server && at !== null && running.includes(id))?.at;
   return `kvraft server ${server} --join ${at == null ? '<host:port of any server>' : addressText({ host: at.host, port: at.logPort })}`;
 }
