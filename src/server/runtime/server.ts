@@ -13,6 +13,7 @@ import { halfRestored } from '../../state/backup/restore.ts';
 import { Service } from '../service/service.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { TcpTransport, type TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
+import { whenCaughtUp } from '../../replication/replica/caught-up.ts';
 import { openPrimaryBackup, type OpenPrimaryBackup } from '../../replication/replica/open-primary-backup.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
@@ -42,7 +43,7 @@ import { describeSurvivor } from '../recovery/survivor.ts';
 import { checkOpenFiles, clientCapacity } from '../ports/open-files.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { KnownAddresses } from '../members/known-addresses.ts';
-import { logReach, type Reach } from '../security/reach.ts';
+import { logReach, serverPortWarnings, type Reach } from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
 import { prepareRebuild, replacedIn, startOver } from '../members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
@@ -262,7 +263,7 @@ class Server implements OpenServer {
   /** In-process connections, which belong to no listener. */
   readonly #accepted = new Set<ClientConnection>();
   #isStopping = false;
-  #cancelReachLog: (() => void) | null = null;
+  #cancelStartupLog: (() => void) | null = null;
   /** Null under the primary-backup engine. */
   #addressProbe: AddressProbe | null = null;
   #waiting = '';
@@ -439,19 +440,14 @@ class Server implements OpenServer {
       this.#open.machine.access.isOn || this.#setup.config.initialUsersFile !== null;
     const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: hasUsers() });
     const hasRedis = this.#own.listeners.some(({ protocol }) => protocol === 'redis');
-    const warnings = (): string[] => {
+    for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
+    this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () => {
       const { machine } = this.#open;
       // A new cluster may have no version yet.
       const settings = supports(machine.release, 'replicatedSettings') ? machine.settings : DEFAULT_SETTINGS;
-      return hasRedis ? requestMemoryWarnings(config.memory.bytesMax, settings) : [];
-    };
-    this.#cancelReachLog = logReach({
-      replica,
-      isBlank: this.isBlank,
-      clock: nodeClock,
-      logger,
-      reach,
-      warnings,
+      const warnings = hasRedis ? requestMemoryWarnings(config.memory.bytesMax, settings) : [];
+      for (const warning of warnings) logger.warn({}, warning);
+      logReach(logger, reach());
     });
     await this.#listeners.start();
     this.admin.open();
@@ -585,7 +581,7 @@ class Server implements OpenServer {
   async stop(): Promise<void> {
     this.#addressProbe?.stop();
     this.#integrity.stop();
-    this.#cancelReachLog?.();
+    this.#cancelStartupLog?.();
     this.admin.diagnostics.stop();
     this.admin.space.stop();
     await handOver(this.#open.replica);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
+import { whenCaughtUp } from '../../replication/replica/caught-up.ts';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';
 import { parseConfig } from '../config/config.ts';
 import { describeReach, logReach, serverPortWarnings, type Reach } from './reach.ts';
@@ -51,18 +52,15 @@ test('a server logs whether clients must authenticate only when it has caught up
   const barriers: ((outcome: ReadOutcome) => void)[] = [];
   let leader: number | null = null;
   let hasUsers = false;
-  logReach({
-    replica: {
-      leaderServer: () => leader,
-      readBarrier: (_deadlineMs, done) => void barriers.push(done),
-      status: () => ({ commitIndex: 1, lastApplied: 1 }),
-    },
-    isBlank: false,
-    clock,
-    logger: { ...silentLogger, info: note, warn: note },
-    reach: () => ({ ...reachOf({ clusterSecret: SECRET }, hasUsers), isOpenByDefault: true }),
-    warnings: () => [],
-  });
+  const replica = {
+    leaderServer: () => leader,
+    readBarrier: (_deadlineMs: number, done: (outcome: ReadOutcome) => void) => void barriers.push(done),
+    status: () => ({ commitIndex: 1, lastApplied: 1 }),
+  };
+  const logger = { ...silentLogger, info: note, warn: note };
+  whenCaughtUp({ replica, isBlank: false, clock }, () =>
+    logReach(logger, { ...reachOf({ clusterSecret: SECRET }, hasUsers), isOpenByDefault: true }),
+  );
   clock.advance(1_000);
   leader = 1;
   clock.advance(1_000);

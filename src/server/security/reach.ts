@@ -1,7 +1,5 @@
-import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../replication/net/server-address.ts';
-import type { Replica } from '../../replication/replica/replica.ts';
 import { listenerName, type ListenerConfig } from '../config/listeners.ts';
 import type { TlsConfig, SecretConfig } from '../config/security.ts';
 
@@ -24,51 +22,13 @@ type Mode = Pick<TlsConfig, 'mode'> | null;
 /** A certificate protects a port only if plaintext is refused. */
 const requiresTls = (tls: Mode): boolean => tls?.mode === 'require';
 
-interface StartingServer {
-  readonly replica: Pick<Replica<unknown>, 'leaderServer' | 'readBarrier'> & {
-    status(): { readonly commitIndex: number; readonly lastApplied: number };
-  };
-  /** True if the server starts without data under its original identity, so that its cluster is new too. */
-  readonly isBlank: boolean;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly reach: () => Reach;
-  /** Further warnings that depend on the replicated state. */
-  readonly warnings: () => readonly string[];
-}
-
-const POLL_MS = 200;
-const BARRIER_MS_MAX = 10_000;
-
 /**
- * Logs who can connect to a server. Whether clients must authenticate is part of the replicated state, so that is logged
- * only when the server has caught up with its cluster. Returns a function that cancels the wait.
+ * Logs who can connect to a server. Whether clients must authenticate is part of the replicated state, so call this only when
+ * the server has caught up with its cluster.
  */
-export function logReach({ replica, isBlank, clock, logger, reach, warnings }: StartingServer): () => void {
-  for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
-  let isCancelled = false;
-  const log = (): void => {
-    for (const warning of warnings()) logger.warn({}, warning);
-    logger.info({}, describeReach(reach()));
-    for (const warning of clientPortWarnings(reach())) logger.warn({}, warning);
-  };
-  const retry = (): void => void (timer = clock.setTimer(POLL_MS, check));
-  const check = (): void => {
-    if (replica.leaderServer() === null) return retry();
-    // A new cluster needs no read barrier, which would appear in its metrics as a request.
-    if (isBlank) {
-      const { commitIndex, lastApplied } = replica.status();
-      return commitIndex > 0 && lastApplied >= commitIndex ? log() : retry();
-    }
-    replica.readBarrier(clock.monotonicMs() + BARRIER_MS_MAX, ({ ok }) => {
-      if (!isCancelled) (ok ? log : retry)();
-    });
-  };
-  let timer = clock.setTimer(POLL_MS, check);
-  return () => {
-    isCancelled = true;
-    timer.cancel();
-  };
+export function logReach(logger: Logger, reach: Reach): void {
+  logger.info({}, describeReach(reach));
+  for (const warning of clientPortWarnings(reach)) logger.warn({}, warning);
 }
 
 /** One log line that states who can connect to each port, with which credentials, and with what access. */
