@@ -35,6 +35,10 @@ export function databaseOf(text: string, start = 0): number | null {
   return null;
 }
 
+/** The offset at which a key's name starts, given the result of `databaseOf`. A key outside the databases is its own name. */
+export const nameOffset = (database: number | null): number =>
+  database === null ? 0 : databasePrefix(database).length;
+
 /** The state of a key when WATCH was called. */
 export interface WatchedKey {
   /** The key in the store, with its database's prefix. */

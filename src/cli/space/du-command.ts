@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import type { ClusterDisks, KeyUsage, PrefixUsage, UsageName } from '../../api/http/usage.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
-import { encodeUtf8 } from '../../base/byte-strings.ts';
-import { lineText } from '../../base/escape.ts';
+import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { USAGE_DEFAULTS } from '../../server/space/requests.ts';
 import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
+import { keyText } from '../diagnosis/request-text.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
 import { tableOf } from '../terminal/table.ts';
@@ -74,8 +74,7 @@ function periodText(ms: number): string {
 
 function nameText({ key, keyBase64, database, name }: UsageName): string {
   const bytes = keyBase64 === undefined ? Buffer.from(key) : Buffer.from(keyBase64, 'base64');
-  const text = lineText(bytes.subarray(key.length - name.length));
-  return database === null ? text : `[db ${database}] ${text}`.trimEnd();
+  return keyText({ key: textOf(bytes.subarray(key.length - name.length)), database: database ?? undefined });
 }
 
 function keySections(usage: KeyUsage): string[] {

@@ -1,6 +1,6 @@
 /** Collects the load and the refused clients of all servers. */
 import type { NamedKey, Top } from '../../api/http/top.ts';
-import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
+import { databaseOf, nameOffset } from '../../api/redis/request.ts';
 import { askAll } from '../peers/admin-client.ts';
 import type { LoadQuestion } from '../service/activity/activity.ts';
 import { clientId } from '../service/activity/executed.ts';
@@ -25,7 +25,7 @@ export function answerTop({ activity, gate }: KvService, question: LoadQuestion)
 /** Splits a key of the store into a Redis database and the name there, if it has one. */
 export function namedKey(key: string): NamedKey {
   const database = databaseOf(key);
-  return database === null ? { key } : { key: key.slice(databasePrefix(database).length), database };
+  return database === null ? { key } : { key: key.slice(nameOffset(database)), database };
 }
 
 /** Keys have one character per byte. Those for which `isVisible` returns false are left out. */

@@ -1,5 +1,5 @@
 /** Sums sizes by prefix in bounded memory, however many prefixes there are. */
-import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
+import { databaseOf, nameOffset } from '../../api/redis/request.ts';
 import type { UsageCounts } from '../../api/http/usage.ts';
 
 /** When the table exceeds either limit, its lighter half is evicted. */
@@ -73,8 +73,7 @@ export class PrefixTable {
   add(key: string, counts: UsageCounts, weight: number, deservesRow: boolean): void {
     let row = this.root;
     row.add(counts, weight);
-    const database = databaseOf(key);
-    const nameAt = database === null ? 0 : databasePrefix(database).length;
+    const nameAt = nameOffset(databaseOf(key));
     if (nameAt > row.key.length) (row = this.#child(row, key, nameAt, 'database')).add(counts, weight);
     for (let level = 0; level < this.#depth; level++) {
       const end = levelEnd(key, row.key.length);

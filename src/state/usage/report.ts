@@ -1,6 +1,6 @@
 /** Selects the rows of a finished scan that are worth showing. */
 import type { KeyUsage, PrefixUsage, UsageCounts, UsageName } from '../../api/http/usage.ts';
-import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
+import { databaseOf, nameOffset } from '../../api/redis/request.ts';
 import { withoutSessionId } from '../../api/session-keys.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
 import type { UsageRow } from './prefix-table.ts';
@@ -103,7 +103,6 @@ function countsOf(row: UsageRow): UsageCounts {
 
 function nameOf(key: string): UsageName {
   const database = databaseOf(key);
-  const nameAt = database === null ? 0 : databasePrefix(database).length;
   const bytes = bytesOf(
     withoutSessionId(key.length > SHOWN_BYTES_MAX ? `${key.slice(0, SHOWN_BYTES_MAX)}...` : key),
   );
@@ -113,6 +112,6 @@ function nameOf(key: string): UsageName {
     key: text,
     ...(!isExact && { keyBase64: bytes.toString('base64') }),
     database,
-    name: text.slice(nameAt),
+    name: text.slice(nameOffset(database)),
   };
 }

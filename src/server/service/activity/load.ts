@@ -1,6 +1,6 @@
 /** Adds up the samples of one server, and the reports of several. */
 import type { ClientIdentity, ClientLoad, CommandLoad, Load } from '../../../api/http/top.ts';
-import { databaseOf, databasePrefix } from '../../../api/redis/request.ts';
+import { databaseOf, nameOffset } from '../../../api/redis/request.ts';
 import { clientId } from './executed.ts';
 
 export interface Sample {
@@ -58,9 +58,8 @@ class Rows<Name extends object> {
 
 /** The prefixes that end at the first separators of a key's name. */
 function prefixesOf(key: string): string[] {
-  const database = databaseOf(key);
   const prefixes: string[] = [];
-  let at = database === null ? 0 : databasePrefix(database).length;
+  let at = nameOffset(databaseOf(key));
   // A leading separator, as in etcd's keys, separates nothing.
   while (++at < key.length && prefixes.length < PREFIX_LEVELS)
     if (key[at] === ':' || key[at] === '/') prefixes.push(key.slice(0, at + 1));
