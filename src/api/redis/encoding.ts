@@ -2,6 +2,7 @@
  * The building blocks of Redis requests in the log and of collections in the store. Everything is text with one byte per character,
  * because V8 slices, joins and compares such strings faster than buffers.
  */
+import { bytesOf, textOf } from '../../base/byte-strings.ts';
 
 /** An integer from 0 to 2^53 − 1, seven bits per byte, lowest first. The high bit means that more follow. */
 export const encodeNumber = (value: number): string =>
@@ -13,7 +14,7 @@ export const encodeNumber = (value: number): string =>
 export const encodeText = (text: string): string => encodeNumber(text.length) + text;
 
 /** A slice keeps the whole of its string in memory, and this copy does not. */
-export const copyText = (text: string): string => Buffer.from(text, 'latin1').toString('latin1');
+export const copyText = (text: string): string => textOf(bytesOf(text));
 
 /** Below this length, a loop copies text faster than a call into Node.js does. */
 const LOOP_CHARS_MAX = 48;

@@ -14,7 +14,7 @@ import { listAt } from './lists.ts';
 import { membersOf, setAt } from './sets.ts';
 import type { Elements, SortPlan } from './sort-plan.ts';
 import { sortedSetAt } from './sorted-sets.ts';
-import { stringOrNull } from './strings.ts';
+import { collected, stringOrNull } from './strings.ts';
 
 export const sortCommands: readonly Command[] = [
   write('sort', -2, { ...KEY, find: destinationOf, destination: 1 }, (db, args) => sort(db, args, true)),
@@ -147,10 +147,7 @@ function sort(db: Database, args: Args, mayStore: boolean): Reply {
     });
   if (store === null) {
     const values: (string | null)[] = [];
-    visitValues((value) => {
-      db.work.collect(value?.length ?? 0);
-      values.push(value);
-    });
+    visitValues((value) => void values.push(collected(db, value)));
     return values;
   }
   const collection = db.newCollection('list');

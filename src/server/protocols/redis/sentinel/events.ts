@@ -15,9 +15,11 @@ interface Listener extends Recipient {
 
 type Audience = (client: Listener) => boolean;
 
+export const isIoredis = (libraryName: string): boolean => libraryName.startsWith('ioredis');
+
 /** Before version 5.8, ioredis does not send its name. It subscribes to just one channel of a Sentinel. */
 export const mayBeIoredis: Audience = ({ libraryName, topics }) =>
-  libraryName === '' ? topics?.[CHANNEL].size === 1 : libraryName.startsWith('ioredis');
+  libraryName === '' ? topics?.[CHANNEL].size === 1 : isIoredis(libraryName);
 
 const words = ({ host, port }: Endpoint): string => `${host} ${port}`;
 

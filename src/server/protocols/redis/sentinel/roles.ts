@@ -6,6 +6,7 @@ import type { Reply } from '../../../../api/redis/reply.ts';
 import type { Fields, RedisServer } from '../cluster-view.ts';
 import type { RedisClient } from '../redis-client.ts';
 import { nameOf, reachable } from './addresses.ts';
+import { isIoredis } from './events.ts';
 import { masterOf } from './monitor.ts';
 
 export const REPLICA_PRIORITY = 100;
@@ -84,7 +85,7 @@ function roleInfo(client: RedisClient): Fields {
   if (master.id === cluster.own().id) return { role: 'master' };
   // ioredis compares the role in its first INFO with the one that it wants, which could be either here. It accepts a reply without one.
   if (cluster.mode === 'combined')
-    return client.libraryName.startsWith('ioredis') && !client.hasReadInfo ? {} : { role: 'master' };
+    return isIoredis(client.libraryName) && !client.hasReadInfo ? {} : { role: 'master' };
   const { host, port } = reachable(client, master.data);
   const { appliedIndex } = cluster.progress();
   return {
