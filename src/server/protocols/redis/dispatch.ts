@@ -143,7 +143,7 @@ function planCommand(client: RedisClient, args: Args): Step {
     return reject(client, args, NO_LOGIN);
   }
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
-  const denial = own !== null || transaction !== null ? denialOf(client, command.name) : null;
+  const denial = own !== null || transaction !== null ? refuseIfDenied(client, command.name) : null;
   if (denial !== null) return reject(client, args, denial);
   if (client.isSubscribed && client.resp === 2 && own?.whileSubscribed !== true) {
     const allowed =
@@ -166,7 +166,7 @@ function planCommand(client: RedisClient, args: Args): Step {
 }
 
 /** Audits a command that a role of the client's user denies, and returns its error. Returns null for any other command. */
-function denialOf(client: RedisClient, name: string): RedisError | null {
+function refuseIfDenied(client: RedisClient, name: string): RedisError | null {
   const { principal, setup } = client;
   if (principal.enforcedPermissions?.denies(name) !== true) return null;
   setup.service.gate.auditor?.recordDeniedCommand(principal, name);
@@ -365,7 +365,7 @@ function merge(
           continueFrom(index + 1);
         };
         // The roles may have changed since the command was queued, or the block may have logged in as another user.
-        const answer = denialOf(client, command.name) ?? command.run(client, args);
+        const answer = refuseIfDenied(client, command.name) ?? command.run(client, args);
         return typeof answer === 'function' ? answer(next) : next(answer);
       }
       const reply = replies.slice(at, (at = replyEnd(replies, at)));
