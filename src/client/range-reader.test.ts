@@ -7,6 +7,17 @@ import { RELEASE } from '../common/releases.ts';
 import { RangeReader } from './range-reader.ts';
 import { untraced } from './spans.ts';
 
+/** Advances the cluster's virtual time until `read` has finished. */
+async function whileRunning(cluster: FakeCluster, read: () => Promise<void>): Promise<void> {
+  let isOver = false;
+  const reading = read().finally(() => (isOver = true));
+  while (!isOver) {
+    cluster.scheduler.runFor(10);
+    await setImmediate();
+  }
+  await reading;
+}
+
 test('a range continues past empty pages', async () => {
   const cluster = new FakeCluster(1);
   const core = cluster.connected();
@@ -27,15 +38,9 @@ test('a range continues past empty pages', async () => {
     const parts = { core, clock: cluster.process.clock, traced: untraced };
     const range = new RangeReader(parts, { ...query, timeoutMs: 1_000, signal: undefined }, (entry) => entry);
     const keys: string[] = [];
-    let isOver = false;
-    const reading = (async () => {
+    await whileRunning(cluster, async () => {
       for await (const { key } of range) keys.push(key);
-    })().finally(() => (isOver = true));
-    while (!isOver) {
-      cluster.scheduler.runFor(10);
-      await setImmediate();
-    }
-    await reading;
+    });
     assert.deepEqual(keys, reverse ? ['y'] : ['y', 'z']);
   }
 });
@@ -57,19 +62,13 @@ test('a range at a past version resumes on another server when its server crashe
     const options = { ...query, past: { version }, timeoutMs: 60_000, signal: undefined };
     const range = new RangeReader(parts, options, (entry) => entry);
     const read: string[] = [];
-    let isOver = false;
-    const reading = (async () => {
+    await whileRunning(cluster, async () => {
       for await (const entry of range) {
         assert.equal(entry.value.length, value.length);
         read.push(entry.key);
         if (read.length === 3) cluster.servers.find(({ pipes }) => pipes.size > 0)?.crash();
       }
-    })().finally(() => (isOver = true));
-    while (!isOver) {
-      cluster.scheduler.runFor(10);
-      await setImmediate();
-    }
-    await reading;
+    });
     assert.deepEqual(read, reverse ? keys.toReversed() : keys);
     for (const server of cluster.servers) server.isUp = true;
   }
@@ -90,20 +89,14 @@ test('the TTLs of a range at a past version count from its first page, however o
   const parts = { core, clock: cluster.process.clock, traced: untraced };
   const options = { ...query, past: { version }, timeoutMs: 60_000, signal: undefined };
   const ttls: number[] = [];
-  let isOver = false;
-  const reading = (async () => {
+  await whileRunning(cluster, async () => {
     for await (const { ttlMs } of new RangeReader(parts, options, (entry) => entry)) {
       if (ttls.push(ttlMs) % 8 !== 2) continue;
       cluster.scheduler.runFor(5_000);
       for (const server of cluster.servers) server.isUp = true;
       cluster.servers.find(({ pipes }) => pipes.size > 0)?.crash();
     }
-  })().finally(() => (isOver = true));
-  while (!isOver) {
-    cluster.scheduler.runFor(10);
-    await setImmediate();
-  }
-  await reading;
+  });
   assert.deepEqual(ttls.splice(20), [1, 0]);
   // The reader gets a page up to one step of the scheduler after it has arrived.
   for (const ttlMs of ttls) assert.ok(Math.abs(ttlMs - ttls[0]!) <= 10, ttls.join());

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
+import { socketPair } from '#test/support/socket-pair.js';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { StreamHandler } from './client-port.ts';
 import { Http1Server } from './http1/http1-server.ts';
@@ -74,15 +75,7 @@ async function connected(
   t: TestContext,
   http1: Http1Server | null = null,
 ): Promise<{ client: Socket; stream: SocketStream }> {
-  const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
-  const [socket] = (await once(server, 'connection')) as [Socket];
-  t.after(() => {
-    client.destroy();
-    socket.destroy();
-    server.close();
-  });
+  const { client, socket } = await socketPair(t, createServer({ allowHalfOpen: true }));
   return { client, stream: new SocketStream(socket, nodeClock, http1) };
 }
 
