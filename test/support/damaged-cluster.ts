@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { connect, type Client } from 'kvraft/client';
+import type { Client } from 'kvraft/client';
 import { openClusterKeys } from '#dist/server/security/cluster-secret.js';
 import { readConfig } from '#dist/server/config/config.js';
 import type { IntegrityStatus } from '#dist/server/status/status.js';
@@ -12,9 +12,7 @@ import { kvraftIn, type CommandResult } from './command.ts';
 import { flipBit, offsetsOf } from './damage.ts';
 import { PrimaryBackupCluster } from './primary-backup.ts';
 import { ProcessCluster, until } from './processes.ts';
-
-const ADMIN = { user: 'ada', password: 'the password of ada' };
-const TIMEOUT_MS = 60_000;
+import { asAdmin, connectWithTls, enableAuthentication } from './secure-cluster.ts';
 
 /** Values that can be found in LMDB's file, in a value file and in a history file. */
 export const SMALL = '<small value>';
@@ -49,10 +47,8 @@ export class DamagedCluster {
   async start(): Promise<void> {
     await (this.#views ?? this.servers).startAll();
     await this.whole();
-    await using anonymous = await this.connect(this.servers.ids, {});
-    await anonymous.access.setUser(ADMIN.user, { roles: ['admin'], password: ADMIN.password });
+    await enableAuthentication((login) => this.connect(this.servers.ids, login));
     await using db = await this.connect();
-    await db.access.enable();
     ({ version: this.oldVersion } = await db.put('small', OLD));
     await db.put('small', SMALL);
     await db.put('large', LARGE);
@@ -60,15 +56,12 @@ export class DamagedCluster {
     await db.put('padding', Buffer.alloc(300_000));
   }
 
-  connect(ids = this.servers.ids, login: object = ADMIN): Promise<Client> {
-    const servers = ids.map((id) => `127.0.0.1:${this.servers.address(id).ClientPort}`);
-    const timeouts = { timeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS };
-    return connect({ servers, learnServers: false, tls: { ca: this.#ca }, ...timeouts, ...login });
+  connect(ids = this.servers.ids, login?: object): Promise<Client> {
+    return connectWithTls(this.servers, ids, this.#ca, login);
   }
 
   command(...args: string[]): Promise<CommandResult> {
-    const env = { KVRAFT_USER: ADMIN.user, KVRAFT_PASSWORD: ADMIN.password };
-    return kvraftIn({ env }, ...args, '--config', this.servers.configFile);
+    return kvraftIn({ env: asAdmin }, ...args, '--config', this.servers.configFile);
   }
 
   path(id: number, ...names: string[]): string {

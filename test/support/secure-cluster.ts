@@ -16,6 +16,26 @@ const TIMEOUT_MS = 60_000;
 /** The variables with which a command logs in as the administrator. */
 export const asAdmin = { KVRAFT_USER: ADMIN.user, KVRAFT_PASSWORD: ADMIN.password };
 
+/** Connects to these servers only, by default as the administrator. */
+export function connectWithTls(
+  cluster: ProcessCluster,
+  ids: readonly number[],
+  ca: string,
+  login: object = ADMIN,
+): Promise<Client> {
+  const servers = ids.map((id) => `127.0.0.1:${cluster.address(id).ClientPort}`);
+  const timeouts = { timeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS };
+  return connect({ servers, learnServers: false, tls: { ca }, ...timeouts, ...login });
+}
+
+/** Creates the administrator, and then requires all clients to authenticate. */
+export async function enableAuthentication(connectAs: (login: object) => Promise<Client>): Promise<void> {
+  await using anonymous = await connectAs({});
+  await anonymous.access.setUser(ADMIN.user, { roles: ['admin'], password: ADMIN.password });
+  await using admin = await connectAs(ADMIN);
+  await admin.access.enable();
+}
+
 /** Three server processes with TLS, a cluster secret and authentication. */
 export class SecureCluster {
   readonly servers: ProcessCluster;
@@ -63,17 +83,12 @@ export class SecureCluster {
       const all = await Promise.all(servers.ids.map((id) => servers.status(id)));
       return all.every((status) => status?.upgrade === '');
     });
-    await using anonymous = await this.connect(0, {});
-    await anonymous.access.setUser(ADMIN.user, { roles: ['admin'], password: ADMIN.password });
-    await using admin = await this.connect(0);
-    await admin.access.enable();
+    await enableAuthentication((login) => this.connect(0, login));
   }
 
   /** Connects to one server only, by default as the administrator. */
-  connect(id: number, login: object = ADMIN): Promise<Client> {
-    const servers = `127.0.0.1:${this.servers.address(id).ClientPort}`;
-    const timeouts = { timeout: TIMEOUT_MS, connectTimeout: TIMEOUT_MS };
-    return connect({ servers, learnServers: false, tls: { ca: this.#ca }, ...timeouts, ...login });
+  connect(id: number, login?: object): Promise<Client> {
+    return connectWithTls(this.servers, [id], this.#ca, login);
   }
 
   /** Deletes data directories, such as `server-1`. */
