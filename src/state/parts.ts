@@ -17,6 +17,7 @@ import { Migration } from './legacy/migration.ts';
 import { MetadataEntry } from './metadata.ts';
 import type { KvOptions } from './options.ts';
 import { Quotas } from './keys/quotas.ts';
+import { BatchCache } from './redis/batch-cache.ts';
 import { RedisExecutor } from './redis/executor.ts';
 import { LiveImport } from './redis/live-import.ts';
 import { RedisState } from './redis/state.ts';
@@ -86,10 +87,11 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);
   const expiryMigration = new ExpiryMigration(storage, hash, keys);
   const state = { ...base, keys, past, known, removal, atomicRemoval, expiryMigration };
+  const cache = new BatchCache(redis.pages);
   const txn: Txn = new Txn({
     ...state,
     runRedis: (request) => redisExecutor.run(request),
-    finishRedis: () => redisExecutor.finish(),
+    redisScope: cache,
   });
   const liveImport = new LiveImport(state);
   const redisExecutor = new RedisExecutor({
@@ -102,6 +104,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     access,
     settings,
     state: redis,
+    cache,
     pastAt: (version) => new PastCollections(past, version),
     release: host.release,
   });

@@ -179,7 +179,7 @@ export class PageStore {
     return this.#storage.get(key);
   }
 
-  /** Commits a copy of a node, or removes the page if `node` is null. Call `endBatch` before the batch ends. */
+  /** Commits a copy of a node, or removes the page if `node` is null. */
   write(id: number, page: number, node: Node | null): void {
     // Only a damaged tree has the page numbers of strings. The history keeps those pages, so they must be stored at a fixed time.
     if (node === null || page >= FIRST_STRING_PAGE)
@@ -206,7 +206,7 @@ export class PageStore {
     this.#list(detachedKey(id, page), Uint8Array.of(height));
   }
 
-  /** Stores the pages that exceed the cache. Nodes that were loaded before this call must not be used after it. */
+  /** Stores the pages that exceed the cache. This invalidates all loaded nodes, so only their owner, `BatchCache`, calls it. */
   endBatch(): void {
     if (this.#due.length > 0) for (const [id, page] of this.#due.splice(0)) this.#flushPage(id, page);
     this.#writeDownTo(this.#isCaching ? Math.min(this.#unwrittenBytesMax, this.#savingBytesMax) : 0);

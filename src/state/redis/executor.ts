@@ -27,13 +27,13 @@ import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts'
 import type { Settings } from '../settings.ts';
 import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
+import type { BatchCache } from './batch-cache.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
 import { Database, type Context, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { isImportCommand } from '../../api/redis/import.ts';
-import { KnownSlots } from './known-slots.ts';
 import type { LiveImport } from './live-import.ts';
 import { scriptCount } from './lua/script-store.ts';
 import {
@@ -79,6 +79,7 @@ interface ExecutorParts {
   readonly keys: KeySpace;
   readonly leases: Leases;
   readonly state: RedisState;
+  readonly cache: BatchCache;
   readonly liveImport: LiveImport;
   readonly clock: ClusterClock;
   readonly access: AccessView;
@@ -103,14 +104,9 @@ export interface RedisAnswer {
 
 export class RedisExecutor {
   readonly #parts: ExecutorParts;
-  /**
-   * The keys that consecutive requests of a batch have used, with their decoded collections. Nothing else writes between those
-   * requests, so this is never stale.
-   */
-  #known = new KnownSlots<Slot>();
   /** Each lookup in the storage lets the replica send a heartbeat that is due. */
   readonly #pulse = (): void => void this.#parts.storage.get(namespaces.redis);
-  /** Counts the work of each request in the log. The collections in `#known` refer to it. */
+  /** Counts the work of each request in the log. The collections in the `BatchCache` refer to it. */
   #work: Work;
   /** The cluster version that `#work` counts for. */
   #workRelease: number;
@@ -147,7 +143,7 @@ export class RedisExecutor {
    * - `quota-exceeded`, `no-space` or `deferred`, without a reply: nothing was changed.
    */
   run(request: RedisRequest): OpResult {
-    const { txn, keys, state, clock, access, liveImport } = this.#parts;
+    const { txn, keys, state, cache, clock, access, liveImport } = this.#parts;
     if (request.tag !== undefined && state.observer !== null)
       return state.observer.executing(request.tag, () => this.run({ ...request, tag: undefined }));
     const work = this.#work;
@@ -165,7 +161,7 @@ export class RedisExecutor {
     const direct = hasShortcuts && !liveImport.isActive ? this.#runAsPut(request, permissions) : null;
     if (direct !== null) return direct;
     // The start and the end of an import change keys without their slots.
-    if (!hasShortcuts || isImport(request, this.#workRelease)) this.finish();
+    const known = cache.begin(!hasShortcuts || isImport(request, this.#workRelease));
     work.workingSet.canSpill = true;
     const context: Context = {
       state,
@@ -185,7 +181,7 @@ export class RedisExecutor {
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
       sharedKeysOf: this.#sharedKeysOf,
     };
-    const db = new Database(context, request.database, request.resp, this.#known);
+    const db = new Database(context, request.database, request.resp, known);
     const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
     const reply = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abortLogged);
     this.spentMs += work.end();
@@ -203,8 +199,6 @@ export class RedisExecutor {
       ? this.#commit(isAborted ? null : db, success)
       : failed('deferred');
     work.workingSet.end();
-    // The slots must match the store.
-    if (isAborted || result !== success || db.flushed.length > 0) this.finish();
     const blocked = isAborted ? null : blockedOf(db, request);
     if (db.accesses !== null && result.status !== 'deferred') result = { ...result, accesses: db.accesses };
     const { exceeded } = db;
@@ -214,12 +208,6 @@ export class RedisExecutor {
 
   readonly #allowsWrites = (db: Database): boolean =>
     !this.#parts.txn.alarms.isCorrupt && this.#parts.liveImport.allowsWrites(db);
-
-  /** Must follow the last of consecutive calls of `run`, before anything else uses the state. */
-  finish(): void {
-    this.#parts.state.pages.endBatch();
-    this.#known = new KnownSlots();
-  }
 
   /**
    * Answers a request whose commands are all read-only, at a log time that a read barrier has confirmed. With `stopsIfLong`, a
@@ -364,7 +352,7 @@ export class RedisExecutor {
       work.charge(costOfPlainSet(args));
       work.end();
     } else if (!txn.beginSingle(key, true)) return failed('deferred');
-    this.#known.delete(database, name);
+    this.#parts.cache.invalidate(database, name);
     put(txn, key, { value: new Writer().chars(text).written(), flags: 0, ttlMs });
     return txn.commit(DONE);
   }
@@ -377,7 +365,7 @@ export class RedisExecutor {
 
   /** Writes each changed key once, and then the pages, which nothing refers to before that. */
   #commit(db: Database | null, success: OpResult): OpResult {
-    const { txn, state, clock } = this.#parts;
+    const { txn, state, cache, clock } = this.#parts;
     const changed = db?.slots.filter(needsWrite) ?? [];
     const flushed = db?.flushed ?? [];
     txn.begin('steps', [], changed.length + flushed.length > 1);
@@ -400,7 +388,7 @@ export class RedisExecutor {
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
     const { discardedCount } = state.pages;
-    for (const { type, value } of changed) if (type !== null && typeof value === 'object') value.writePages();
+    cache.commit(changed, flushed.length > 0);
     if (state.pages.discardedCount > discardedCount) this.#parts.keys.hasNewDeadlines = true;
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
     for (const action of db.afterCommit) action();

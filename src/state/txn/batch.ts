@@ -54,12 +54,16 @@ function runPlain(
 ): OpResult[] {
   const { ops } = batch;
   let last = DONE;
-  return ops.map((op, at) => {
-    last = last.status === 'deferred' || gate?.(op, batch) === false ? DEFERRED : runAlone(txn, op);
-    if (op.op === 'redis' && ops[at + 1]?.op !== 'redis') txn.finishRedis();
+  const apply = (op: Op): OpResult =>
+    last.status === 'deferred' || gate?.(op, batch) === false ? DEFERRED : runAlone(txn, op);
+  const results = new Array<OpResult>(ops.length);
+  for (let at = 0; at < ops.length; at++) {
+    const op = ops[at] as Op;
+    last = op.op === 'redis' ? txn.redisScope.run(apply, op, ops[at + 1]) : apply(op);
+    results[at] = last;
     timer?.lap();
-    return last;
-  });
+  }
+  return results;
 }
 
 function runAlone(txn: Txn, op: Op): OpResult {

@@ -13,7 +13,7 @@ import type { Alarms } from '../alarms.ts';
 import type { Allowance, AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Leases } from '../leases/leases.ts';
-import type { BatchCommand, KeyOp } from '../../api/ops.ts';
+import type { BatchCommand, KeyOp, Op } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
 import { addedBytes, type QuotaRule, type Quotas, type RecordChange } from '../keys/quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
@@ -49,7 +49,13 @@ interface TxnState {
   readonly settings: Settings;
   /** Passed in, so that the client, which imports the table of operations, does not load the Redis commands. */
   readonly runRedis: (request: RedisRequest) => OpResult;
-  readonly finishRedis: () => void;
+  readonly redisScope: RedisScope;
+}
+
+/** Limits the lifetime of what Redis requests cache. `runRedis` is allowed only inside `run`. */
+export interface RedisScope {
+  /** Returns `apply(op)`, and then releases the cached keys and pages unless the batch's next operation can use them. */
+  run(apply: (op: Op) => OpResult, op: Op, next: Op | undefined): OpResult;
 }
 
 /**
@@ -291,9 +297,8 @@ export class Txn {
     return this.#state.runRedis(request);
   }
 
-  /** Must follow the last of consecutive Redis requests. */
-  finishRedis(): void {
-    this.#state.finishRedis();
+  get redisScope(): RedisScope {
+    return this.#state.redisScope;
   }
 
   /**
