@@ -1,9 +1,8 @@
-/** The one key that an export keeps in Redis, and the count with which it notices other writers. */
-import type { Commands, RedisReply } from '../../../api/collections/commands.ts';
-import { commands } from '../../../state/redis/table.ts';
-import type { RedisInfo } from '../redis-info.ts';
+/** The one key that an export keeps in Redis. */
+import type { RedisReply } from '../../../api/collections/commands.ts';
+import type { WriteCount } from '../write-count.ts';
 
-/** In the lowest exported database. Its value is a `ExportCheckpoint` in JSON. */
+/** In the lowest exported database. Its value is an `ExportCheckpoint` in JSON. */
 export const CHECKPOINT_KEY = 'kvraft:export';
 
 /** A state of kvraft. */
@@ -13,12 +12,6 @@ export interface ClusterPosition {
   readonly version: number;
   /** When the state was current. */
   readonly time: string;
-}
-
-/** The number of write commands that one Redis process has run, including those in scripts. */
-export interface WriteCount {
-  readonly runId: string;
-  readonly writes: number;
 }
 
 export interface ExportCheckpoint extends ClusterPosition, WriteCount {
@@ -43,29 +36,3 @@ export function parseExportCheckpoint(reply: RedisReply | undefined): ExportChec
     return null;
   }
 }
-
-/** Redis 6.2 does not count subcommands separately. */
-const containerOf = (name: string): string => name.split('|', 1)[0] as string;
-
-const WRITES: ReadonlySet<string> = new Set([
-  ...commands.filter(({ access }) => access === 'write').map(({ name }) => containerOf(name).toUpperCase()),
-  'SWAPDB',
-]);
-
-/** The names must be in upper case. */
-export const writesIn = (sent: Commands): number =>
-  sent.reduce((sum, [name = '']) => sum + Number(WRITES.has(name)), 0);
-
-/** Needs the sections `server` and `commandstats`. */
-export function writeCountOf(fields: RedisInfo['fields']): WriteCount {
-  let writes = 0;
-  for (const [field, value] of fields) {
-    const name = /^cmdstat_(.*)/.exec(field)?.[1];
-    if (name !== undefined && WRITES.has(containerOf(name).toUpperCase()))
-      writes += Number(/^calls=(\d+)/.exec(value)?.[1] ?? 0);
-  }
-  return { runId: fields.get('run_id') ?? '', writes };
-}
-
-export const hasWritesSince = (earlier: WriteCount, now: WriteCount): boolean =>
-  now.writes > (now.runId === earlier.runId ? earlier.writes : 0);

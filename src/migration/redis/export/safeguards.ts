@@ -1,18 +1,18 @@
 /** The checks that run before an export changes Redis. They catch the mistakes that would destroy its data. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { textOf } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../common/errors.ts';
-import { timerDelay } from '../../../base/node-clock.ts';
 import { LOAD_PREFIX } from '../../../api/export/own-keys.ts';
+import { textOf } from '../../../base/byte-strings.ts';
+import { counted } from '../../../base/counted.ts';
+import { timerDelay } from '../../../base/node-clock.ts';
 import type { Client } from '../../../client/index.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { recordValue } from '../../../state/keys/records.ts';
 import { prefixRange } from '../../../state/namespaces.ts';
-import { counted } from '../../../base/counted.ts';
 import { importStatus } from '../import-target.ts';
 import { sideOf, type Side } from '../key-reader.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
 import { keyCount, readInfo, refuseUnlessStandalone, type RedisInfo } from '../redis-info.ts';
-import { hasWritesSince, type WriteCount } from './checkpoint.ts';
+import { hasWritesSince, type WriteCount } from '../write-count.ts';
 import { Refusal, replacedCluster } from './failures.ts';
 import { sendTo } from './full-copy.ts';
 import type { Mirror } from './mirror.ts';

@@ -14,16 +14,14 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { RedisConnection } from '../redis-connection.ts';
 import { readInfo, type RedisInfo } from '../redis-info.ts';
 import { isOutOfMemory } from '../transient.ts';
+import { writeCountOf, writesIn, type WriteCount } from '../write-count.ts';
 import { canExpire, type ChangeTracker } from './changes/change-tracker.ts';
 import { basesOf, effectsOf, type Bases } from './changes/effects.ts';
 import {
   CHECKPOINT_KEY,
   parseExportCheckpoint,
-  writeCountOf,
-  writesIn,
   type ExportCheckpoint,
   type ClusterPosition,
-  type WriteCount,
 } from './checkpoint.ts';
 import { ComparisonNeeded, isTargetFull, Refusal, TargetFailure } from './failures.ts';
 import { commandForRedis6 } from './redis-6.ts';

@@ -1,13 +1,13 @@
 /** Follows a Redis that forbids replication, by comparing all keys again and again. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError } from '../../../common/errors.ts';
 import { counted } from '../../../base/counted.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { KeyNames } from '../../key-names.ts';
-import { writeCountOf } from '../export/checkpoint.ts';
 import { sideOf } from '../key-reader.ts';
 import { copyPass, findOthers } from '../one-pass.ts';
 import { RedisCopy, storeKey } from '../redis-copy.ts';
 import { readInfo } from '../redis-info.ts';
+import { writeCountOf } from '../write-count.ts';
 import { incompleteAt, positionOf, requireHistory } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
 import { awaitMaster, isReplica } from './master.ts';
