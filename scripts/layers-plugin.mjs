@@ -5,6 +5,7 @@ import { dirname, relative, resolve, sep } from 'node:path';
 const replication = (...names) => names.map((name) => `replication/${name}`);
 const server = (...names) => names.map((name) => `server/${name}`);
 const verification = (...names) => names.map((name) => `verification/${name}`);
+const migrating = ['common/tls', 'api', 'client', 'state', 'backup', 'migration'];
 const serving = server('service', 'listeners', 'protocols');
 
 /**
@@ -42,6 +43,19 @@ const uses = {
     'server',
     ...replication('raft', 'wal', 'store', 'net', 'replica'),
   ],
+  backup: ['api', 'client', 'state', '(replication/store)', 'replication/wal/node-vfs.ts', 'backup/archive'],
+  'backup/archive': [
+    ...['api', 'client', 'state', 'backup', '(replication/raft)'],
+    ...replication('store', 'replica'),
+  ],
+  migration: ['api', 'state', 'backup'],
+  'migration/etcd': [...migrating, 'server/protocols/etcd/'],
+  'migration/rdb': migrating,
+  'migration/redis': [...migrating, 'migration/rdb', 'server/protocols/redis/dispatch.ts'],
+  'migration/redis/export': [
+    ...[...migrating, 'migration/redis', 'backup/archive'],
+    ...['(replication/raft)', '(replication/store)', 'replication/replica/log-export.ts'],
+  ],
   'verification/invariants': replication('raft', 'primary-backup'),
   'verification/linearizability': [],
   'verification/generators': ['api', 'state'],
@@ -67,6 +81,10 @@ const SERVER_ORDER = [
 
 /** Raft internals. Primary/backup shares only the log and its replication. */
 const RAFT_INTERNALS = /^replication\/raft\/(step[\w-]*|raw-node|raft|election|index)\.ts$/;
+
+/** The parts of a running state machine. Backups and migrations use `KvStateMachine`, its change feed and the stored formats. */
+const MACHINE_PARTS =
+  /^state\/(parts\.ts|keys\/key-space\.ts|pages\/page-cache\.ts|values\/value-storage\.ts|(txn|leases|sessions|history)\/)/;
 
 /** The storage layers that all protocols share. Redis is built on top of them. */
 const BELOW_REDIS = /^state\/(txn|keys|history|pages|values)\//;
@@ -106,6 +124,8 @@ function refusal(importer, target, isType) {
   if (from === undefined || to === 'base' || to === 'common') return undefined;
   if (from === 'replication/primary-backup' && RAFT_INTERNALS.test(target))
     return 'primary/backup shares only the log and its replication with Raft';
+  if (/^(backup|migration)\//.test(importer) && MACHINE_PARTS.test(target))
+    return 'backups and migrations use the state machine only through its public methods';
   if (BELOW_REDIS.test(importer) && target.startsWith('state/redis/') && !isType)
     return 'the shared storage layers import only the types of Redis';
   if (codecsOf(importer) !== undefined && target.startsWith('server/') && codecsOf(target) === undefined)
@@ -114,7 +134,7 @@ function refusal(importer, target, isType) {
   if (open?.some((name) => target === `${to}/${name}.ts`) === false)
     return 'protocols and listeners reach the store only through server/service/kv-service.ts';
   const allows = (name) =>
-    name.endsWith('/') ? target.startsWith(name) : name === to || (isType && name === `(${to})`);
+    /(\/|\.ts)$/.test(name) ? target.startsWith(name) : name === to || (isType && name === `(${to})`);
   return from === to || uses[from].some(allows)
     ? undefined
     : `imports go one way, and ${from} cannot use this`;
@@ -133,7 +153,13 @@ const direction = {
       if (reason !== undefined)
         context.report({ node, message: `${reason} (see scripts/layers-plugin.mjs)` });
     };
+    const checkProperty = (node) => {
+      if ((node.name ?? node.value) === 'internals')
+        context.report({ node, message: 'only tests use the internals of the state machine' });
+    };
     return {
+      MemberExpression: ({ property }) => checkProperty(property),
+      'ObjectPattern > Property': ({ key }) => checkProperty(key),
       ImportDeclaration: check,
       ImportExpression: check,
       ExportNamedDeclaration: check,

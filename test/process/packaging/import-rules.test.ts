@@ -87,6 +87,23 @@ test('imports inside the server go one way, and it has no loose files', async (t
   assert.deepEqual(found.toSorted(), ['new', 'sideways', 'up'], stderr);
 });
 
+for (const file of ['backup/archive/new.ts', 'migration/redis/new.ts'])
+  test(`the linter keeps ${dirname(file)} away from the command line and the internals of the state machine`, async (t) => {
+    const wrong = [
+      "import type { A } from '../../cli/main.ts';",
+      "import type { B } from '../../state/parts.ts';",
+      "import type { C } from '../../server/service/service.ts';",
+      'machine.internals.storage.save();',
+      'const { internals } = machine;',
+    ];
+    const lines = [...wrong, "import type { D } from '../../state/change-feed.ts';", 'machine.save();'];
+    const { stdout, stderr } = await lint(t, { [file]: lines });
+    const found = [...stdout.matchAll(/\.ts:(\d+):.*layers\(direction\)/g)].map(
+      ([, line]) => lines[Number(line) - 1],
+    );
+    assert.deepEqual(found.toSorted(), wrong.toSorted(), stderr);
+  });
+
 test('the linter keeps inexact arithmetic out of the state machine', async (t) => {
   const inexact = [
     'Math.sin(x);',
