@@ -4,12 +4,19 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { CHECKOUT } from './behavior/file.ts';
 
-const RELEASE = String.raw`release(?:\(\))?`;
+const RELEASE = String.raw`release(?:\(\)|\.current| \?\? \d+\))?`;
 const OPERATOR = String.raw`\s*(?:[<>]=?|[=!]==)\s*`;
 const COMPARISON = new RegExp(String.raw`${RELEASE}${OPERATOR}\d|\b\d+${OPERATOR}[\w.#]*${RELEASE}\b`, 'i');
 
 test('the search for numeric release comparisons finds their usual forms', () => {
-  for (const line of ['release < 2', 'this.#release() >= 3', 'clusterRelease === 1', '3 <= store.release'])
+  for (const line of [
+    'release < 2',
+    'this.#release() >= 3',
+    'clusterRelease === 1',
+    '3 <= store.release',
+    'this.#release.current < 2',
+    '(status.release ?? 1) > 1',
+  ])
     assert.match(line, COMPARISON);
   assert.doesNotMatch('row.release <= release', COMPARISON);
 });
