@@ -32,7 +32,10 @@ export const finalReleases: readonly Released[] = [
   { release: 4, commit: RELEASE_4 },
 ];
 
-/** The releases that a cluster can upgrade from. This build's own release is left out, even if it is final. */
+/** The newest final release. Until the next one is started, it has the same cluster version as this build. */
+export const newestRelease = finalReleases.at(-1)!;
+
+/** The releases with a lower cluster version than this build's, from which an upgrade has to be finished. */
 export const earlierReleases = finalReleases.filter(({ release }) => release < RELEASE);
 
 const run = promisify(execFile);

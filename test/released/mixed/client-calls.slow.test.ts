@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { kvraftDriver } from '#dist/client/adapters/unstorage.js';
 import { connect } from '#dist/client/index.js';
 import { ProcessCluster, until } from '../../support/processes.ts';
-import { releasedBuild, earlierReleases, whyNotBuildable } from '../../support/released.ts';
+import { releasedBuild, finalReleases, whyNotBuildable } from '../../support/released.ts';
 
-for (const { release, commit } of earlierReleases) {
+for (const { release, commit } of finalReleases) {
   test(
     `the client's newer calls work with a server of release ${release}`,
     { skip: whyNotBuildable(commit) },

@@ -5,12 +5,12 @@ import { connect } from '#dist/client/index.js';
 import type { HoldingPage } from '#dist/server/cluster/holders.js';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
-import { releasedBuild, earlierReleases, whyNotBuildable } from '../../support/released.ts';
+import { releasedBuild, finalReleases, whyNotBuildable } from '../../support/released.ts';
 
 const OLD = 0;
 const NEW = 1;
 
-for (const { release, commit } of earlierReleases) {
+for (const { release, commit } of finalReleases) {
   const skip = whyNotBuildable(commit);
   test(`named clients work in a cluster with a server of release ${release}`, { skip }, async () => {
     const ports = await freePorts(2);

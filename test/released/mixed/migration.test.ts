@@ -8,12 +8,12 @@ import { connect, type Client } from '#dist/client/index.js';
 import { checkFilled, fill } from './filled-keys.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 import { kvraft } from '../../support/command.ts';
-import { full } from '../../support/full.ts';
+import { soak } from '../../support/full.ts';
 import { until } from '../../support/processes.ts';
 import { RELEASE_1, releasedBuild, whyNotBuildable } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
 
-const skip = full ? whyNotBuildable(RELEASE_1) : 'only in the full tests';
+const skip = soak ? whyNotBuildable(RELEASE_1) : 'only in the soak';
 const today = root;
 const KEYS = Number(process.env['KVRAFT_TEST_KEYS'] ?? 200_000);
 const KILLS = 20;

@@ -32,6 +32,8 @@ interface Step {
   readonly play: (stage: Stage) => Promise<void>;
   /** Whether the cluster is unavailable during part of the step. */
   readonly isOutage?: true;
+  /** Limits the step to upgrades from some releases. */
+  readonly appliesTo?: (release: number) => boolean;
 }
 
 interface Plan {
@@ -45,11 +47,19 @@ const change = (id: number, to: 'today' | 'released'): Step => ({
   play: ({ cluster, released }) => cluster.change(id, to === 'today' ? today : released),
 });
 
+const raisesClusterVersion = (release: number): boolean => release < RELEASE;
+const keepsClusterVersion = (release: number): boolean => release === RELEASE;
+
 const start: Step = { name: 'the released version', play: assertNotFinished };
 
 const lastSteps: readonly Step[] = [
   { name: 'the upgrade is finished', play: finish },
-  { name: 'server 1 can no longer be rolled back', play: (stage) => refuse(stage, 1) },
+  {
+    name: 'server 1 can no longer be rolled back',
+    play: (stage) => refuse(stage, 1),
+    appliesTo: raisesClusterVersion,
+  },
+  { ...change(1, 'released'), name: 'server 1 can still be rolled back', appliesTo: keepsClusterVersion },
 ];
 
 /** Upgrades all servers, rolls all of them back, and upgrades them again. */
@@ -78,7 +88,7 @@ export const shortPlan: Plan = {
   steps: [
     start,
     change(0, 'today'),
-    { name: 'the upgrade cannot be finished yet', play: finishTooEarly },
+    { name: 'the upgrade cannot be finished yet', play: finishTooEarly, appliesTo: raisesClusterVersion },
     ...[1, 2].map((id) => change(id, 'today')),
     change(2, 'released'),
     change(2, 'today'),
@@ -198,7 +208,8 @@ export async function rollingUpgrade(
   await load.progress(calls);
   const times: Omit<StepReport, 'calls' | 'longestPauseMs'>[] = [];
   const ends: number[] = [nowMs()];
-  for (const { name, play, isOutage = false } of steps) {
+  for (const { name, play, isOutage = false, appliesTo } of steps) {
+    if (appliesTo?.(release) === false) continue;
     say(name);
     const delay = monitorEventLoopDelay({ resolution: 5 });
     delay.enable();

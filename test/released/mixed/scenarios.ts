@@ -1,20 +1,20 @@
-/** Clusters that mix a released version with this build, under load from clients of both. `upgrade.slow.test.ts` is the part that CI runs. */
+/** Clusters that mix a released version with this build, under load from clients of both. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Load } from './load.ts';
-import { engines, MixedCluster, SHORT_LOG } from './mixed-cluster.ts';
-import { fullPlan, rollingUpgrade } from './rolling-upgrade.ts';
+import { MixedCluster, SHORT_LOG, type Engine } from './mixed-cluster.ts';
+import { fullPlan, rollingUpgrade, shortPlan } from './rolling-upgrade.ts';
 import { Program } from '../../support/command.ts';
-import { full } from '../../support/full.ts';
-import { executableOf, useProductionTimeouts } from '../../support/processes.ts';
-import { releasedBuild, earlierReleases, whyNotBuildable } from '../../support/released.ts';
+import { soak } from '../../support/full.ts';
+import { executableOf } from '../../support/processes.ts';
+import { releasedBuild, type Released } from '../../support/released.ts';
 import { root } from '../../support/root.ts';
-
-useProductionTimeouts();
 
 const today = root;
 /** The number of calls that each client completes between steps. */
 const CALLS = 20;
+/** Enough keys that a migration takes several log entries. */
+const KEYS = 2_500;
 
 const play = (cluster: MixedCluster, released: string): Load => {
   const { folder, servers } = cluster.servers;
@@ -46,13 +46,17 @@ async function stateHashes(build: string, cluster: MixedCluster): Promise<string
   );
 }
 
-for (const { from, engine } of earlierReleases.flatMap((from) =>
-  engines.map((engine) => ({ from, engine })),
-)) {
-  const skip = full ? whyNotBuildable(from.commit) : 'only in the full tests';
+export function testShortUpgrade(from: Released, engine: Engine, skip: string | false): void {
+  const name = `${engine}: a cluster of release ${from.release} upgrades under load without losing a write`;
+  test(name, { skip }, async (t) => {
+    await rollingUpgrade({ engine, from, keys: KEYS, plan: shortPlan }, (line) => t.diagnostic(line));
+  });
+}
+
+export function testLongUpgrades(from: Released, engine: Engine, skip: string | false): void {
   const pair = `${engine}, from release ${from.release}`;
   test(
-    `${pair}: servers are upgraded, rolled back and upgraded again one by one, with crashes at each step`,
+    `${pair}: servers are upgraded, rolled back and upgraded again one by one, with crashes in between`,
     { skip },
     async () => {
       const released = await releasedBuild(from.commit);
@@ -66,6 +70,8 @@ for (const { from, engine } of earlierReleases.flatMap((from) =>
       ] as const) {
         for (const id of order) {
           await cluster.change(id, build);
+          // The first steps of the rounds already have both mixtures of versions.
+          if (!soak && id !== order[0]) continue;
           const versions = new Set(cluster.servers.ids.map((each) => cluster.buildOf(each)));
           for (const leading of versions) {
             await cluster.lead(cluster.servers.ids.find((each) => cluster.buildOf(each) === leading) ?? 0);
