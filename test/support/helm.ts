@@ -5,7 +5,10 @@ import { promisify } from 'node:util';
 import { programFile } from './programs.ts';
 import { root } from './root.ts';
 
-export const chart = join(root, 'deploy', 'helm', 'kvraft');
+/** The directory of the chart in a checkout. */
+export const chartOf = (checkout: string): string => join(checkout, 'deploy', 'helm', 'kvraft');
+
+export const chart = chartOf(root);
 
 /** Runs Helm with only these variables, so that it never finds the user's own cluster. Rejects with its error output. */
 export async function helm(

@@ -1,5 +1,7 @@
 import { administration } from './administration.ts';
 import { backups } from './backups.ts';
+import { chartObjects } from './chart-objects.ts';
+import { chartValues } from './chart-values.ts';
 import { collections } from './collections.ts';
 import { commandLine } from './command-line.ts';
 import { commands } from './commands.ts';
@@ -10,6 +12,7 @@ import { etcdGateway, etcdGrpc } from './etcd.ts';
 import { exitCodes } from './exit-codes.ts';
 import { exportedNames } from './exports.ts';
 import { http } from './http.ts';
+import { image } from './image.ts';
 import type { Interface } from './interface.ts';
 import { checkedHistories } from './histories.ts';
 import { log } from './log.ts';
@@ -61,4 +64,7 @@ export const interfaces = [
   sentinelPort,
   secureCluster,
   recovery,
+  chartValues,
+  chartObjects,
+  image,
 ] as readonly Interface<unknown>[];

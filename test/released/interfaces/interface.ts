@@ -2,7 +2,7 @@ import type { ProgramName } from '../../support/programs.ts';
 import type { Subject } from './subject.ts';
 
 /** A public interface of kvraft, whose responses must stay compatible with those of every release. */
-export interface Interface<Request> {
+export interface Interface<Request, Target = Subject> {
   /** Also the name of the file with a release's recorded responses. */
   readonly name: string;
   /** Who is affected if a response changes. */
@@ -10,13 +10,16 @@ export interface Interface<Request> {
   /** The other programs that the requests need. */
   readonly programs?: readonly ProgramName[];
   /** The requests to record for the next release, in order. Earlier releases replay their own recorded requests. */
-  requests(subject: Subject): readonly Request[] | Promise<readonly Request[]>;
+  requests(subject: Target): readonly Request[] | Promise<readonly Request[]>;
   /**
    * Returns the object that executes requests. Its responses are plain JSON without run-dependent values
    * (versions, times, IDs). Anything that may grow must be in an object or list, where additions are allowed.
    */
-  open(subject: Subject): Answering<Request> | Promise<Answering<Request>>;
+  open(subject: Target): Answering<Request> | Promise<Answering<Request>>;
 }
+
+/** An interface that consists of files in a checkout, and needs no running server. */
+export type FileInterface<Request> = Interface<Request, Pick<Subject, 'build'>>;
 
 export interface Answering<Request> {
   answer(request: Request): unknown;
@@ -59,7 +62,7 @@ export const setOf = (names: readonly unknown[]): object =>
   Object.fromEntries(names.map((name) => [String(name), true]));
 
 /** All fields in a JSON value, each with its path, such as `servers[].id`. */
-function fieldsIn(value: unknown, path = ''): [path: string, value: unknown][] {
+export function fieldsIn(value: unknown, path = ''): [path: string, value: unknown][] {
   if (Array.isArray(value)) return value.flatMap((each) => fieldsIn(each, `${path}[]`));
   if (typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap(([name, field]) => {
