@@ -3,6 +3,7 @@ name: gate
 on:
   push:
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
