@@ -112,7 +112,7 @@ export function testLongUpgrades(from: Released, engine: Engine, skip: string | 
     `${pair}: an upgrade is finished under load, and survives the loss of all servers`,
     { skip },
     async (t) => {
-      const upgrade = { engine, from, keys: 10_000, plan: fullPlan };
+      const upgrade = { engine, from, keys: 10_000, plan: soak ? fullPlan : { ...fullPlan, calls: CALLS } };
       for (const { name, longestPauseMs } of await rollingUpgrade(upgrade, (line) => t.diagnostic(line)))
         t.diagnostic(`${name}: the slowest write took ${Math.round(longestPauseMs)} ms`);
     },

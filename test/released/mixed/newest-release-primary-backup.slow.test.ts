@@ -1,0 +1,10 @@
+import { full } from '../../support/full.ts';
+import { useProductionTimeouts } from '../../support/processes.ts';
+import { newestRelease, whyNotBuildable } from '../../support/released.ts';
+import { testLongUpgrades, testShortUpgrade } from './scenarios.ts';
+
+useProductionTimeouts();
+
+const skip = whyNotBuildable(newestRelease.commit);
+testShortUpgrade(newestRelease, 'primary-backup', skip);
+testLongUpgrades(newestRelease, 'primary-backup', full ? skip : 'only in the full tests');
