@@ -5,6 +5,7 @@ import { connect as connectSocket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
+import type { SlowRequests } from '#dist/server/cluster/slow-requests.js';
 import type { Problem } from '#dist/api/http/problems.js';
 import { connect } from '#dist/client/index.js';
 import { ConsoleFixture, holdRequests, noBrowser, seen } from '../support/browser.ts';
@@ -120,9 +121,12 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await show('live?what=clients');
     await row(/queue-worker \(127\.0\.0\.1\).*redis/).waitFor();
     // A server keeps only a sample of its requests.
-    await until('a request of the client is kept', async () => {
+    await until('a put of the client is kept', async () => {
       await named.put('named', '');
-      return (await (await fetch(`${fixture.address(0)}v1/cluster/slow`)).text()).includes(MARKUP);
+      const { requests } = (await (
+        await fetch(`${fixture.address(0)}v1/cluster/slow`)
+      ).json()) as SlowRequests;
+      return requests.some(({ client, key }) => client?.name === MARKUP && key === 'named');
     });
     await show('slow');
     await row(MARKUP).filter({ hasText: 'named' }).first().waitFor();
