@@ -107,7 +107,7 @@ function missingNames(build: string): string[] {
     TlsInput: everyName.tls,
     AuditInput: everyName.auditLog,
   };
-  const file = join(build, 'dist', 'server', 'config-input.d.ts');
+  const file = join(build, 'dist', 'server', 'config', 'input.d.ts');
   const files = new DeclarationFiles();
   return Object.entries(objects).flatMap(([name, object]) =>
     files.fieldsOf({ file, name }).filter((known) => !(known in (object ?? {}))),

@@ -12,7 +12,7 @@ export const monitorStatus: Interface<string> = {
   requests: () => ['MonitorStatus'],
   open: ({ build }) => ({
     answer(name) {
-      const file = join(build, 'dist', 'server', 'status.d.ts');
+      const file = join(build, 'dist', 'server', 'status', 'status.d.ts');
       return setOf(new DeclarationFiles().fieldsOf({ file, name }));
     },
   }),
