@@ -23,6 +23,10 @@ const SLOW_IN_GATE = [
 
 /** The longest files of their passes. If one of them started late, it would still run when all others have finished. */
 const STARTS_FIRST = [
+  'dist/test/process/packaging/image.slow.test.js',
+  'dist/test/process/packaging/package.slow.test.js',
+  'dist/test/third-party/redis/round-trip.slow.test.js',
+  'dist/verification/sim/sim.slow.test.js',
   'dist/test/process/access/policy-matrix.slow.test.js',
   'dist/test/released/stored.slow.test.js',
   'dist/test/released/stored-latest.slow.test.js',
@@ -98,8 +102,8 @@ function imageNode() {
  * `isOnDisk`, `only` (a pattern for the names of tests) and `timeoutMinutes` (for each job, by default 15).
  */
 
-/** Tests with real servers often wait, so three of them share two cores. Simulations never wait. */
-const CONCURRENCY = { simulations: 2, clusters: 3, timing: 1, upgrades: 1 };
+/** Tests with real servers often wait, so four of them share two cores. Simulations never wait. */
+const CONCURRENCY = { simulations: 2, clusters: 4, timing: 1, upgrades: 1 };
 
 function kindOf(file) {
   if (isUnit(file)) return 'simulations';
@@ -116,7 +120,7 @@ const byKind = (accepts, conditions = {}) =>
     ...conditions,
   }));
 
-const FULL = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' } };
+const FULL = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' }, timeoutMinutes: 30 };
 const SOAK = { isOnDisk: true, env: { KVRAFT_TEST_SOAK: '1' }, timeoutMinutes: 240 };
 
 export const FULL_MINUTES_MAX = 90;

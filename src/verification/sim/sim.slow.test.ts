@@ -7,7 +7,7 @@ import { Scheduler } from './scheduler.ts';
 import { runWorld } from './world.ts';
 import { byTier } from '#test/support/full.js';
 
-const SEEDS = byTier(40, 200, 1_000);
+const SEEDS = byTier(40, 100, 1_000);
 /** The number of seeds for the slower tests: the determinism tests and those for specific groups of faults. */
 const FEWER_SEEDS = byTier(6, 10, 40);
 

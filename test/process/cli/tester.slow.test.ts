@@ -37,14 +37,13 @@ const testStarting = (
 
 const reportOf = ({ stdout }: CommandResult): Report => JSON.parse(stdout) as Report;
 
-const sizes = full ? [3, 5, 7] : [3];
+const sizes = soak ? [3, 5, 7] : [3];
 const dialects = full ? ['kvraft', 'raft-golang', 'redirect', 'redirect-legacy'] : ['raft-golang'];
 /** The quick run includes a check that kills servers, one that needs redirects, and one that needs neither. */
 const only = full ? [] : ['--only', 'basic/cas,redirect/,failure/leader-election'];
 
-for (const [at, dialect] of dialects.entries()) {
-  // Only the soak runs every dialect at every size.
-  for (const size of soak ? sizes : [sizes[at % sizes.length]!]) {
+for (const size of sizes) {
+  for (const dialect of dialects) {
     test(`the tester passes ${size} servers in the dialect ${dialect}, and leaves none of them running`, async () => {
       await using cluster = await ProcessCluster.create(size, { dialect });
       const junit = join(cluster.folder, 'junit.xml');

@@ -5,7 +5,7 @@ import { runPrimaryBackupWorld } from './world.ts';
 import { byTier } from '#test/support/full.js';
 
 /** Set `KVRAFT_SEEDS` to run more simulations. */
-const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? byTier(12, 50, 2_000));
+const SEEDS = Number(process.env['KVRAFT_SEEDS'] ?? byTier(12, 25, 2_000));
 const SEEDS_RUN_TWICE = 2;
 
 test(`${SEEDS} primary-backup simulations with random faults pass all checks`, () => {

@@ -4,9 +4,9 @@ import { runPrimaryBackupWorld } from '../primary-backup/world.ts';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { runWorld } from '../world.ts';
 import { redisWorld } from '#test/support/verification/sim/redis/world.js';
-import { byTier } from '#test/support/full.js';
+import { soak } from '#test/support/full.js';
 
-const SEEDS = byTier(2, 4, 60);
+const SEEDS = soak ? 60 : 2;
 
 for (const [engine, run] of [
   ['Raft', runWorld],

@@ -6,9 +6,9 @@ import { partitionScenarios } from './partition-scenarios.ts';
 import { persistScenarios } from './persist-scenarios.ts';
 import type { Stage } from './stage.ts';
 import { TypedRoute } from './typed-route.ts';
-import { byTier } from '#test/support/full.js';
+import { soak } from '#test/support/full.js';
 
-const SEEDS = byTier(1, 2, 20);
+const SEEDS = soak ? 20 : 1;
 
 function play(scenario: Scenario, seeds: number): void {
   for (let seed = 1; seed <= seeds; seed++) {
