@@ -1,4 +1,4 @@
-import { full } from '../../support/full.ts';
+import { soak } from '../../support/full.ts';
 import { useProductionTimeouts } from '../../support/processes.ts';
 import { newestRelease, whyNotBuildable } from '../../support/released.ts';
 import { testLongUpgrades, testShortUpgrade } from './scenarios.ts';
@@ -7,4 +7,4 @@ useProductionTimeouts();
 
 const skip = whyNotBuildable(newestRelease.commit);
 testShortUpgrade(newestRelease, 'primary-backup', skip);
-testLongUpgrades(newestRelease, 'primary-backup', full ? skip : 'only in the full tests');
+testLongUpgrades(newestRelease, 'primary-backup', soak ? skip : 'only in the soak');
