@@ -28,6 +28,7 @@ const wrappers = {
   imports: [
     'src/base/direct-socket.ts',
     'src/common/input/files.ts',
+    'src/common/program-version.ts',
     'src/common/{output-files,own-directories,source-file}.ts',
     'src/base/listening-port.ts',
     'src/replication/wal/node-vfs.ts',

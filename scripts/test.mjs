@@ -46,7 +46,7 @@ if (!wanted.some(({ includes }) => matching.some(includes)))
 const files = changes === null ? matching : affectedBy(changes, matching);
 const passes = wanted.filter(({ includes }) => files.some(includes));
 
-if (passes.length === 0) console.log(`the changes since ${values.since} affect no test of this tier`);
+if (passes.length === 0) console.log(`the changes since ${String(values.since)} affect no test of this tier`);
 else if (values.list)
   for (const { name, includes } of passes)
     for (const file of files.filter(includes)) console.log(`${name} ${file}`);

@@ -54,7 +54,7 @@ export async function runJob(job, pass, { timeoutMs, allowsSkips, onOutput }) {
   let report;
   supervisor.on('message', (message) => (report = message));
   // The supervisor finds the remaining processes only on Linux, and only if it does not crash.
-  if (hasGroup) supervisor.on('exit', () => kill(-supervisor.pid));
+  if (hasGroup) supervisor.on('exit', () => kill(-Number(supervisor.pid)));
   await once(supervisor, 'close');
 
   const seconds = Math.round((performance.now() - startedMs) / 100) / 10;
