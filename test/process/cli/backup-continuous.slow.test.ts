@@ -229,6 +229,9 @@ test(
     using disk = SmallDisk.mount(join(cluster.folder, 'backup'), 64);
     using backup = startBackup(cluster, disk.folder);
     await restorable(disk.folder, 0);
+    // A segment follows the first snapshot. Wait for it, so that the segment that fails is the one with the next write.
+    await redis.set('k', 'saved');
+    await restorable(disk.folder, 1);
     await until('the lag is known', async () => typeof (await cluster.status(0))?.backupLagMs === 'number');
     disk.fill();
     await redis.set('k', 'unsaved');
@@ -246,7 +249,7 @@ test(
       );
     await until('the lag grows', async () => (await lag()) > 3);
     disk.free();
-    await restorable(disk.folder, 101);
+    await restorable(disk.folder, 102);
     await until('the lag shrinks', async () => (await lag()) < 3);
     assert.match(backup.stderr, /has a gap from .* starting a new snapshot/);
     const { periods } = JSON.parse(await succeeds('backup', '--list', disk.folder, '--json')) as {
@@ -254,9 +257,9 @@ test(
     };
     assert.deepEqual(
       periods.map(({ lastVersion }) => lastVersion),
-      [1, 101],
+      [2, 102],
     );
-    assert.match(await succeeds('backup', '--verify', disk.folder), /version +101/);
+    assert.match(await succeeds('backup', '--verify', disk.folder), /version +102/);
   },
 );
 

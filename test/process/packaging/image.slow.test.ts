@@ -428,6 +428,8 @@ test('systemd runs the units of init --secure', { skip }, async () => {
 
   const [restart = ''] = /sudo systemctl restart .*/.exec(await sh(first, 'kvraft cert server kv-1')) ?? [];
   await sh(second, `cp kvraft-cluster/server-1/server.pem /etc/kvraft/; ${restart}`);
+  // `status` already succeeds while only the other two servers are up.
+  await eventually(second, 'kvraft probe --config /etc/kvraft/config.json');
   await eventually(first, `${admin}; kvraft status`);
   const fingerprint = 'openssl x509 -noout -fingerprint';
   assert.equal(
