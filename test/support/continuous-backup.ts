@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { periodsOf, timelinesIn, type Period } from '#dist/backup/archive/timelines.js';
 import { openStorage } from '#dist/backup/storage/location.js';
-import { Command, kvraft, type Program } from './command.ts';
+import { Command, kvraft, type CommandResult, type Program } from './command.ts';
 import { until, type ProcessCluster } from './processes.ts';
 
 export const startBackup = (cluster: ProcessCluster, location: string, ...more: string[]): Program =>
@@ -16,10 +16,14 @@ export async function restorable(location: string, version: number): Promise<Per
   return until(`version ${version} is backed up`, find, 60_000);
 }
 
+export function assertSuccess({ code, signal, stderr }: CommandResult): void {
+  assert.equal(code, 0, signal === null ? stderr : `killed by ${signal}: ${stderr}`);
+  assert.doesNotMatch(stderr, /warning/);
+}
+
 /** Runs a command that must succeed without a warning, and returns its standard output. */
 export async function succeeds(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await kvraft(...args);
-  assert.equal(code, 0, stderr);
-  assert.doesNotMatch(stderr, /warning/);
-  return stdout;
+  const result = await kvraft(...args);
+  assertSuccess(result);
+  return result.stdout;
 }

@@ -6,7 +6,8 @@ import { test } from 'node:test';
 import { limits } from '#dist/common/limits.js';
 import { connect } from '#dist/client/index.js';
 import { redisOf } from '#dist/client/collections.js';
-import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
+import { Command } from '../../support/command.ts';
+import { assertSuccess, restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { redisClient } from '../../support/redis-data.ts';
@@ -70,6 +71,7 @@ test('a recorded reply that exceeds a frame reaches its client, a rebuilt server
     mkdirSync(location);
     startBackup(cluster, location);
     await restorable(location, 1);
-    await succeeds('backup', '--verify', location);
+    // The verification installs the same snapshot.
+    assertSuccess(await new Command('backup', '--verify', location).ended(SNAPSHOT_MS_MAX));
   });
 });
