@@ -61,7 +61,7 @@ function buildChart({ source, out, registry }) {
   if (registry !== '') {
     const file = join(source, CHART, 'values.yaml');
     const values = readFileSync(file, 'utf8');
-    // The comment above the value tells users to build the image themselves.
+    // The comment above the value asks users to build the image themselves.
     const repository = /^(?: +#.*\n)*( +repository:) kvraft$/m;
     if (!repository.test(values)) throw new Error(`${CHART}/values.yaml: image.repository is not kvraft`);
     writeFileSync(file, values.replace(repository, `$1 ${registry}/kvraft`));

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { git } from './journal.mjs';
+import { isOutsideSrc } from './tiers.mjs';
 
 const root = join(import.meta.dirname, '..', '..');
 
@@ -52,8 +53,6 @@ function closureOf(file) {
   for (const member of closure) for (const imported of moduleAt(member).imports) closure.add(imported);
   return closure;
 }
-
-const isOutsideSrc = (file) => /^dist\/(test|bench)\//.test(file);
 
 function affects(change, test, closure) {
   const compiled = `dist/${change.replace(/^src\//, '').replace(/\.tsx?$/, '.js')}`;

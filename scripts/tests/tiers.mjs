@@ -23,6 +23,7 @@ const SLOW_IN_GATE = [
 
 /** The longest files of their passes. If one of them started late, it would still run when all others have finished. */
 const STARTS_FIRST = [
+  'dist/test/process/cluster/damage.slow.test.js',
   'dist/test/process/packaging/image.slow.test.js',
   'dist/test/process/packaging/package.slow.test.js',
   'dist/test/third-party/redis/round-trip.slow.test.js',
@@ -68,7 +69,7 @@ const isSlow = (file) => file.endsWith('.slow.test.js');
 const isSmoke = (file) => file.startsWith('dist/test/smoke/');
 const isQuick = (file) => !isSlow(file) && !isSmoke(file);
 const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
-const isUnit = (file) => !/^dist\/(test|bench)\//.test(file);
+export const isOutsideSrc = (file) => /^dist\/(test|bench)\//.test(file);
 const isUpgrade = (file) => file.startsWith('dist/test/released/mixed/');
 const textOf = (file) => readFileSync(join(root, file), 'utf8');
 const contains = (file, text) => textOf(file).includes(text);
@@ -86,7 +87,7 @@ const growsInSoak = (file) => imports(file, ['soak', 'byTier']) || isUpgrade(fil
 export function jobsOf(files) {
   const jobs = new Map();
   for (const file of new Set([...STARTS_FIRST.filter((first) => files.includes(first)), ...files])) {
-    const name = (isUnit(file) && isQuick(file) ? areaOf(file) : file).replace(/^dist\/|\.test\.js$/g, '');
+    const name = (!isOutsideSrc(file) && isQuick(file) ? areaOf(file) : file).replace(/^dist\/|\.test\.js$/g, '');
     jobs.set(name, [...(jobs.get(name) ?? []), file]);
   }
   return [...jobs].map(([name, members]) => ({ name, files: members }));
@@ -106,7 +107,7 @@ function imageNode() {
 const CONCURRENCY = { simulations: 2, clusters: 4, timing: 1, upgrades: 1 };
 
 function kindOf(file) {
-  if (isUnit(file)) return 'simulations';
+  if (!isOutsideSrc(file)) return 'simulations';
   if (isUpgrade(file)) return 'upgrades';
   return runsAlone(file) ? 'timing' : 'clusters';
 }
