@@ -87,7 +87,10 @@ const growsInSoak = (file) => imports(file, ['soak', 'byTier']) || isUpgrade(fil
 export function jobsOf(files) {
   const jobs = new Map();
   for (const file of new Set([...STARTS_FIRST.filter((first) => files.includes(first)), ...files])) {
-    const name = (!isOutsideSrc(file) && isQuick(file) ? areaOf(file) : file).replace(/^dist\/|\.test\.js$/g, '');
+    const name = (!isOutsideSrc(file) && isQuick(file) ? areaOf(file) : file).replace(
+      /^dist\/|\.test\.js$/g,
+      '',
+    );
     jobs.set(name, [...(jobs.get(name) ?? []), file]);
   }
   return [...jobs].map(([name, members]) => ({ name, files: members }));
