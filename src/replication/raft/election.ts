@@ -13,7 +13,7 @@ export function preCampaign(raft: Raft): void {
   raft.becomePreCandidate();
   requestVotes(raft, { preVote: true, transfer: false });
   // A pre-vote promises nothing, so the member's own pre-vote counts without being durable.
-  countVote(raft, raft.id, true);
+  countPreVote(raft, raft.id, true);
 }
 
 /** Starts an election. With `transfer`, the leader requested it, so voters do not protect that leader. */
@@ -47,16 +47,21 @@ function requestVotes(raft: Raft, { preVote, transfer }: { preVote: boolean; tra
   }
 }
 
-/** Counts a vote, including the candidate's own. Only each member's first response in a campaign counts. */
+/** Counts a vote, including the candidate's own. */
 export function countVote(raft: Raft, from: MemberId, granted: boolean): void {
-  if (!raft.votes.has(from)) raft.votes.set(from, granted);
-  const result = jointVoteResult(raft.conf, (voter) => raft.votes.get(voter));
-  if (result === 'lost') {
-    raft.becomeFollower(raft.term, NO_MEMBER);
-  } else if (result === 'won') {
-    if (raft.role === 'pre-candidate') campaign(raft, false);
-    else raft.becomeLeader();
-  }
+  if (tally(raft, raft.votes, from, granted)) raft.becomeLeader();
+}
+
+export function countPreVote(raft: Raft, from: MemberId, granted: boolean): void {
+  if (tally(raft, raft.preVotes, from, granted)) campaign(raft, false);
+}
+
+/** Records a member's first response, and returns true if the campaign is won. A lost campaign ends. */
+function tally(raft: Raft, votes: Map<MemberId, boolean>, from: MemberId, granted: boolean): boolean {
+  if (!votes.has(from)) votes.set(from, granted);
+  const result = jointVoteResult(raft.conf, (voter) => votes.get(voter));
+  if (result === 'lost') raft.becomeFollower(raft.term, NO_MEMBER);
+  return result === 'won';
 }
 
 /** True if the leader was heard from so recently that vote requests must be ignored (thesis §4.2.3, §6.4.1). */

@@ -17,6 +17,9 @@ import {
   type SnapshotMeta,
 } from './types.ts';
 
+/** After failed elections, a candidate waits up to this many times as long, which makes another split vote less likely. */
+const BACKOFF_MAX = 4;
+
 /** A message without its sender and term, which `send` fills in. */
 export type Outgoing = Message extends infer M
   ? M extends Message
@@ -45,8 +48,11 @@ export class Raft extends CoreState<Message> {
   heartbeatElapsed = 0;
   /** The current election timeout, drawn from [electionTicks, 2 × electionTicks) at every timer reset. */
   electionTimeout = 0;
-  /** The votes received in this campaign. Only each member's first response counts. */
+  /** The responses to this term's vote requests, and to the latest pre-vote requests. */
   votes = new Map<MemberId, boolean>();
+  preVotes = new Map<MemberId, boolean>();
+  /** How many ticks the last sync took, as reported by the caller. */
+  syncTicks = 0;
   /** The target of the leadership transfer in progress, and the ticks since it began (thesis §3.10). */
   transferee: MemberId = NO_MEMBER;
   transferElapsed = 0;
@@ -76,6 +82,14 @@ export class Raft extends CoreState<Message> {
   get promotable(): boolean {
     const votes = isVoter(this.conf, this.id) || isVoter(this.confs.at(this.commitIndex), this.id);
     return votes && this.pendingSnapshot === null;
+  }
+
+  /**
+   * True while this member can win the current term. A candidate that has timed out and asks for pre-votes still can, because
+   * its term and log are unchanged. A vote therefore counts however long the voter's disk takes.
+   */
+  get awaitsVotes(): boolean {
+    return this.role === 'candidate' || (this.role === 'pre-candidate' && this.votes.has(this.id));
   }
 
   /** True once this leader has committed an entry of its own term, so that its commit index is current (§8). */
@@ -167,7 +181,7 @@ export class Raft extends CoreState<Message> {
   becomePreCandidate(): void {
     this.role = 'pre-candidate';
     this.leaderId = NO_MEMBER;
-    this.votes = new Map();
+    this.preVotes = new Map();
     this.resetElectionTimer();
   }
 
@@ -175,10 +189,13 @@ export class Raft extends CoreState<Message> {
     this.#reset(this.term + 1);
     this.role = 'candidate';
     this.votedFor = this.id;
+    // Every leader appends an entry, so the terms since the last one were failed elections.
+    const failures = this.term - 1 - this.log.lastTerm;
+    this.electionTimeout *= Math.min(2 ** failures, BACKOFF_MAX);
   }
 
   becomeLeader(): void {
-    assert(this.role === 'candidate', 'only a candidate becomes the leader');
+    assert(this.awaitsVotes, 'only a candidate becomes the leader');
     this.#reset(this.term);
     this.role = 'leader';
     this.leaderId = this.id;

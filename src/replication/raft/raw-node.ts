@@ -207,6 +207,11 @@ export class RawNode extends CoreNode<Message> {
     return true;
   }
 
+  /** Reports how many ticks a sync takes, so that a leadership transfer does not time out on slow disks. */
+  reportSyncTicks(ticks: number): void {
+    this.#raft.syncTicks = ticks;
+  }
+
   /** Makes the leader a follower in the same term, for when it can no longer do its work. */
   stepDown(): void {
     if (this.#raft.role === 'leader') this.#raft.becomeFollower(this.#raft.term, NO_MEMBER);

@@ -1,4 +1,4 @@
-import { countVote } from './election.ts';
+import { countPreVote, countVote } from './election.ts';
 import type { Raft } from './raft.ts';
 import { stepFollower } from './step-follower.ts';
 import type { Message, RequestVoteResponse } from './types.ts';
@@ -20,7 +20,9 @@ export function stepCandidate(raft: Raft, message: Message): void {
 
 /** Counts a response only if it matches the campaign: vote or pre-vote, and for a pre-vote, the next term. */
 function stepVote(raft: Raft, { from, term, preVote, granted }: RequestVoteResponse): void {
-  if (preVote !== (raft.role === 'pre-candidate')) return;
-  if (preVote && granted && term !== raft.term + 1) return;
-  countVote(raft, from, granted);
+  if (!preVote) {
+    if (raft.awaitsVotes) countVote(raft, from, granted);
+  } else if (raft.role === 'pre-candidate' && (!granted || term === raft.term + 1)) {
+    countPreVote(raft, from, granted);
+  }
 }

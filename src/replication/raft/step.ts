@@ -1,7 +1,7 @@
 import { handleRequestVote, hearsLeader, preCampaign } from './election.ts';
 import type { Raft } from './raft.ts';
 import { stepCandidate } from './step-candidate.ts';
-import { stepFollower } from './step-follower.ts';
+import { isVoteDurable, stepFollower } from './step-follower.ts';
 import { beat, isIdle, stepLeader } from './step-leader.ts';
 import { NO_MEMBER, type Message } from './types.ts';
 
@@ -32,7 +32,8 @@ export function step(raft: Raft, message: Message): void {
 function stepHigherTerm(raft: Raft, message: Message): boolean {
   if (message.type === 'RequestVote') {
     if (!message.transfer && hearsLeader(raft)) return false;
-    if (message.preVote) return true;
+    // While this member's vote is being synced, its election is still open, and the next one would abort it.
+    if (message.preVote) return isVoteDurable(raft);
   }
   // A granted pre-vote carries a future term that no member has entered yet.
   if (message.type === 'RequestVoteResponse' && message.preVote && message.granted) return true;
@@ -66,7 +67,8 @@ export function tick(raft: Raft, mayCampaign: boolean): void {
 function tickLeader(raft: Raft): void {
   const { electionTicks, heartbeatTicks, restTicks = 1 } = raft.config;
   // The leadership transfer timed out, so accept proposals again (thesis §3.10).
-  if (raft.transferee !== NO_MEMBER && ++raft.transferElapsed >= electionTicks) raft.transferee = NO_MEMBER;
+  if (raft.transferee !== NO_MEMBER && ++raft.transferElapsed >= transferTicks(raft))
+    raft.transferee = NO_MEMBER;
   if (++raft.electionElapsed >= electionTicks) {
     raft.electionElapsed = 0;
     // Check-quorum (thesis §6.2): a leader that cannot reach a quorum steps down, so that clients do not wait
@@ -80,11 +82,22 @@ function tickLeader(raft: Raft): void {
   }
 }
 
+/** The target has to finish a sync in flight, store the remaining entries, and store its vote. */
+const SYNCS_IN_TRANSFER = 3;
+
+function transferTicks({ config, tracker, transferee, syncTicks }: Raft): number {
+  return (
+    config.electionTicks + (tracker.get(transferee)?.isActive === true ? SYNCS_IN_TRANSFER * syncTicks : 0)
+  );
+}
+
 /**
  * Starts a campaign after a randomized timeout without a leader (§5.2). A member that cannot be elected keeps
  * waiting.
  */
 function tickOther(raft: Raft, mayCampaign: boolean): void {
+  // Votes and vote requests wait for the disk, so the time of an election starts after the sync.
+  if (raft.leaderId === NO_MEMBER && !isVoteDurable(raft)) return;
   if (++raft.electionElapsed < raft.electionTimeout) return;
   raft.resetElectionTimer();
   if (raft.promotable && mayCampaign) preCampaign(raft);

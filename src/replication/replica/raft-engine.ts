@@ -99,7 +99,8 @@ export class RaftEngine implements ReplicaEngine {
 
   poll(nowMs: number): void {
     const { node } = this;
-    const { space, options, logger } = this.#parts;
+    const { space, options, logger, wal } = this.#parts;
+    node.reportSyncTicks(Math.floor(wal.lastSyncMs / options.tickMs));
     const stalledMs = node.role === 'leader' ? this.#loop.diskStalledMs() : 0;
     if (stalledMs > options.diskStallMsMax) {
       logger.warn(

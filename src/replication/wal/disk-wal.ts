@@ -107,6 +107,7 @@ export class DiskWal implements Wal {
   #unsynced = false;
   #busySinceMs: number | null = null;
   readonly syncDurations: Durations = new Durations();
+  lastSyncMs = 0;
   #markTimer: Timer | null = null;
   #failed: Error | null = null;
   /** The I/O operations in flight. After a failure, the files are closed once these have finished. */
@@ -372,7 +373,8 @@ export class DiskWal implements Wal {
     const { sequence, end } = cycle.segment;
     const { lastIndex, baseIndex, hardState } = this.#state;
     const nowMs = this.#clock.monotonicMs();
-    this.syncDurations.add(nowMs - (this.#busySinceMs ?? nowMs));
+    this.lastSyncMs = nowMs - (this.#busySinceMs ?? nowMs);
+    this.syncDurations.add(this.lastSyncMs);
     this.#unsynced = false;
     this.#durable = { segment: sequence, offset: end };
     this.#synced = { hardState, lastIndex };
@@ -382,12 +384,7 @@ export class DiskWal implements Wal {
       this.#obsolete.push(...this.#segments.splice(0, 1));
     }
     this.#reserveInTime();
-    const slot = this.#slots.last;
-    const saved =
-      slot.hardState.term === hardState.term &&
-      slot.hardState.votedFor === hardState.votedFor &&
-      slot.durable.segment === sequence;
-    if (saved) this.#complete(cycle);
+    if (this.#slots.last.durable.segment === sequence) this.#complete(cycle);
     else
       this.#slots.save(
         hardState,

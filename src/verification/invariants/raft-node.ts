@@ -292,7 +292,7 @@ export function checkStep(before: NodeSummary, after: ObservedNode): void {
   );
   if (before.role !== 'leader') {
     check(
-      after.role !== 'leader' || before.role === 'candidate',
+      after.role !== 'leader' || (before.role !== 'follower' && before.votedFor === after.id),
       describeFailure,
       'became leader without being a candidate',
     );
