@@ -15,6 +15,8 @@ export interface Clock {
   monotonicMs(): number;
   /** Milliseconds since the Unix epoch, which may jump. Use it only for display and for absolute expiry times. */
   wallMs(): number;
+  /** The processor time that this process has used, in milliseconds. Absent if work takes no time on this clock. */
+  cpuMs?(): number;
   /** Runs `callback` once, after `delayMs`. */
   setTimer(delayMs: number, callback: () => void): Timer;
   /**

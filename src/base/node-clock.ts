@@ -19,6 +19,10 @@ export const timerDelay = (delayMs: number): number => Math.min(delayMs, TIMER_M
 export const nodeClock: Clock = {
   monotonicMs,
   wallMs: () => Date.now(),
+  cpuMs() {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1_000;
+  },
   setTimer(delayMs, callback): Timer {
     if (delayMs <= TIMER_MS_MAX) {
       const handle = setTimeout(callback, delayMs);

@@ -131,6 +131,9 @@ const FEATURES = {
   transferredAttachments: 4,
   /** A large reply that a session records is stored in several entries. */
   splitReplies: 4,
+
+  /** A server reports its condition to a peer that considers handing over to it. */
+  fitnessReports: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

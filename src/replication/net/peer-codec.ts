@@ -10,7 +10,7 @@ import { checksumOf, deriveChecksum } from '../../base/checksum.ts';
 import { FRAME_HEADER_BYTES, FrameTail, packFrame, sealFrame } from '../../common/frame.ts';
 import { arrayHead, bytesHead, pack, packOpen, unpack } from '../../common/msgpack.ts';
 import { protocolError } from '../../common/errors.ts';
-import type { ForwardRefused, PeerMessage } from './transport.ts';
+import { DEFECTS, type ForwardRefused, type PeerMessage } from './transport.ts';
 
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change'];
 const REFUSALS: readonly ForwardRefused['reason'][] = ['not-leader', 'overloaded', 'no-space'];
@@ -239,6 +239,19 @@ const codecs: Codecs = {
     type: 25,
     fields: (m) => [SPACE_LEVELS.indexOf(m.level)],
     parse: (f) => ({ type: 'DiskSpace', level: f.choice(SPACE_LEVELS) }),
+  },
+  FitnessRequest: { type: 26, fields: () => [], parse: () => ({ type: 'FitnessRequest' }) },
+  FitnessReport: {
+    type: 27,
+    fields: (m) => [DEFECTS.indexOf(m.defect), m.syncMs, m.pausedPercent, m.awaitsEntries, m.receivedBytes],
+    parse: (f) => ({
+      type: 'FitnessReport',
+      defect: f.choice(DEFECTS),
+      syncMs: f.uint(),
+      pausedPercent: f.uint(),
+      awaitsEntries: f.bool(),
+      receivedBytes: f.uint(),
+    }),
   },
   Prepare: {
     type: 32,

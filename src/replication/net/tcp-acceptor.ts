@@ -148,6 +148,11 @@ export class Acceptor {
     for (const conversation of this.#admins.values()) conversation.tick();
   }
 
+  /** See `Transport.receivedBytes`. */
+  receivedBytes(from: MemberId): number {
+    return this.#peers.get(keyOf(from, 'bulk'))?.socket.receivedBytes ?? 0;
+  }
+
   /** Closes all incoming connections from a server. */
   dismiss(serverId: number): void {
     for (const { socket, member } of this.#peers.values())

@@ -21,6 +21,7 @@ export class FramedSocket {
   #descriptor: number | null = null;
   #seal: FrameSeal | null = null;
   #error: Error | null = null;
+  receivedBytes = 0;
 
   constructor(socket: Socket, frameBytesMax: number, events: FramedSocketEvents) {
     this.#socket = socket;
@@ -103,6 +104,7 @@ export class FramedSocket {
   }
 
   #onData(chunk: Buffer): void {
+    this.receivedBytes += chunk.length;
     this.#decoder.push(chunk);
     while (!this.#socket.destroyed && this.#socket.writable) {
       const payload = decoded(() => this.#decoder.next());

@@ -217,6 +217,10 @@ export class TcpTransport implements Transport {
     return this.#linksTo(serverId).some(({ connected }) => connected);
   }
 
+  receivedBytes(from: MemberId): number {
+    return this.#acceptor?.receivedBytes(from) ?? 0;
+  }
+
   dismiss(serverId: number): void {
     const context = this.#context;
     const links = this.#peers.get(serverId);

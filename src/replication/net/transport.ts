@@ -90,6 +90,27 @@ export interface SpaceNotice {
   readonly level: SpaceLevel;
 }
 
+/** Asks for a `FitnessReport`. Sent only to builds that support release 5. */
+export interface FitnessRequest {
+  readonly type: 'FitnessRequest';
+}
+
+/** What keeps a server from leading at any speed, from the least to the most severe. */
+export const DEFECTS = ['none', 'damaged', 'certificate-expired', 'disk-unwritable', 'quarantined'] as const;
+export type Defect = (typeof DEFECTS)[number];
+
+/** The sender's condition. For `syncMs` and `pausedPercent`, see `Vitals`. */
+export interface FitnessReport {
+  readonly type: 'FitnessReport';
+  readonly defect: Defect;
+  readonly syncMs: number;
+  readonly pausedPercent: number;
+  /** True if neither the sender's log nor its store is keeping it from acknowledging entries. */
+  readonly awaitsEntries: boolean;
+  /** See `Transport.receivedBytes`. */
+  readonly receivedBytes: number;
+}
+
 /** Any message between servers. */
 export type PeerMessage =
   | Message
@@ -105,7 +126,9 @@ export type PeerMessage =
   | ClockRequest
   | ClockResponse
   | StallNotice
-  | SpaceNotice;
+  | SpaceNotice
+  | FitnessRequest
+  | FitnessReport;
 
 /** Whether the message belongs to the Raft protocol. */
 export const isRaftMessage = (message: PeerMessage): message is Message =>
@@ -176,6 +199,8 @@ export interface Transport {
   sendWhileBlocked?(to: MemberId, messages: readonly PeerMessage[], repetition: Repetition): void;
   /** Whether an outgoing connection to the server is established. */
   connected(serverId: number): boolean;
+  /** The bytes that have arrived on a member's current bulk connection, including those of an incomplete message. */
+  receivedBytes?(from: MemberId): number;
   /** Disconnects a server, forcing a new handshake. */
   dismiss(serverId: number): void;
   close(done: () => void): void;

@@ -128,7 +128,7 @@ export interface Ping {
   readonly inSync: boolean;
   /** Set by the primary when its backup does not respond. */
   readonly unreachable: boolean;
-  /** Asks for a replacement, because the server is about to stop or its disk rejects writes. */
+  /** Asks for a replacement, because the server is about to stop or is impaired. */
   readonly leaving: boolean;
   /** Echoes the `question` of the last notice, or 0 before the first. */
   readonly answer: number;

@@ -8,6 +8,8 @@ import {
   RELEASE_1,
   versionFor,
   type ReleaseNeed,
+  supports,
+  type Feature,
 } from '../../common/releases.ts';
 import type { PeerIdentity, Transport } from '../net/transport.ts';
 import { serverOf, type Entry, type MemberId } from '../raft/types.ts';
@@ -65,6 +67,11 @@ export class ClusterRelease {
   /** The release that a build must support to open this server's data directory or install its snapshots. */
   get needs(): ReleaseNeed {
     return this.#parts.identity.needs;
+  }
+
+  /** Whether this build and a member's both have a feature. That is enough for messages that leave nothing on disk. */
+  sharesWith(member: MemberId, feature: Feature): boolean {
+    return supports(Math.min(this.#known, this.#peers.get(member) ?? this.current), feature);
   }
 
   /** Reads the cluster version from the state. Called at startup and after a snapshot is installed. */

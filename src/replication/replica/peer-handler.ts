@@ -2,6 +2,7 @@ import { needFor, releaseDraftOf } from '../../common/releases.ts';
 import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
 import type { PrepareOk } from '../primary-backup/types.ts';
 import { serverOf, type AppendEntriesResponse, type MemberId } from '../raft/types.ts';
+import type { Fitness } from './fitness/fitness.ts';
 import type { Damage } from './integrity/damage.ts';
 import type { LogTime, TimeBroadcaster } from './log-time.ts';
 import { isOtherCluster } from './members/membership.ts';
@@ -21,6 +22,7 @@ interface PeerLoop<Result> {
   readonly requests: Requests<Result>;
   readonly snapshots: SnapshotTraffic;
   readonly reserve: SpaceReserve;
+  readonly fitness: Fitness;
   readonly ticks: Ticks;
   readonly logTime: LogTime;
   readonly timeBroadcaster: TimeBroadcaster;
@@ -131,6 +133,12 @@ export class PeerHandler<Result> implements TransportHandler {
         break;
       case 'DiskSpace':
         loop.reserve.onNotice(from, message.level);
+        break;
+      case 'FitnessRequest':
+        loop.fitness.onRequest(from);
+        break;
+      case 'FitnessReport':
+        loop.fitness.onReport(from, message);
         break;
       case 'Stalled':
         loop.stalls.observe(message.elapsedMs, from === this.#parts.node.leaderId);

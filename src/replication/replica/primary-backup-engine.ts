@@ -5,6 +5,7 @@ import type { PrimaryBackup } from '../primary-backup/primary-backup.ts';
 import type { ViewNotice, Ping } from '../primary-backup/types.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
+import type { Impairment } from './fitness/fitness.ts';
 import { isOtherCluster, refusalOf } from './members/membership.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import { mustWaitForStore } from './unapplied.ts';
@@ -62,6 +63,33 @@ export class PrimaryBackupEngine implements ReplicaEngine {
 
   pass(ticks: number): void {
     for (let tick = 0; tick < ticks; tick++) this.node.tick();
+  }
+
+  poll(nowMs: number): void {
+    const { fitness } = this.#loop;
+    fitness.survey(nowMs, this);
+    const { impairment } = fitness;
+    const resigns = impairment !== null && this.#hasReplacement(impairment);
+    if (resigns && !this.#pinger.resigns && this.node.viewRole !== 'spare') fitness.resign(impairment);
+    this.#pinger.resigns = resigns;
+  }
+
+  /**
+   * Whether the cluster is better off without this server in its view. Only a backup that is in sync can replace the primary. A
+   * backup that still stores entries makes way only for a spare, so that the data keeps its second copy.
+   */
+  #hasReplacement(impairment: Impairment): boolean {
+    const { id, viewRole, view, sync, hearsLeader, leaderId } = this.node;
+    const isBetter = (member: MemberId): boolean =>
+      member !== id && this.#loop.fitness.isBetter(member, impairment);
+    if (viewRole === 'primary')
+      return hearsLeader && sync === 'in-sync' && view.backup !== null && isBetter(view.backup.server);
+    // As the next primary, this server could not acknowledge its view, which no other server could then end.
+    if (!hearsLeader) return impairment === 'disk-stalled';
+    if (impairment === 'disk-stalled') return isBetter(leaderId);
+    if (impairment === 'disk-unwritable') return viewRole === 'spare' || isBetter(leaderId);
+    if (impairment === 'damaged' || impairment === 'quarantined') return true;
+    return viewRole === 'backup' && this.members.some((member) => member !== leaderId && isBetter(member));
   }
 
   beginTurn(): void {
@@ -194,6 +222,8 @@ class Pinger {
   /** The member id with which each monitor last connected. It changes when a monitor is rebuilt. */
   readonly #viewServers: Map<number, MemberId>;
   #isStopping = false;
+  /** True while another server would do better in this server's role. */
+  resigns = false;
   #lastReported = '';
   /** The number of the view service's last liveness probe, which pings echo. */
   #answer = 0;
@@ -245,22 +275,15 @@ class Pinger {
     if (this.#lastReported !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`) this.ping();
   }
 
-  /**
-   * Whether to ask to be replaced. A server with a full or damaged disk asks only while another server could take over:
-   * as a primary whose backup is in sync and responding, or as another server in contact with the primary.
-   * Otherwise it is still needed, at least for reads.
-   */
+  /** Whether to ask to be replaced. */
   get #leaves(): boolean {
-    const { node, space } = this.#parts;
-    if (this.#isStopping) return true;
-    const isUnfit = space.refusal !== '' || this.#loop.damage.error !== null;
-    return isUnfit && node.hearsLeader && (node.sync ?? 'in-sync') === 'in-sync';
+    return this.#isStopping || this.resigns;
   }
 
   ping(send = (to: MemberId, ping: Ping): void => void this.#parts.transport.send(to, ping)): void {
-    const { node, options } = this.#parts;
-    // A server with a stalled disk stops pinging, so that it counts as dead and is replaced.
-    if (this.#loop.diskStalledMs() > options.diskStallMsMax) return;
+    const { node } = this.#parts;
+    // A server with a hung disk stops pinging, so that it counts as dead and is replaced.
+    if (this.#loop.fitness.vitals.isDiskHung) return;
     const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) send(viewServer, ping);

@@ -2,7 +2,7 @@ import type { Logger } from '../../base/logger.ts';
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import { serverOf, type ConfState, type Entry, type MemberId } from '../raft/types.ts';
-import { handOver, SpaceHandOver } from './disk-space.ts';
+import { handOver, Succession } from './fitness/succession.ts';
 import { encodeRecord, type BindRecord, type FoundRecord, type MembersRecord } from './envelope.ts';
 import type { AddressBook } from './members/address-book.ts';
 import { AddressRecorder } from './members/address-recorder.ts';
@@ -40,7 +40,7 @@ export class RaftEngine implements ReplicaEngine {
   readonly #moving: Moving;
   readonly #recorder: AddressRecorder;
   readonly #lostEntries: LostEntries;
-  readonly #spaceHandOver: SpaceHandOver;
+  readonly #succession: Succession;
   /** Called when a later incarnation of this server has taken over. */
   onReplaced: () => void = () => undefined;
   #wasReplaced = false;
@@ -62,7 +62,7 @@ export class RaftEngine implements ReplicaEngine {
       isThere: (member) => this.#moving.isThere(member),
     });
     this.#lostEntries = new LostEntries(parts);
-    this.#spaceHandOver = new SpaceHandOver(parts);
+    this.#succession = new Succession(parts, loop.fitness);
   }
 
   get clusterId(): string {
@@ -94,23 +94,17 @@ export class RaftEngine implements ReplicaEngine {
 
   pass(ticks: number): void {
     const { node } = this;
-    for (let tick = 0; tick < ticks; tick++) node.tick(this.#founding.mayElect(node.lastIndex));
+    for (let tick = 0; tick < ticks; tick++)
+      node.tick(this.#succession.mayCampaign && this.#founding.mayElect(node.lastIndex));
   }
 
   poll(nowMs: number): void {
     const { node } = this;
-    const { space, options, logger, wal } = this.#parts;
+    const { options, wal } = this.#parts;
     node.reportSyncTicks(Math.floor(wal.lastSyncMs / options.tickMs));
-    const stalledMs = node.role === 'leader' ? this.#loop.diskStalledMs() : 0;
-    if (stalledMs > options.diskStallMsMax) {
-      logger.warn(
-        { stalledMs },
-        'stepping down as leader: a log write is taking too long, because the disk has stalled or this process was paused',
-      );
-      node.stepDown();
-    }
-    const { damage } = this.#loop;
-    this.#spaceHandOver.tick(nowMs, space.refusal === '' && damage.error === null);
+    const { damage, fitness } = this.#loop;
+    if (node.role === 'leader') fitness.survey(nowMs, this);
+    this.#succession.tick(nowMs);
     if (damage.isQuarantined) return;
     this.#moving.tick();
     this.#joining.tick();

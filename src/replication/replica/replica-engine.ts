@@ -11,6 +11,7 @@ import type { Wal } from '../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { ClusterRelease } from './cluster-release.ts';
 import type { MembersRecord } from './envelope.ts';
+import type { Fitness } from './fitness/fitness.ts';
 import type { Identity } from './members/identity.ts';
 import type { Damage } from './integrity/damage.ts';
 import type { LogTime } from './log-time.ts';
@@ -42,8 +43,7 @@ export interface Loop {
   readonly logTime: LogTime;
   readonly release: ClusterRelease;
   readonly damage: Readonly<Pick<Damage, 'error' | 'isQuarantined'>>;
-  /** See `LongWork.diskStalledMs`. */
-  readonly diskStalledMs: () => number;
+  readonly fitness: Fitness;
   /**
    * Schedules a turn after the core was given input. The loop already does this after each of its own calls
    * to the engine.

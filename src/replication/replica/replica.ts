@@ -8,6 +8,7 @@ import { NO_MEMBER, serverOf, type Entry } from '../raft/types.ts';
 import { ClusterRelease } from './cluster-release.ts';
 import { EntryApplier } from './entry-applier.ts';
 import { proposalsOf, releaseNeededBy } from './envelope.ts';
+import { Fitness } from './fitness/fitness.ts';
 import { Damage } from './integrity/damage.ts';
 import { StateHashes } from './integrity/state-hashes.ts';
 import { LeaderContact } from './leader-contact.ts';
@@ -56,6 +57,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly peers: PeerHandler<Result>;
   readonly leaderContact: LeaderContact;
   readonly stalls: Stalls;
+  readonly fitness: Fitness;
   readonly damage: Damage;
   readonly hashes: StateHashes;
   readonly #parts: ReplicaParts<Result>;
@@ -164,7 +166,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
     const diskStalledMs = (): number => this.#longWork.diskStalledMs;
-    this.engine = engineOf({ requests: this.#requests, logTime, release, damage, schedule, diskStalledMs });
+    const fitness = new Fitness(parts, { release, damage, diskStalledMs });
+    this.fitness = fitness;
+    this.engine = engineOf({ requests: this.#requests, logTime, release, damage, schedule, fitness });
     this.#longWork = new LongWork(parts, {
       ...{ engine: this.engine, stalls, schedule, release: releaseNow },
       logTimeMs: () => logTime.nowMs(),
@@ -188,6 +192,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       requests: this.#requests,
       snapshots: this.#snapshots,
       reserve: this.#reserve,
+      fitness: this.fitness,
       ticks: this.#ticks,
       logTime: this.#logTime,
       timeBroadcaster: this.#timeBroadcaster,
@@ -448,6 +453,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    * happens in between.
    */
   #poll(): number {
+    this.fitness.tick(this.#parts.clock.monotonicMs(), this.#ticks.granted);
     if (!this.damage.isQuarantined) {
       try {
         return this.#servingPoll();
@@ -477,7 +483,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#release.tick(this.engine.members, this.isLeader);
     this.#traces.tick(nowMs);
     const restTicks = Math.min(this.#node.restTicks, Math.floor(this.#requests.idleMs / options.tickMs));
-    if (restTicks > 1) return restTicks;
+    if (restTicks > 1 && !this.fitness.isMeasuring(nowMs)) return restTicks;
     this.#schedule();
     return 1;
   }

@@ -35,6 +35,11 @@ export class Ticks {
     return this.#coming > 1;
   }
 
+  /** The number of ticks that were allowed to pass since the last `poll`. */
+  get granted(): number {
+    return this.#granted;
+  }
+
   start(): void {
     this.#sinceMs = this.#clock.monotonicMs();
     this.#wait(this.#tickMs);

@@ -281,6 +281,7 @@ class Server implements OpenServer {
     const { replica, machine } = this.#open;
     const progress = new ProgressMarker(parts.dataDirectory, nodeClock);
     replica.onProgress = () => progress.mark();
+    if (tls) replica.fitness.acceptsClients = () => nodeClock.wallMs() < (tls.expiresAtMs ?? Infinity);
     const addressBook = addressBookOf(this.#open);
     const directory = new Directory({ config, keys: setup, clock: nodeClock, addressBook });
     this.#directory = directory;

@@ -23,8 +23,11 @@ export function describePeerMessage(from: number, to: number, message: PeerMessa
       return `${from}->${to} DiskSpace ${message.level}`;
     case 'Stalled':
       return `${from}->${to} Stalled for ${message.elapsedMs} ms`;
+    case 'FitnessReport':
+      return `${from}->${to} FitnessReport defect ${message.defect}, sync ${message.syncMs} ms, paused ${message.pausedPercent}%`;
+    case 'FitnessRequest':
     case 'Join':
-      return `${from}->${to} Join`;
+      return `${from}->${to} ${message.type}`;
     case 'Ping':
     case 'ViewNotice':
       return `${from}->${to} ${describeViewMessage(message)}`;

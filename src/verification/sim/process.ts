@@ -29,6 +29,7 @@ export class SimProcess {
   #held = 0;
   /** The true time that the current event has reached through `work`. */
   #workedUntilMs = 0;
+  #cpuMs = 0;
 
   constructor(scheduler: Scheduling, skew: ClockSkew, run: (callback: () => void) => void) {
     this.#scheduler = scheduler;
@@ -61,6 +62,7 @@ export class SimProcess {
    */
   work(durationMs: number): void {
     this.#workedUntilMs = this.#nowMs + durationMs;
+    this.#cpuMs += durationMs;
     this.pause(this.aheadMs);
   }
 
@@ -115,6 +117,7 @@ export class SimProcess {
   readonly clock: Clock = {
     monotonicMs: () => (this.#nowMs - this.#startedMs) * this.#skew.rate,
     wallMs: () => this.#nowMs + this.#skew.wallOffsetMs,
+    cpuMs: () => this.#cpuMs,
     setTimer: (delayMs, callback) => this.after(Math.max(delayMs / this.#skew.rate, TIMER_MS_MIN), callback),
     defer: (callback) => {
       this.after(0, callback);

@@ -64,7 +64,7 @@ test("each failed election doubles a candidate's timeout, up to four times the f
     return campaign(new Solo(1, { ...initialOf(three, { terms: [] }), hardState })).raw.patience.ticks;
   });
   assert.deepEqual(
-    timeouts.map((ticks) => ticks / timeouts[0]),
+    timeouts.map((ticks) => ticks / timeouts[0]!),
     [1, 2, 4, 4],
   );
 });
@@ -79,7 +79,7 @@ test('a leadership transfer waits for slow syncs only while its target responds'
     solo.raw.reportSyncTicks(2 * electionTicks);
     solo.node.call((raw) => raw.transferLeadership(2));
     for (let tick = 0; tick < 6 * electionTicks; tick++) {
-      solo.step(heartbeatResponse(responding, 1, 1));
+      solo.step(heartbeatResponse(responding!, 1, 1));
       solo.tick();
     }
     assert.deepEqual([solo.raw.role, solo.raw.transferee], ['leader', transferee]);

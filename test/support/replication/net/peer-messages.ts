@@ -1,7 +1,7 @@
 import { SPACE_LEVELS } from '#dist/common/state-machine.js';
 import * as fc from 'fast-check';
 import type { AppendEntries, Entry } from '#dist/replication/raft/types.js';
-import type { PeerMessage } from '#dist/replication/net/transport.js';
+import { DEFECTS, type PeerMessage } from '#dist/replication/net/transport.js';
 
 const uint = fc.oneof(
   fc.nat(),
@@ -137,6 +137,14 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
   ClockRequest: of<Of<'ClockRequest'>>('ClockRequest', { term: uint, logTimeMs: uint }),
   ClockResponse: of<Of<'ClockResponse'>>('ClockResponse', { term: uint, logTimeMs: uint, wallMs: uint }),
   DiskSpace: of<Of<'DiskSpace'>>('DiskSpace', { level: fc.constantFrom(...SPACE_LEVELS) }),
+  FitnessRequest: of<Of<'FitnessRequest'>>('FitnessRequest', {}),
+  FitnessReport: of<Of<'FitnessReport'>>('FitnessReport', {
+    defect: fc.constantFrom(...DEFECTS),
+    syncMs: uint,
+    pausedPercent: uint,
+    awaitsEntries: fc.boolean(),
+    receivedBytes: uint,
+  }),
   Stalled: of<Of<'Stalled'>>('Stalled', { elapsedMs: uint }),
   SnapshotChunk: of<Of<'SnapshotChunk'>>('SnapshotChunk', {
     transfer: uint,

@@ -67,7 +67,7 @@ export class KvBench {
     // Readers see time pass whenever they look, so they pause at every chance.
     let laterMs = 0;
     const hurried = new Proxy<Clock>(clock, {
-      get: (_, name: keyof Clock) =>
+      get: (_, name: Exclude<keyof Clock, 'cpuMs'>) =>
         name === 'monotonicMs' ? () => (laterMs += 10) : clock[name].bind(clock),
     });
     this.#backend = {

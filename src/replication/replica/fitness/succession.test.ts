@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createPrng } from '../../base/prng.ts';
-import type { RawNode } from '../raft/raw-node.ts';
-import { SpaceHandOver } from './disk-space.ts';
+import { createPrng } from '../../../base/prng.ts';
+import { NO_MEMBER } from '../../raft/types.ts';
+import { Succession } from './succession.ts';
 
 /** A mock leader of three servers that records the targets of leadership transfers. */
 class Leader {
   readonly id = 1;
   readonly role = 'leader';
   readonly commitIndex = 5;
+  readonly transferee = NO_MEMBER;
   readonly asked: number[] = [];
   heard: readonly number[] = [];
 
@@ -26,16 +27,18 @@ class Leader {
 
 test('a leader with a full disk transfers leadership as soon as a follower is active, then waits before retrying', () => {
   const leader = new Leader();
-  const handOver = new SpaceHandOver({ node: leader as unknown as RawNode, prng: createPrng(1) });
-  handOver.tick(10, true);
-  handOver.tick(20, false);
+  const fitness = { impairment: null as string | null, isBetter: () => true, resign: () => undefined };
+  const handOver = new Succession({ node: leader, prng: createPrng(1) } as never, fitness as never);
+  handOver.tick(10);
+  fitness.impairment = 'disk-unwritable';
+  handOver.tick(20);
   assert.deepEqual(leader.asked, []);
   leader.heard = [3];
-  handOver.tick(30, false);
+  handOver.tick(30);
   assert.deepEqual(leader.asked, [3]);
   leader.heard = [2];
-  handOver.tick(5_029, false);
+  handOver.tick(5_029);
   assert.deepEqual(leader.asked, [3], 'the first target gets time to take over');
-  handOver.tick(5_030, false);
+  handOver.tick(5_030);
   assert.deepEqual(leader.asked, [3, 2]);
 });

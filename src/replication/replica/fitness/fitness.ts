@@ -1,0 +1,186 @@
+/** Finds out whether another server would do this server's job better (docs/adr/0066-slow-is-not-down.md). */
+import { DEFECTS, type Defect, type FitnessReport } from '../../net/transport.ts';
+import type { MemberId } from '../../raft/types.ts';
+import type { ClusterRelease } from '../cluster-release.ts';
+import type { Core, EngineParts, Loop } from '../replica-engine.ts';
+import { mustWaitForStore } from '../unapplied.ts';
+import { Vitals, type Slowdown } from './vitals.ts';
+
+/** Why a server does its job badly. `entries-lost`: the followers respond to a leader, but its entries do not reach them. */
+export type Impairment = Exclude<Defect, 'none'> | Slowdown | 'entries-lost';
+
+/** A successor must be this many times as fast, so that servers of similar speed never trade places. */
+const BETTER_FACTOR = 3;
+/** To compare pauses with syncs, they count as the milliseconds that are lost in each second. */
+const MS_PER_PERCENT = 10;
+/**
+ * A processor quota may bind only the leader, which has the most work. A server that has resigned because it was throttled
+ * therefore reports its pauses for this long, so that it does not get the leadership back for the same reason.
+ */
+const REMEMBERED_MS = 3_600_000;
+
+const delayMsOf = ({ syncMs, pausedPercent }: Pick<FitnessReport, 'syncMs' | 'pausedPercent'>): number =>
+  syncMs + MS_PER_PERCENT * pausedPercent;
+
+type FitnessParts = EngineParts & { readonly node: Core };
+
+interface FitnessHooks {
+  readonly release: Pick<ClusterRelease, 'sharesWith'>;
+  readonly damage: Loop['damage'];
+  /** See `LongWork.diskStalledMs`. */
+  readonly diskStalledMs: () => number;
+}
+
+interface Heard {
+  readonly report: FitnessReport;
+  readonly atMs: number;
+  /** For how long the peer has been ready for entries without receiving a byte. */
+  readonly starvedMs: number;
+}
+
+/** A server that may be impaired asks its peers for their condition. Healthy servers exchange nothing. Times are monotonic. */
+export class Fitness {
+  readonly vitals: Vitals;
+  /** Returns false while clients cannot connect to this server, because its certificate has expired. */
+  acceptsClients: () => boolean = () => true;
+  readonly #parts: FitnessParts;
+  readonly #hooks: FitnessHooks;
+  readonly #heard = new Map<MemberId, Heard>();
+  #askAtMs = 0;
+  #answeredMs = -Infinity;
+  #resigned = { atMs: -Infinity, pausedPercent: 0 };
+  /** The commit index at the last tick, and the ticks for which this leader has been unable to raise it. */
+  #commitIndex = 0;
+  #stuckTicks = 0;
+
+  constructor(parts: FitnessParts, hooks: FitnessHooks) {
+    this.#parts = parts;
+    this.#hooks = hooks;
+    this.vitals = new Vitals(parts, hooks.diskStalledMs);
+  }
+
+  get impairment(): Impairment | null {
+    const defect = this.#defect;
+    const { slowdown } = this.vitals;
+    if (slowdown === 'disk-stalled') return slowdown;
+    if (this.#isStuck && [...this.#heard.keys()].some((peer) => this.#isStarved(peer))) return 'entries-lost';
+    return defect === 'none' ? slowdown : defect;
+  }
+
+  /** True while ticks must not be coalesced, because that would hide pauses. */
+  isMeasuring(nowMs: number): boolean {
+    return this.vitals.isSuspect || nowMs - this.#answeredMs < this.#parts.options.diskStallMsMax;
+  }
+
+  /** See `Vitals.tick`. */
+  tick(nowMs: number, ticksMax: number): void {
+    const { role, commitIndex, lastIndex } = this.#parts.node;
+    const isWaiting = role === 'leader' && commitIndex < lastIndex && commitIndex === this.#commitIndex;
+    this.#stuckTicks = isWaiting ? this.#stuckTicks + 1 : 0;
+    this.#commitIndex = commitIndex;
+    this.vitals.tick(nowMs, ticksMax);
+  }
+
+  /** Asks the members for their reports, if this server may be impaired. Call this at each tick. */
+  survey(nowMs: number, engine: { readonly members: readonly MemberId[] }): void {
+    if (nowMs < this.#askAtMs) return;
+    if (!this.vitals.isSuspect && !this.#isStuck && this.impairment === null) return;
+    const { node, transport, options } = this.#parts;
+    this.#askAtMs = nowMs + options.electionTimeoutMs / 4;
+    for (const member of engine.members)
+      if (member !== node.id && this.#reports(member)) transport.send(member, { type: 'FitnessRequest' });
+  }
+
+  onRequest(from: MemberId): void {
+    const { clock, transport, wal } = this.#parts;
+    const { syncMs, pausedPercent } = this.vitals;
+    const receivedBytes = transport.receivedBytes?.(from);
+    this.#answeredMs = clock.monotonicMs();
+    const remembers = this.#answeredMs - this.#resigned.atMs < REMEMBERED_MS;
+    transport.send(from, {
+      type: 'FitnessReport',
+      defect: this.#defect,
+      syncMs: Math.round(syncMs),
+      pausedPercent: Math.max(pausedPercent, remembers ? this.#resigned.pausedPercent : 0),
+      awaitsEntries: receivedBytes !== undefined && wal.stalledMs === 0 && !mustWaitForStore(this.#parts),
+      receivedBytes: receivedBytes ?? 0,
+    });
+  }
+
+  onReport(from: MemberId, report: FitnessReport): void {
+    const atMs = this.#parts.clock.monotonicMs();
+    const last = this.#recent(from);
+    const isStarved =
+      this.#isStuck && report.awaitsEntries && last?.report.receivedBytes === report.receivedBytes;
+    this.#heard.set(from, { report, atMs, starvedMs: isStarved ? last.starvedMs + atMs - last.atMs : 0 });
+  }
+
+  /** Whether a member would clearly do better than this server does with its impairment. */
+  isBetter(member: MemberId, impairment: Impairment): boolean {
+    const isMild = impairment === 'throttled' || impairment === 'disk-slow';
+    // Nothing is known about an older build, so it is worth a try only if this server does not work at all.
+    if (!this.#reports(member)) return !isMild && impairment !== 'entries-lost';
+    const report = this.#recent(member)?.report;
+    if (report === undefined) return false;
+    if (impairment === 'entries-lost') return this.#isStarved(member);
+    const isFaster = BETTER_FACTOR * delayMsOf(report) < delayMsOf(this.vitals);
+    if (impairment === 'disk-stalled') return isFaster;
+    if (isMild) return isFaster && report.defect === 'none';
+    const syncMsMax = Math.max(this.#parts.options.diskStallMsMax, BETTER_FACTOR * this.vitals.syncMs);
+    return DEFECTS.indexOf(report.defect) < DEFECTS.indexOf(impairment) && report.syncMs <= syncMsMax;
+  }
+
+  /** Records and logs that this server gives up its role. */
+  resign(impairment: Impairment): void {
+    const { clock, logger } = this.#parts;
+    const { syncMs, pausedPercent } = this.vitals;
+    if (impairment === 'throttled') this.#resigned = { atMs: clock.monotonicMs(), pausedPercent };
+    logger.warn(
+      { syncMs: Math.round(syncMs), pausedPercent },
+      `handing over to another server: ${REASONS[impairment]}`,
+    );
+  }
+
+  get #defect(): Defect {
+    const { damage } = this.#hooks;
+    if (damage.isQuarantined) return 'quarantined';
+    if (this.#parts.space.refusal !== '') return 'disk-unwritable';
+    if (!this.acceptsClients()) return 'certificate-expired';
+    return damage.error === null ? 'none' : 'damaged';
+  }
+
+  get #isStuck(): boolean {
+    const { tickMs, electionTimeoutMs } = this.#parts.options;
+    return this.#stuckTicks * tickMs > electionTimeoutMs;
+  }
+
+  #isStarved(member: MemberId): boolean {
+    const { node, options } = this.#parts;
+    if ((this.#recent(member)?.starvedMs ?? 0) < options.diskStallMsMax) return false;
+    const progress = node.progress().find((each) => each.member === member);
+    return progress !== undefined && progress.state !== 'snapshot' && progress.matchIndex <= node.commitIndex;
+  }
+
+  #reports(member: MemberId): boolean {
+    return this.#hooks.release.sharesWith(member, 'fitnessReports');
+  }
+
+  #recent(member: MemberId): Heard | undefined {
+    const { clock, options } = this.#parts;
+    const heard = this.#heard.get(member);
+    return heard !== undefined && clock.monotonicMs() - heard.atMs <= options.electionTimeoutMs
+      ? heard
+      : undefined;
+  }
+}
+
+const REASONS: Readonly<Record<Impairment, string>> = {
+  damaged: 'the data is damaged',
+  'certificate-expired': 'the certificate has expired',
+  'disk-unwritable': 'the disk is not accepting writes',
+  quarantined: 'the state is quarantined',
+  'disk-stalled': 'a log write is taking too long',
+  throttled: 'this process is paused most of the time',
+  'disk-slow': 'the disk syncs slowly',
+  'entries-lost': 'heartbeats reach the other servers, but log entries do not; check the MTU of the network',
+};
