@@ -317,6 +317,8 @@ for (const [what, env, reason] of [
 }
 
 for (const { release, commit } of earlierReleases) {
+  const isTooNew = ({ since = 1 }: Invocation): boolean => since > release;
+  if (!invocations.some(isTooNew)) continue;
   test(
     `every command that needs more than release ${release} says so`,
     { skip: whyNotBuildable(commit) },
@@ -328,7 +330,6 @@ for (const { release, commit } of earlierReleases) {
         reason: /too old|requires version|upgrade it|a version of kvraft/,
         codes: [2, 4],
       };
-      const isTooNew = ({ since = 1 }: Invocation): boolean => since > release;
       await t.test('with a configuration', (t) =>
         assertRefused(t, { ...refusal, location: ['--config', server.configWith()], affects: isTooNew }),
       );

@@ -5,6 +5,7 @@ import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'kvraft/client';
+import { supports } from '#dist/common/releases.js';
 import { askAt } from '#dist/server/peers/admin-client.js';
 import { commandIn, kvraftIn, type CommandResult } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -227,11 +228,16 @@ for (const { release, commit } of earlierReleases) {
       await put(servers, 0, 'old');
       await servers.converged();
       await servers.kill('SIGKILL', 1);
-      await expect(run(servers, 'recover 0 --yes'), 2, /stop it/);
+      const canRecover = supports(release, 'recovery');
+      if (!canRecover) await expect(run(servers, 'recover 0 --yes'), 2, /stop it/);
       await servers.kill('SIGKILL', 0);
       assert.equal((await run(servers, 'recover 0 --yes', killedAtTheEnd(servers))).signal, 'SIGKILL');
       servers.start(0);
-      assert.notEqual(await servers.exitOf(0), 0, 'the old build refuses an unfinished recovery');
+      if (canRecover) {
+        // The old build finishes the recovery that this build began.
+        await hasVoters(servers, 0, 1);
+        await servers.kill('SIGTERM', 0);
+      } else assert.notEqual(await servers.exitOf(0), 0, 'the old build refuses an unfinished recovery');
 
       servers.builds.clear();
       servers.start(0);
