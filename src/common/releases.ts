@@ -134,6 +134,8 @@ const FEATURES = {
 
   /** A server reports its condition to a peer that considers handing over to it. */
   fitnessReports: 5,
+  /** The state records that the cluster's clock was set back, so that its correction does not count as downtime. */
+  clockSetbacks: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -117,6 +117,76 @@ test('setting the clock moves absolute expiry times only, and requests cannot se
   checkSaved(redis.opened);
 });
 
+/** Moves of the clock, in hours from its first time. A `start` follows a downtime, and a `step` does not. */
+for (const [name, moves, downtimeHours] of [
+  ['a slow start', 'start -2, start 0', 0],
+  ['several slow starts', 'start -2, start -5, start -5, start -1, start 0', 0],
+  ['a slow start that hides a downtime', 'start -1, start 1', 0],
+  ['a step back and a slow start', 'step -2, start -1, start 1', 0],
+  ['a corrected slow start and a downtime', 'start -2, start 0, start 1', 1],
+  ['a correction while running and a downtime', 'start -2, step 0, start 1', 1],
+  ['a partial correction while running', 'start -2, step -1, start 0', 0],
+  ['a step back that is corrected during a downtime', 'step -2, start 1', 1],
+  ['a corrected fast clock and a longer downtime', 'step 2, step 0, start 3, start 4', 2],
+] as const)
+  test(`only certain downtime counts after ${name}`, () => {
+    const redis = new Redis();
+    const { machine } = redis.opened;
+    redis.call('set', 'before', 'x', 'px', 9 * HOUR_MS);
+    for (const [kind, hours] of moves.split(', ').map((move) => move.split(' '))) {
+      setClock(machine, EPOCH_MS + Number(hours) * HOUR_MS, 1, kind === 'start');
+      redis.call('set', 'during', 'x', 'nx', 'px', 9 * HOUR_MS);
+      checkSaved(redis.opened);
+    }
+    for (const key of ['before', 'during'])
+      assert.equal(redis.call('pttl', key), (9 - downtimeHours) * HOUR_MS);
+  });
+
+test('downtime counts again a week after the clock was set back, despite small adjustments', () => {
+  const { machine } = new Redis().opened;
+  const weekMs = 7 * 24 * HOUR_MS;
+  setClock(machine, EPOCH_MS + 52 * weekMs, 1);
+  setClock(machine, EPOCH_MS, 1);
+  setClock(machine, EPOCH_MS - 50, weekMs);
+  setClock(machine, EPOCH_MS + HOUR_MS, weekMs, true);
+  assert.equal(machine.downtimeMs, 0);
+  setClock(machine, EPOCH_MS + 2 * HOUR_MS, weekMs + 1, true);
+  assert.equal(machine.downtimeMs, HOUR_MS);
+});
+
+test('a step back from an uncertain time does not turn a missed downtime into a certain one', () => {
+  const { machine } = new Redis().opened;
+  run(machine, { command: 'clock', epochMsMin: EPOCH_MS, epochMsMax: null, isAfterDowntime: true }, 1);
+  setClock(machine, EPOCH_MS - HOUR_MS, 1);
+  setClock(machine, EPOCH_MS + HOUR_MS, 1, true);
+  assert.equal(machine.downtimeMs, 0);
+});
+
+test('a backup that is restored while the clock is behind keeps its TTLs through the correction', () => {
+  const redis = new Redis();
+  const { machine } = redis.opened;
+  const backup = '0'.repeat(32);
+  const record = encodeRecord({ version: 1, flags: 0, expiresAtMs: 5_000, lease: 0, value });
+  const block = encodeBlock([[recordKey('redis/0/a'), record]]);
+  setClock(machine, EPOCH_MS - HOUR_MS, 1, true);
+  run(
+    machine,
+    { command: 'restore-begin', backup, attempt: 1, version: 100, logTimeMs: 0, takenAtMs: EPOCH_MS },
+    1,
+  );
+  run(machine, { command: 'restore-block', backup, number: 0, block }, 1);
+  run(machine, { command: 'restore-end', backup, blocks: 1 }, 1);
+  setClock(machine, EPOCH_MS, 1, true);
+  assert.equal(redis.call('pttl', 'a'), 5_000);
+});
+
+test('release 4 counts the correction of a slow start as downtime', () => {
+  const { machine } = new Redis({}, 4).opened;
+  setClock(machine, EPOCH_MS - HOUR_MS, 1, true);
+  setClock(machine, EPOCH_MS, 1, true);
+  assert.equal(machine.downtimeMs, HOUR_MS);
+});
+
 test('setting the clock back revives no key', () => {
   const redis = new Redis({ eagerKeysMax: 1 });
   const { machine } = redis.opened;

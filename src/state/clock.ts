@@ -7,6 +7,21 @@ import { MetadataEntry, readMetadata } from './metadata.ts';
 import { namespaces } from './namespaces.ts';
 import type { StateHash } from './state-hash.ts';
 
+/** A step back of the cluster's clock that it has not made up yet. A move forward may be its correction, instead of downtime. */
+export interface Setback {
+  /** The epoch before the step. After several steps, the latest of these epochs. */
+  readonly fromMs: number;
+  /** True if a downtime could not be measured, so that the correction can go beyond `fromMs`. */
+  readonly hidesDowntime: boolean;
+  /** The log time from which the clock is assumed to be correct. */
+  readonly untilMs: number;
+}
+
+/** Smaller steps are routine adjustments. */
+const SETBACK_MS_MIN = 1_000;
+/** The step may itself have corrected a clock that was years ahead. Without a limit, downtime would then never count again. */
+const SETBACK_KEPT_MS = 7 * 86_400_000;
+
 interface Saved {
   /** The wall-clock time at log time 0. */
   readonly epochMs: number;
@@ -18,6 +33,7 @@ interface Saved {
   readonly changedAt: number;
   /** Present while imported keys do not expire. */
   readonly holdsImported?: true;
+  readonly setback?: Setback;
 }
 
 const NAME = 'clock';
@@ -64,6 +80,10 @@ export class ClusterClock {
     return this.#metadata.value?.epochMsMax ?? Infinity;
   }
 
+  get setback(): Setback | null {
+    return this.#metadata.value?.setback ?? null;
+  }
+
   /** The offsets at a moment in the history. */
   at(moment: Moment): TimeOffsets {
     const isCurrent = moment.version > (this.#metadata.value?.changedAt ?? -1);
@@ -95,16 +115,45 @@ export class ClusterClock {
   }
 
   /** The offsets after the smallest move from `fromMs`, the epoch so far, into the range of a reading. */
-  after({ epochMsMin, epochMsMax, isAfterDowntime }: ClockReading, fromMs: number | null): TimeOffsets {
+  after(
+    { epochMsMin, epochMsMax, isAfterDowntime }: ClockReading,
+    fromMs: number | null,
+    stampMs: number,
+  ): TimeOffsets {
     // An unconfirmed reading is only better than no time at all.
     const epochMs =
       epochMsMax === null ? (fromMs ?? epochMsMin) : Math.min(Math.max(fromMs ?? 0, epochMsMin), epochMsMax);
     // The move up to the last upper bound may make up for an earlier downtime, which must not shorten the TTLs set since.
-    const lostMs = isAfterDowntime ? Math.max(0, epochMs - this.epochMsMax) : 0;
+    const setback = this.#setbackAt(stampMs);
+    const boundMs = setback?.hidesDowntime ? Infinity : Math.max(this.epochMsMax, setback?.fromMs ?? 0);
+    const lostMs = isAfterDowntime ? Math.max(0, epochMs - boundMs) : 0;
     return [0, this.offsets[1] + lostMs, epochMs, this.#metadata.value?.holdsImported ? 0 : epochMs];
   }
 
-  set(offsets: TimeOffsets, epochMsMax: number | null): void {
+  /** The setback that remains after a move to these offsets. */
+  setbackAfter(offsets: TimeOffsets, { isAfterDowntime }: ClockReading, stampMs: number): Setback | null {
+    const toMs = offsets[timeBase.wall];
+    const fromMs = this.epochMs ?? toMs;
+    const earlier = this.#setbackAt(stampMs);
+    const hidesDowntime = isAfterDowntime || earlier?.hidesDowntime === true;
+    if (fromMs - toMs < SETBACK_MS_MIN)
+      return earlier !== null && earlier.fromMs - toMs >= SETBACK_MS_MIN
+        ? { ...earlier, hidesDowntime }
+        : null;
+    const wasUncertain = this.epochMsMax - fromMs >= SETBACK_MS_MIN;
+    return {
+      fromMs: Math.max(fromMs, earlier?.fromMs ?? 0),
+      hidesDowntime: hidesDowntime || wasUncertain,
+      untilMs: stampMs + SETBACK_KEPT_MS,
+    };
+  }
+
+  #setbackAt(stampMs: number): Setback | null {
+    const { setback } = this;
+    return setback !== null && stampMs < setback.untilMs ? setback : null;
+  }
+
+  set(offsets: TimeOffsets, epochMsMax: number | null, setback: Setback | null): void {
     const [, downtimeMs, epochMs, importedMs] = offsets;
     this.#history.append('note', STORAGE_KEY, this.#storage.get(STORAGE_KEY));
     this.#metadata.value = {
@@ -113,6 +162,7 @@ export class ClusterClock {
       downtimeMs,
       changedAt: this.#history.present.version,
       ...(importedMs !== epochMs && { holdsImported: true }),
+      ...(setback !== null && { setback }),
     };
     this.offsets = offsets;
   }

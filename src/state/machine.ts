@@ -568,7 +568,11 @@ export class KvStateMachine implements StateMachine<Reply> {
   #setClock(reading: ClockReading, stampMs: number): Reply {
     const { clock, redis, expiryMigration, atomicRemoval } = this.#parts;
     if (clock.epochMs === null && redis.isOn) expiryMigration.begin(stampMs);
-    atomicRemoval.moveClock(clock.after(reading, this.epochMs), reading.epochMsMax, stampMs);
+    const offsets = clock.after(reading, this.epochMs, stampMs);
+    const setback = supports(this.#release, 'clockSetbacks')
+      ? clock.setbackAfter(offsets, reading, stampMs)
+      : null;
+    atomicRemoval.moveClock(offsets, reading.epochMsMax, stampMs, setback);
     return { status: 'noted' };
   }
 

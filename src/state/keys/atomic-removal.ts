@@ -93,7 +93,12 @@ export class AtomicRemoval {
    * Changes the cluster's clock, and makes the keys disappear that have expired by the new time. The wall clock is not set back while
    * expired keys with an absolute time are still stored, because they would reappear. The leader then tries again.
    */
-  moveClock(offsets: TimeOffsets, epochMsMax: number | null, stampMs: number): void {
+  moveClock(
+    offsets: TimeOffsets,
+    epochMsMax: number | null,
+    stampMs: number,
+    setback = this.#keys.clock.setback,
+  ): void {
     const keys = this.#keys;
     this.expire(stampMs);
     const isBack = offsets[timeBase.wall] < keys.clock.offsets[timeBase.wall];
@@ -101,7 +106,7 @@ export class AtomicRemoval {
     const limit = this.#options.eagerKeysMax + 1;
     const expired = keys.expiry.dueAfter(stampMs, stampMs, limit, offsets).map(({ key }) => key);
     const beginsHold = offsets[timeBase.imported] < keys.clock.offsets[timeBase.imported];
-    keys.clock.set(offsets, epochMsMax);
+    keys.clock.set(offsets, epochMsMax, setback);
     if (isBack || beginsHold) keys.expiry.reset();
     if (expired.length > 0) this.#remove([], expired, false);
   }

@@ -118,6 +118,24 @@ function downtimeAfterDisagreement(stage: Stage): void {
   new Connection(stage, stage.leader()).send('get lock').gets(null);
 }
 
+function slowStart(stage: Stage): void {
+  const restart = (downMs: number, offMs: number): Connection => {
+    stopAll(stage, downMs);
+    setClocks(stage, stage.servers, () => offMs);
+    stage.startAll();
+    return new Connection(stage, stage.leader());
+  };
+  correctClocks(stage);
+  new Connection(stage, stage.leader()).send('set before x ex 600').gets('+OK');
+  restart(60_000, -2 * HOUR_MS)
+    .send('set during x ex 30')
+    .gets('+OK');
+  stage.rebuild(stage.others(stage.leader())[0] as SimServer);
+  stage.run(1_000);
+  restart(100, 0).send('mget before during').gets(['x', 'x']);
+  restart(60_000, 0).send('mget before during').gets(['x', null]);
+}
+
 /** Leaves a primary without peers, and with two keys that expire in a minute. */
 function lonePrimary(stage: PrimaryBackupStage): PrimaryBackupStage['servers'][number] {
   const { primary } = stage.pair();
@@ -207,5 +225,11 @@ export const clockScenarios: readonly Scenario[] = [
     about: 'downtime counts again once a wrong clock has been corrected',
     options,
     play: downtimeAfterDisagreement,
+  },
+  {
+    name: 'RedisSlowStart',
+    about: 'the correction of clocks that were all behind at start-up is not downtime',
+    options,
+    play: slowStart,
   },
 ];
