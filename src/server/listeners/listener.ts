@@ -19,6 +19,7 @@ export interface Listener {
 export class LazyListener implements Listener {
   readonly #load: () => Promise<Listener>;
   #listener: Listener | null = null;
+  #isSuspended = false;
 
   constructor(load: () => Promise<Listener>) {
     this.#load = load;
@@ -36,9 +37,11 @@ export class LazyListener implements Listener {
     const listener = await this.#load();
     await listener.start();
     this.#listener = listener;
+    if (this.#isSuspended) listener.suspend?.(true);
   }
 
   suspend(isSuspended: boolean): void {
+    this.#isSuspended = isSuspended;
     this.#listener?.suspend?.(isSuspended);
   }
 
