@@ -64,11 +64,11 @@ function objectionAmong(peers: readonly Peer[], survey: Survey): string | null {
   return `server ${newest.id} has a newer log than server ${id}: recover server ${newest.id} instead, or stop it to give up its newer writes`;
 }
 
-function hasMajority({ member, conf }: Survivor, peers: readonly Peer[]): boolean {
+function hasMajority({ member, conf, isExcluded }: Survivor, peers: readonly Peer[]): boolean {
   const survives = (voter: MemberId): boolean =>
-    voter === member ||
+    (voter === member && isExcluded !== true) ||
     peers.some(({ id, survivor }) =>
-      survivor === null ? id === serverOf(voter) : survivor.member === voter,
+      survivor === null ? id === serverOf(voter) : survivor.member === voter && survivor.isExcluded !== true,
     );
   const isMajority = (voters: readonly MemberId[]): boolean =>
     2 * voters.filter(survives).length > voters.length;
@@ -76,11 +76,14 @@ function hasMajority({ member, conf }: Survivor, peers: readonly Peer[]): boolea
 }
 
 /** Whether the view service has a primary, or would appoint this server if it were running. */
-function canStartView({ own: { member, clusterId }, monitors }: Survey, isRunning: boolean): boolean {
+function canStartView(
+  { own: { member, clusterId, isExcluded }, monitors }: Survey,
+  isRunning: boolean,
+): boolean {
   const service = monitors.find((monitor) => monitor.clusterId === clusterId && monitor.role === 'leader');
   if (service === undefined) return false;
   const hasAllWrites = service.primary === member || (service.backup === member && service.inSync);
-  return service.waiting === '' || (hasAllWrites && !isRunning);
+  return service.waiting === '' || (hasAllWrites && !isRunning && isExcluded !== true);
 }
 
 type LogEnd = Pick<Survivor, 'lastTerm' | 'lastIndex'>;

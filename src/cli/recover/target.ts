@@ -98,8 +98,13 @@ function stoppedTarget(server: StoppedServer): Target {
     isInterrupted: identity.isRecovering,
     survivor: describeStopped(server),
     addresses: addressesIn(server),
-    // Everything else was verified when the directory was opened.
-    verify: async () => void Array.from(store.scrubFiles()),
+    async verify() {
+      // Everything else was verified when the directory was opened.
+      Array.from(store.scrubFiles());
+      // A state that the other servers have outvoted has valid checksums.
+      const verdict = server.verdicts.get('damaged');
+      if (verdict !== undefined) throw new KvraftError('STORE_DAMAGED', verdict.reason);
+    },
     async recover() {
       await recoverStopped(server);
       return { clusterId: identity.clusterId, keys: machine.keyCount, version: machine.version };

@@ -1,10 +1,18 @@
 import { NO_CONF } from '../raft/config.ts';
 import { CoreNode, type FollowerProgress } from '../raft/core-node.ts';
-import { receiveAppend, receiveSnapshot } from '../raft/replication.ts';
+import { checkAcknowledged, receiveAppend, receiveSnapshot } from '../raft/replication.ts';
 import { NO_MEMBER, type ConfState, type MemberId } from '../raft/types.ts';
 import { Primacy, type Sync } from './primary.ts';
 import { ServerState, type ServerConfig } from './server-state.ts';
-import type { Commit, Ping, ViewRole, ServerInput, ServerMessage, View } from './types.ts';
+import {
+  isSuccessor,
+  type Commit,
+  type Ping,
+  type ViewRole,
+  type ServerInput,
+  type ServerMessage,
+  type View,
+} from './types.ts';
 
 /**
  * The core of one primary/backup server. The caller feeds it ticks, messages, views and proposals, and
@@ -98,6 +106,11 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   onView(view: View): void {
     const server = this.#server;
     if (view.number < server.term || view.number <= server.view.number) return;
+    const own = server.config.incarnation;
+    if ([view.primary, view.backup].some((named) => named !== null && isSuccessor(named, own))) {
+      const reason = `view ${view.number} names a later start of this server, so its data directory is an older copy`;
+      server.logFault ??= { kind: 'stale', reason };
+    }
     const former = server.viewRole === 'primary' ? this.#primacy : null;
     server.view = view;
     server.term = view.number;
@@ -168,9 +181,13 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   #onCommit({ from, committed, round }: Commit): void {
     const server = this.#server;
     const { id, log, term, config } = server;
+    const { folder, boot } = config.incarnation;
+    const { backup } = server.view;
+    // The primary caps `committed` at what the backup has acknowledged, except in `applyHeartbeats`, whose round is 0.
+    const isAcknowledged = round > 0 && backup?.server === id && backup.folder === folder;
+    if (isAcknowledged && !checkAcknowledged(server, committed)) return;
     // Commit only if this log is known to match the primary's, that is, if its last operation is from the current view.
     if (log.lastTerm === term) server.commitTo(Math.min(committed, log.lastIndex));
-    const { folder, boot } = config.incarnation;
     server.messages.push({ type: 'CommitOk', from: id, to: from, view: term, folder, boot, round });
   }
 

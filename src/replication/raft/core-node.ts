@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import type { Refusal } from './config.ts';
-import type { CoreState } from './core-state.ts';
+import type { CoreState, LogFault } from './core-state.ts';
 import type { Ready } from './ready.ts';
 import { hasAppends, sendAppends, sendCommitTo } from './replication.ts';
 import type { ProgressState } from './tracker/progress.ts';
@@ -56,6 +56,10 @@ export abstract class CoreNode<M = unknown> {
     this.#handedOut = state.appliedIndex;
   }
 
+  /** Once this is set, the caller must stop using the node, and must not restart it with the same log. */
+  get logFault(): LogFault | null {
+    return this.#state.logFault;
+  }
   get id(): MemberId {
     return this.#state.id;
   }

@@ -4,6 +4,12 @@ import { RaftLog } from './raft-log.ts';
 import type { Progress } from './tracker/progress.ts';
 import type { Entry, EntryType, MemberId, ReadState, Role, SnapshotMeta } from './types.ts';
 
+/** Proof that a member has lost what it acknowledged (`stale`), or that the leader lacks a committed entry (`diverged`). */
+export interface LogFault {
+  readonly kind: 'stale' | 'diverged';
+  readonly reason: string;
+}
+
 /**
  * The state that both engines share: the log, its commit and apply positions, and the pending output. Each engine
  * decides which member leads, which members receive the log, and when an entry is committed.
@@ -26,6 +32,7 @@ export abstract class CoreState<M = unknown> {
   uncommittedBytes = 0;
   /** True if some follower may need entries. */
   appendsDue = false;
+  logFault: LogFault | null = null;
 
   /** Messages that can be sent at once, because they do not depend on this server's disk. */
   messages: M[] = [];

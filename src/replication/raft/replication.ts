@@ -124,6 +124,32 @@ export function refused(
 
 // The follower.
 
+/** Checks that the log still reaches an index that this member has acknowledged. If not, sets `logFault` and returns false. */
+export function checkAcknowledged(state: CoreState, index: number): boolean {
+  const { lastIndex } = state.log;
+  if (index <= lastIndex) return true;
+  const reason =
+    `it has acknowledged entries up to ${index}, but its log ends at ${lastIndex}; ` +
+    'its data directory is an older copy, or its disk lost synced data';
+  state.logFault ??= { kind: 'stale', reason };
+  return false;
+}
+
+/** Checks that an entry of the leader contradicts no committed entry (§5.4). If it does, sets `logFault` and returns false. */
+function checkCommitted(state: CoreState, index: number, term: number): boolean {
+  const { log, commitIndex } = state;
+  if (index > commitIndex) return true;
+  const ownTerm = log.termAt(index);
+  // The term of a compacted entry is unknown, but terms never decrease along a log.
+  if (ownTerm === undefined ? term <= (log.termAt(log.firstIndex - 1) ?? term) : term === ownTerm)
+    return true;
+  const reason =
+    `the leader of term ${state.term} has replaced the committed entry ${index}; ` +
+    'this server may have the only copy of acknowledged writes';
+  state.logFault ??= { kind: 'diverged', reason };
+  return false;
+}
+
 /** Appends the entries if the log matches at `prevIndex`. The response promises that they are durable. */
 export function receiveAppend(
   state: CoreState,
@@ -139,9 +165,12 @@ export function receiveAppend(
   const isCommitOnly = entries.length === 0 && leaderCommit > 0;
   // Committed entries are identical on all members, so skip that part of a delayed message.
   const committed = Math.max(0, state.commitIndex - prevIndex);
-  if (committed > entries.length) return isCommitOnly ? undefined : accept(state, from, state.commitIndex);
-  const term = committed === 0 ? prevTerm : entries[committed - 1]?.term;
-  if (state.log.termAt(prevIndex + committed) !== term) {
+  const skipped = Math.min(committed, entries.length);
+  const term = skipped === 0 ? prevTerm : (entries[skipped - 1] as Entry).term;
+  const agrees = checkCommitted(state, prevIndex + skipped, term);
+  if (agrees && committed > entries.length)
+    return isCommitOnly ? undefined : accept(state, from, state.commitIndex);
+  if (!agrees || state.log.termAt(prevIndex + committed) !== term) {
     const hint = state.log.lastWithTermAtMost(prevIndex, prevTerm);
     return state.answerAppend(from, false, prevIndex, hint.index, hint.term);
   }
@@ -194,6 +223,7 @@ function takeEntries(state: CoreState, entries: readonly Entry[], from: number):
 export function receiveSnapshot(state: CoreState, { from, snapshot }: InstallSnapshot): void {
   // Ignore a snapshot from a future term: no valid leader sends one, and no entry could be appended after it.
   if (snapshot.term > state.term) return;
+  if (!checkCommitted(state, snapshot.index, snapshot.term)) return;
   if (snapshot.index > state.commitIndex) {
     if (state.log.termAt(snapshot.index) === snapshot.term) state.commitTo(snapshot.index);
     else state.restore(snapshot);

@@ -1,6 +1,6 @@
 import { campaign } from './election.ts';
 import type { Raft } from './raft.ts';
-import { receiveAppend, receiveSnapshot } from './replication.ts';
+import { checkAcknowledged, receiveAppend, receiveSnapshot } from './replication.ts';
 import { NO_MEMBER, type Message } from './types.ts';
 
 /** Handles a message of the current term on a follower. */
@@ -17,8 +17,8 @@ export function stepFollower(raft: Raft, message: Message): void {
       if (!hear(raft, message)) return;
       // The leader never sends a commit index above what this follower acknowledged. If the log is shorter,
       // the disk lost entries, and the remaining ones may differ from the leader's.
-      if (message.leaderCommit > raft.log.lastIndex) raft.lostIndex = message.leaderCommit;
-      else raft.commitTo(message.leaderCommit);
+      if (checkAcknowledged(raft, message.leaderCommit)) raft.commitTo(message.leaderCommit);
+      else raft.lostIndex = message.leaderCommit;
       if (message.isSilent !== true) answerHeartbeat(raft, message.from, message.readRound);
       return;
     case 'TimeoutNow':

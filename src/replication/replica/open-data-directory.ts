@@ -11,6 +11,7 @@ import { openWal } from '../wal/wal.ts';
 import type { Vfs } from '../wal/vfs.ts';
 import { releaseNeeded } from './cluster-release.ts';
 import { DiskSpace } from './disk-space.ts';
+import { Verdicts } from './integrity/verdicts.ts';
 import { Identity, type EngineName } from './members/identity.ts';
 import { assertOptions, type ReplicaOptions } from './options.ts';
 import type { ConfiguredAddresses } from './members/address-book.ts';
@@ -52,6 +53,7 @@ export interface OpenPart {
 
 export interface OpenDataDirectory<Machine extends StateMachine> {
   readonly identity: Identity;
+  readonly verdicts: Verdicts;
   readonly store: Store;
   readonly wal: Wal;
   readonly machine: Machine & StateMachine<ResultOf<Machine>>;
@@ -94,7 +96,8 @@ export function openDataDirectory<Machine extends StateMachine>(
   // A conflict may have truncated the entry that raised the required release.
   identity.need(releaseNeeded(store, initial.entries));
   store.setLogDurable(initial.entries.at(-1)?.index ?? initial.baseIndex);
-  return { identity, store, wal, machine, space, initial };
+  const verdicts = new Verdicts(setup, identity.incarnation);
+  return { identity, verdicts, store, wal, machine, space, initial };
 }
 
 const REMEDY = 'restore it from a backup, or rebuild this server from the others';

@@ -71,6 +71,7 @@ export class PeerHandler<Result> implements TransportHandler {
 
   onConnected(peer: MemberId): void {
     const loop = this.#loop;
+    if (loop.damage.isExcluded) return;
     loop.ticks.wake();
     loop.timeBroadcaster.onConnected(peer);
     loop.requests.clockKeeper.onConnected();
@@ -94,9 +95,12 @@ export class PeerHandler<Result> implements TransportHandler {
   }
 
   onMessage(from: MemberId, message: PeerMessage): void {
-    if (this.#loop.isStopped() || (this.#loop.damage.isQuarantined && NEEDS_STATE.has(message.type))) return;
+    const { damage } = this.#loop;
+    if (this.#loop.isStopped() || damage.isExcluded) return;
+    if (damage.isQuarantined && NEEDS_STATE.has(message.type)) return;
     try {
       this.#receive(from, message);
+      damage.checkLog();
     } catch (error) {
       this.#loop.contain(error);
     }

@@ -284,6 +284,7 @@ class Pinger {
     const { node } = this.#parts;
     // A server with a hung disk stops pinging, so that it counts as dead and is replaced.
     if (this.#loop.fitness.vitals.isDiskHung) return;
+    if (this.#loop.damage.isExcluded) return;
     const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) send(viewServer, ping);

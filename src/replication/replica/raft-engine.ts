@@ -1,4 +1,3 @@
-import type { Logger } from '../../base/logger.ts';
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import { serverOf, type ConfState, type Entry, type MemberId } from '../raft/types.ts';
@@ -39,7 +38,6 @@ export class RaftEngine implements ReplicaEngine {
   readonly #joining: Joining;
   readonly #moving: Moving;
   readonly #recorder: AddressRecorder;
-  readonly #lostEntries: LostEntries;
   readonly #succession: Succession;
   /** Called when a later incarnation of this server has taken over. */
   onReplaced: () => void = () => undefined;
@@ -61,7 +59,6 @@ export class RaftEngine implements ReplicaEngine {
       copies: (server) => parts.addressBook.entryOf(server)?.copy === true,
       isThere: (member) => this.#moving.isThere(member),
     });
-    this.#lostEntries = new LostEntries(parts);
     this.#succession = new Succession(parts, loop.fitness);
   }
 
@@ -109,7 +106,6 @@ export class RaftEngine implements ReplicaEngine {
     this.#moving.tick();
     this.#joining.tick();
     this.#recorder.tick();
-    this.#lostEntries.tick();
     if (this.#wasReplaced || !this.isReplaced) return;
     this.#wasReplaced = true;
     this.onReplaced();
@@ -144,7 +140,6 @@ export class RaftEngine implements ReplicaEngine {
       members: [...new Set([...membersOf(conf), ...this.#parts.membership.known])],
       waiting:
         (this.isReplaced ? 'to be stopped: this server has moved and its replacement has all data' : '') ||
-        this.#lostEntries.waiting ||
         (node.lastIndex === 0 && this.#founding.waiting) ||
         this.#joining.waiting,
     };
@@ -278,41 +273,5 @@ export class RaftEngine implements ReplicaEngine {
     if (clusterId === '' || identity.clusterId === clusterId) return;
     identity.joinCluster(clusterId);
     logger.info({ clusterId }, 'joined the cluster');
-  }
-}
-
-interface LostEntriesParts {
-  readonly node: Pick<RawNode, 'lastIndex' | 'lostIndex'>;
-  readonly logger: Logger;
-}
-
-/**
- * Detects that entries which this server acknowledged are gone, for example after an older copy of its data
- * directory was restored. This is detectable only under the same leader: the next leader resends the entries,
- * and whatever else was lost goes unnoticed.
- */
-class LostEntries {
-  readonly #parts: LostEntriesParts;
-  #isLogged = false;
-
-  constructor(parts: LostEntriesParts) {
-    this.#parts = parts;
-  }
-
-  /** Why this server must not continue, or empty if no entries were lost. */
-  get waiting(): string {
-    const { lastIndex, lostIndex } = this.#parts.node;
-    if (lostIndex === 0) return '';
-    return (
-      `to be rebuilt from the others: it has acknowledged entries up to ${lostIndex}, but its log ends at ${lastIndex}; ` +
-      'its data directory is an older copy, or its disk lost synced data'
-    );
-  }
-
-  tick(): void {
-    const { waiting } = this;
-    if (this.#isLogged || waiting === '') return;
-    this.#isLogged = true;
-    this.#parts.logger.error({}, `this server is waiting ${waiting}`);
   }
 }

@@ -11,6 +11,7 @@ import { proposalsOf, releaseNeededBy } from './envelope.ts';
 import { Fitness } from './fitness/fitness.ts';
 import { Damage } from './integrity/damage.ts';
 import { StateHashes } from './integrity/state-hashes.ts';
+import type { Verdicts } from './integrity/verdicts.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { LogCompaction } from './log-compaction.ts';
 import { exportLog, type EntryId, type LogPage } from './log-export.ts';
@@ -42,6 +43,7 @@ const SLOW_APPLY_MS = 2;
 
 export interface ReplicaParts<Result> extends EngineParts {
   readonly node: Core;
+  readonly verdicts: Verdicts;
   readonly machine: StateMachine<Result>;
 }
 
@@ -115,7 +117,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.leaderContact = new LeaderContact(contact, options);
     this.#ticks = new Ticks(clock, options.tickMs, {
       pass: (ticks) => {
-        this.engine.pass(ticks);
+        if (!damage.isExcluded) this.engine.pass(ticks);
         this.leaderContact.pass(ticks);
       },
       poll: () => this.#poll(),
@@ -207,9 +209,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   start(): void {
+    this.damage.start();
+    this.#withdraw();
     this.#parts.transport.start(this.peers);
     this.#ticks.start();
-    this.engine.start();
+    if (!this.damage.isExcluded) this.engine.start();
     this.#schedule();
   }
 
@@ -243,7 +247,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   leaderServer(): number | null {
-    return this.#node.hearsLeader ? serverOf(this.#node.leaderId) : null;
+    return this.#node.hearsLeader && !this.damage.isExcluded ? serverOf(this.#node.leaderId) : null;
   }
 
   get isLeader(): boolean {
@@ -309,9 +313,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const node = this.#node;
     return {
       ...this.engine.status(),
+      ...(this.damage.isExcluded && { waiting: this.damage.waiting }),
       serverId: serverOf(identity.member),
       member: identity.member,
-      clusterId: this.engine.clusterId,
+      // A server that starts in quarantine may never apply the bootstrap record.
+      clusterId: this.damage.isQuarantined ? identity.clusterId : this.engine.clusterId,
       term: node.term,
       leaderId: this.leaderServer() ?? -1,
       commitIndex: node.commitIndex,
@@ -355,6 +361,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   stop(): void {
     if (this.#stopped) return;
     this.#stopped = true;
+    this.#parts.verdicts.retry();
     this.#ticks.stop();
     this.engine.stop?.();
     this.#snapshots.stop();
@@ -374,6 +381,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#turnIsDue = false;
     if (this.#stopped) return;
     try {
+      this.damage.checkLog();
       if (this.damage.isQuarantined) this.#quarantinedTurn();
       else this.#servingTurn();
     } catch (error) {
@@ -406,6 +414,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    */
   #quarantinedTurn(): void {
     this.#withdraw();
+    if (this.damage.isExcluded) return this.#watchLeadership();
     this.engine.beginTurn();
     while (this.#node.hasReady()) this.#process(this.#node.ready());
     this.#watchLeadership();
@@ -461,7 +470,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
         this.#contain(error);
       }
     }
-    this.engine.poll?.(this.#parts.clock.monotonicMs());
+    this.#parts.verdicts.retry();
+    if (!this.damage.isExcluded) this.engine.poll?.(this.#parts.clock.monotonicMs());
     this.#schedule();
     return 1;
   }
@@ -525,7 +535,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (needs !== null) this.#release.need(needs);
     this.engine.appended?.(entries);
     this.#writer.write(ready, messages.length > 0, () => {
-      if (this.#stopped) return;
+      if (this.#stopped || this.damage.isExcluded) return;
       this.#node.persisted(seq);
       const nowMs = clock.monotonicMs();
       const syncMs = nowMs - sinceMs;

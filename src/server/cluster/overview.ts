@@ -11,6 +11,7 @@ import {
   describeCurrentTolerance,
   newestFirst,
   isEmptied,
+  isExcluded,
   majorityOf,
   votersNow,
 } from '../status/resilience.ts';
@@ -114,7 +115,7 @@ function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | 
     return { ...server, lag, waiting, isEmptied: true };
   }
   const waiting = waitingOf(server, lag, leaderId === null ? electionOf(all) : '');
-  return { ...server, lag, waiting, isEmptied: false };
+  return { ...server, lag, waiting, isEmptied: isExcluded(server) };
 }
 
 function waitingOf(

@@ -6,7 +6,8 @@ import { randomPrng } from '../../base/random-prng.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { Scrubber } from '../../replication/replica/integrity/scrubber.ts';
 import { compareHashes } from '../../replication/replica/integrity/state-hashes.ts';
-import type { Identity } from '../../replication/replica/members/identity.ts';
+import { Verdicts, type Verdict } from '../../replication/replica/integrity/verdicts.ts';
+import { Identity } from '../../replication/replica/members/identity.ts';
 import { isRaft } from '../../replication/replica/raft-engine.ts';
 import type { Replica } from '../../replication/replica/replica.ts';
 import type { Store } from '../../replication/store/store.ts';
@@ -27,10 +28,12 @@ import { runningServers } from './uncaught.ts';
 /** How often a damaged server asks the others whether it can be repaired. */
 export const RETRY_MS = 500;
 const COMPARE_EVERY_MS = 60_000;
+const ONLY_COPY = 'a rebuild could discard the only copy of acknowledged writes';
 
 export interface FoundDamage {
   readonly error: KvraftError;
-  readonly isQuarantined: boolean;
+  /** The disk may have refused to store these. */
+  readonly verdicts: readonly Verdict[];
 }
 
 /** The progress of a scrub at full speed. It can fail without `damage`, for example for lack of file descriptors. */
@@ -52,6 +55,7 @@ export interface IntegritySetup extends ClusterKeys {
 export interface IntegrityParts {
   readonly replica: Replica<unknown>;
   readonly identity: Identity;
+  readonly verdicts: Verdicts;
   readonly store: Store;
   readonly wal: Wal;
   readonly directory: Directory;
@@ -63,10 +67,13 @@ export async function findObstacle(
   setup: IntegritySetup,
   identity: DamagedServer['identity'],
 ): Promise<string> {
-  const { config, serverId } = setup;
+  const { config, serverId, logger } = setup;
   const others = otherServers(setup);
   if (others.length === 0) return 'its configuration has no other server';
   const directory = serverDirectory(config, serverId);
+  const directoryId = Identity.peek(nodeVfs, directory)?.incarnation ?? '';
+  if (new Verdicts({ vfs: nodeVfs, directory, logger }, directoryId).get('diverged') !== undefined)
+    return ONLY_COPY;
   const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
   return (
     repairLimit(directory) ||
@@ -110,14 +117,31 @@ export class Integrity {
     this.#lastRepair = readRepairs(this.#dataDirectory).at(-1) ?? null;
     damage.mayQuarantine = () => engine.members.length > 1;
     damage.onChange = () => this.#onDamage();
+    damage.recordsFatal = true;
+    for (const verdict of setup.knownDamage?.verdicts ?? []) parts.verdicts.record(verdict);
+    if (!damage.mayQuarantine()) this.#checkOnlyServer();
+  }
+
+  /** A damaged server without peers cannot be repaired. It starts only without scrubs, so that its readable keys can be saved. */
+  #checkOnlyServer(): void {
+    const { verdicts } = this.#parts;
+    const verdict = verdicts.get('damaged');
+    if (verdict === undefined) return;
+    const message = `${verdict.reason} (recorded in ${verdicts.pathOf('damaged')})`;
+    if (this.#setup.config.scrubIntervalMs !== 0) {
+      const advice =
+        'restore a backup into an empty data directory, or set "scrubIntervalMs": 0 to save the readable keys';
+      throw new KvraftError('STORE_DAMAGED', `${message}; ${advice}`);
+    }
+    this.#setup.logger.warn({}, `serving damaged data, because scrubIntervalMs is 0: ${message}`);
+    verdicts.ignore('damaged');
   }
 
   start(): void {
     const { config, knownDamage } = this.#setup;
-    const { replica, store } = this.#parts;
+    const { replica } = this.#parts;
     runningServers.add(replica.damage);
-    if (knownDamage?.isQuarantined === true) store.fail(knownDamage.error);
-    else if (knownDamage !== undefined) replica.damage.report(knownDamage.error);
+    if (knownDamage !== undefined) replica.damage.report(knownDamage.error);
     if (config.scrubIntervalMs === 0) return;
     this.#scrubber.start();
     this.#compareLater();
@@ -138,9 +162,11 @@ export class Integrity {
 
   status(): IntegrityStatus {
     const { error, isQuarantined } = this.#parts.replica.damage;
+    const [verdict] = this.#parts.verdicts.all;
     return {
       damage: error?.message ?? '',
       isQuarantined,
+      ...(verdict !== undefined && { verdict: verdict.kind }),
       repairObstacle: this.#obstacle,
       lastRepair: this.#lastRepair,
       lastScrubAt: this.#scrubber.completedAtMs,
@@ -165,8 +191,10 @@ export class Integrity {
 
   /** Starts a scrub at full speed, or reports on the latest one. With `restart`, a finished one is repeated. */
   verify(restart: boolean): Verification {
-    const { error } = this.#parts.replica.damage;
-    if (error !== null) return { state: 'failed', damage: error.message };
+    const { error, isExcluded } = this.#parts.replica.damage;
+    // The files of an excluded server can be intact, and it may be the best survivor.
+    const damage = isExcluded ? this.#parts.verdicts.get('damaged')?.reason : error?.message;
+    if (damage !== undefined) return { state: 'failed', damage };
     if (this.#verification === null || (restart && this.#verification !== 'running')) {
       this.#verification = 'running';
       void this.#scrubNow().then((hasPassed) => (this.#verification = hasPassed ? 'passed' : 'failed'));
@@ -191,14 +219,17 @@ export class Integrity {
 
   async #tryRepair(): Promise<void> {
     const { logger, onRepairable } = this.#setup;
-    const obstacle = await findObstacle(this.#setup, this.#parts.identity);
-    const { error, isQuarantined } = this.#parts.replica.damage;
+    const { identity, verdicts, replica } = this.#parts;
+    const found = await findObstacle(this.#setup, identity);
+    // This verdict may have been reached meanwhile, or be only in memory.
+    const obstacle = verdicts.get('diverged') === undefined ? found : ONLY_COPY;
+    const { error } = replica.damage;
     if (this.#isStopped || error === null) return;
     if (obstacle !== '' && obstacle !== this.#obstacle)
       logger.error({}, `cannot repair this server yet: ${obstacle}`);
     this.#obstacle = obstacle;
     this.#repairTimer = nodeClock.setTimer(RETRY_MS, () => void this.#tryRepair());
-    if (obstacle === '') onRepairable({ error, isQuarantined });
+    if (obstacle === '') onRepairable({ error, verdicts: verdicts.all });
   }
 
   #compareLater(): void {

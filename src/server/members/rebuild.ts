@@ -5,6 +5,7 @@ import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { generationOf, serverOf } from '../../replication/raft/types.ts';
+import { VERDICT_PREFIX } from '../../replication/replica/integrity/verdicts.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { majorityServes, statusesOf } from '../peers/admin-client.ts';
@@ -84,6 +85,9 @@ export function moveAside(directory: string, logger: Logger): void {
   mkdirSync(aside, PRIVATE_DIRECTORY);
   // Move the identity last: until then, the directory still belongs to the old incarnation.
   for (const name of present.toReversed()) renameSync(join(directory, name), join(aside, name));
+  // Verdicts apply to the old identity, so they must not leave before it.
+  for (const name of readdirSync(directory))
+    if (name.startsWith(VERDICT_PREFIX)) renameSync(join(directory, name), join(aside, name));
   nodeVfs.syncDirectory(aside);
   nodeVfs.syncDirectory(directory);
   logger.warn(

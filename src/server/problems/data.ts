@@ -1,7 +1,7 @@
 /** Rules about lost and damaged data, backups, restores and imports. */
 import { ageText } from '../../base/age-text.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
-import { isEmptied } from '../status/resilience.ts';
+import { isEmptied, isExcluded } from '../status/resilience.ts';
 import { backupDueAt, type ServerStatus } from '../status/status.ts';
 import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
 
@@ -21,6 +21,10 @@ export const hasLostData = (server: ServerStatus, { servers }: Facts): boolean =
 export const serverWithoutData = perServer((server, facts) => {
   if (!hasLostData(server, facts)) return null;
   const rebuild = `restart it with \`kvraft server ${server.id} --rebuild\``;
+  if (isExcluded(server)) {
+    const summary = `does not vote or serve, and is waiting ${server.waiting}`;
+    return { severity: 'critical', summary, nextStep: stepForExcluded(server, rebuild) };
+  }
   return {
     severity: 'critical',
     summary:
@@ -33,6 +37,14 @@ export const serverWithoutData = perServer((server, facts) => {
         : `${server.clusterId === '' ? 'check that the right disk is mounted; if the data is lost, ' : ''}${rebuild}`,
   };
 });
+
+function stepForExcluded({ integrity }: ServerStatus, rebuild: string): string {
+  if (integrity?.verdict === 'diverged')
+    return `to keep its writes, see docs/recovery.md#a-server-has-diverged; to discard them, ${rebuild}`;
+  const obstacle = integrity?.repairObstacle ?? '';
+  if (obstacle === '') return 'wait until it has copied the data of the other servers';
+  return `it cannot rebuild itself yet: ${obstacle}; start the servers that are down, or see docs/recovery.md#a-server-is-stale`;
+}
 
 export const differentClusters: Rule = (facts) => {
   const members = facts.running.filter((server) => server.clusterId !== '' && !hasLostData(server, facts));
@@ -50,8 +62,9 @@ export const differentClusters: Rule = (facts) => {
   ];
 };
 
-export const dataDamaged = perServer(({ integrity }) => {
-  if (integrity === undefined || integrity.damage === '') return null;
+export const dataDamaged = perServer((server) => {
+  const { integrity } = server;
+  if (integrity === undefined || integrity.damage === '' || isExcluded(server)) return null;
   const { damage, isQuarantined, repairObstacle } = integrity;
   const obstacle = repairObstacle === '' ? '' : `; it cannot repair itself yet: ${repairObstacle}`;
   return {

@@ -38,7 +38,7 @@ const primaryBackup = (changes: Change[], ...monitors: Change<MonitorStatus>[]):
   monitors: monitors.map((change, id) => rowOf(id, change, { inSync: true })),
 });
 
-const integrity = (change: Partial<IntegrityStatus>): Change => ({
+const integrity = (change: Partial<IntegrityStatus>): { integrity: IntegrityStatus } => ({
   integrity: {
     ...{ damage: '', isQuarantined: false, repairObstacle: '', lastRepair: null, disputedIndex: null },
     ...{ lastScrubAt: null, scrubbedBytes: 0, confirmedIndex: 0 },
@@ -111,6 +111,20 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [
       cluster({}, { waiting: 'to be rebuilt from the others: …' }),
       /\[1\] server 1 is waiting: to be rebuilt/,
+    ],
+    [
+      cluster(
+        {},
+        {
+          waiting: 'to be rebuilt',
+          ...integrity({ damage: 'x', verdict: 'stale', repairObstacle: 'no quorum' }),
+        },
+      ),
+      /server 1 does not vote or serve.* => it cannot rebuild itself yet: no quorum/,
+    ],
+    [
+      cluster({}, { waiting: 'to be rebuilt', ...integrity({ damage: 'x', verdict: 'diverged' }) }),
+      /server 1 does not vote or serve.* => to keep its writes/,
     ],
     [cluster({}, { clusterId: 'old', waiting: 'to be rebuilt with --rebuild' }), /^critical \[1\]/],
   ],

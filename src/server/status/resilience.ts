@@ -1,4 +1,4 @@
-import type { StatusRow } from './status.ts';
+import type { ServerStatus, StatusRow } from './status.ts';
 
 type Up = Extract<StatusRow, { readonly up: true }>;
 
@@ -28,10 +28,16 @@ export function isEmptied(server: StatusRow, servers: readonly StatusRow[]): boo
   return isOfNone && newest !== undefined && newest.clusterId !== '';
 }
 
+/** Whether a server takes no part in replication, because it distrusts its log. */
+export const isExcluded = ({ integrity }: Pick<ServerStatus, 'integrity'>): boolean =>
+  integrity?.verdict === 'stale' || integrity?.verdict === 'diverged';
+
 /** The voters that are up and have their data. */
 export function votersNow(servers: readonly StatusRow[]): readonly number[] {
   const [newest] = newestFirst(servers);
-  const able = servers.filter((server) => server.up && !isEmptied(server, servers)).map(({ id }) => id);
+  const able = servers
+    .filter((server) => server.up && !isEmptied(server, servers) && !isExcluded(server))
+    .map(({ id }) => id);
   return newest?.voters.filter((id) => able.includes(id)) ?? [];
 }
 

@@ -35,6 +35,8 @@ export interface IntegrityStatus {
   readonly damage: string;
   /** Whether the server refuses requests because of the damage. */
   readonly isQuarantined: boolean;
+  /** The reason for the quarantine. A `stale` or `diverged` server does not vote either. */
+  readonly verdict?: 'damaged' | 'stale' | 'diverged';
   /** Why the server cannot repair itself yet, or empty. */
   readonly repairObstacle: string;
   readonly lastRepair: { readonly at: number; readonly damage: string } | null;

@@ -1,15 +1,20 @@
 import { KvraftError } from '../../common/errors.ts';
 import type { Damage } from '../../replication/replica/integrity/damage.ts';
+import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
 import { namespaces, type Store } from '../../replication/store/store.ts';
 
 interface Machine {
-  readonly open: { readonly store: Store; readonly replica: { readonly damage: Damage } } | null;
+  readonly open: {
+    readonly store: Store;
+    readonly verdicts: Verdicts;
+    readonly replica: { readonly damage: Damage };
+  } | null;
   run(callback: () => void): void;
 }
 
 const unreadable = (): KvraftError => new KvraftError('STORE_DAMAGED', 'a simulated checksum has failed');
 
-/** Quarantines a running server at once, as a scrub would. The disk is intact, so a restart ends the quarantine. */
+/** Quarantines a running server at once, as a scrub would. */
 export function quarantine(machine: Machine): void {
   const { open } = machine;
   if (open === null) return;
@@ -35,6 +40,11 @@ export function damageNextWrite({ open }: Machine): void {
     put(key, value);
     if (!isSaving && key.startsWith(namespaces.record)) throw unreadable();
   };
+}
+
+/** Lets the next restart end a quarantine. That is safe because the simulated damage leaves the disk intact. */
+export function removeVerdict(machine: Machine): void {
+  machine.run(() => machine.open?.verdicts.remove('damaged'));
 }
 
 export const isQuarantined = ({ open }: Machine): boolean => open?.replica.damage.isQuarantined === true;

@@ -190,6 +190,50 @@ for (const engine of ['raft', 'primary-backup']) {
   });
 }
 
+for (const remedy of ['rebuilds itself', 'can be recovered']) {
+  test(`an old copy counts as no voter after a restart, and ${remedy}`, async () => {
+    await using cluster = await DamagedCluster.create('raft', { electionTimeoutMs: 3_000 });
+    await cluster.start();
+    const { servers } = cluster;
+    const [leader, id, other] = await cluster.whole();
+    const copy = join(servers.folder, 'copy');
+    await servers.kill('SIGTERM', id);
+    fs.cpSync(cluster.path(id), copy, { recursive: true, filter: (path) => !fs.statSync(path).isSocket() });
+    servers.start(id);
+    await using db = await cluster.connect([leader]);
+    await db.put('after', '1');
+    await cluster.whole();
+    await servers.kill('SIGTERM', id);
+    fs.rmSync(cluster.path(id), { recursive: true });
+    fs.renameSync(copy, cluster.path(id));
+    // The limit on repairs delays the rebuild.
+    const repair = { at: Date.now(), damage: 'earlier' };
+    fs.writeFileSync(cluster.path(id, 'repairs.json'), JSON.stringify([repair, repair, repair]));
+    servers.start(id);
+    await cluster.integrity(id, ({ verdict }) => verdict === 'stale');
+    await servers.kill('SIGKILL', id, leader);
+    fs.rmSync(cluster.path(id, 'repairs.json'));
+    servers.start(id);
+    await cluster.integrity(id, ({ verdict }) => verdict === 'stale');
+    const { stdout } = await cluster.command('status');
+    assert.match(stdout, new RegExp(`server ${id} does not vote or serve`));
+    assert.match(stdout, /1 of 3 voters/);
+    if (remedy === 'rebuilds itself') {
+      servers.start(leader);
+      await cluster.repaired(id, /older copy/);
+    } else {
+      const preferred = await cluster.command('recover', String(other), '--dry-run');
+      assert.equal(preferred.code, 0, preferred.stderr);
+      await servers.kill('SIGKILL', other);
+      const recovery = await cluster.command('recover', String(id), '--yes');
+      assert.equal(recovery.code, 0, recovery.stderr);
+      await using recovered = await cluster.connect([id]);
+      assert.equal((await recovered.get('small'))?.string(), SMALL);
+    }
+    assert.doesNotMatch(fs.readdirSync(cluster.path(id)).join(), /distrusted-/);
+  });
+}
+
 test('damage that a backup, a read or a write meets is repaired without a scrub', async () => {
   await using cluster = await DamagedCluster.create('raft', { scrubIntervalMs: 0 });
   await cluster.start();
@@ -355,7 +399,18 @@ test('a single server reports a damaged log and serves on, but stops for a damag
   assert.match(await client.set('small', Buffer.from(SMALL)), /^OK/);
   client.close();
   await until('the value is stored', async () => offsetsOf(data, SMALL).length > 0);
-  for (const at of offsetsOf(data, SMALL)) flipBit(data, at);
+  const offsets = offsetsOf(data, SMALL);
+  for (const at of offsets) flipBit(data, at);
   assert.equal(await cluster.exitOf(0), 3);
   assert.ok(fs.existsSync(data));
+
+  // The verdict holds even if the next start would not find the damage.
+  for (const at of offsets) flipBit(data, at);
+  flipBit(join(directory, 'log', '0000000001.wal'), 600);
+  cluster.start(0);
+  assert.equal(await cluster.exitOf(0), 3);
+  assert.match(cluster.logs.get(0) ?? '', /recorded in .*distrusted-/);
+  cluster.configure(0, { scrubIntervalMs: 0 });
+  cluster.start(0);
+  await cluster.leader();
 });

@@ -1,28 +1,37 @@
 import { isDamage } from '../../../common/damage.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
+import type { CoreNode } from '../../raft/core-node.ts';
 import type { Store } from '../../store/store.ts';
+import type { Verdict, Verdicts } from './verdicts.ts';
 
 interface DamageParts {
   readonly store: Pick<Store, 'fail' | 'onFatal'>;
+  readonly node: Pick<CoreNode, 'logFault' | 'forgetLeader'>;
+  readonly verdicts: Verdicts;
   readonly logger: Logger;
 }
 
 /**
  * What a replica knows about damage to its own data (docs/adr/0046-damage-and-repair.md). A damaged replica gives up
  * leadership. If its state can no longer be trusted, it is also *quarantined*: it applies nothing, serves nothing and
- * sends no snapshot, but still votes and stores entries, because the others may need it for their quorum.
+ * sends no snapshot, but still votes and stores entries, because the others may need it for their quorum. If its log
+ * cannot be trusted, it is also *excluded*: it takes no part in replication at all. `Verdicts` keeps both across restarts.
  */
 export class Damage {
   /** The most serious damage so far, or null. */
   error: KvraftError | null = null;
   isQuarantined = false;
+  isExcluded = false;
+  /** Whether fatal damage leaves a verdict too. The owner must then check for it before the next start. */
+  recordsFatal = false;
   /** Whether a quarantine can end in a repair. Otherwise, damage to the state is fatal. */
   mayQuarantine: () => boolean = () => false;
   /** Called when `error` has changed, possibly in the middle of a read. */
   onChange: () => void = () => undefined;
   readonly #parts: DamageParts;
   readonly #schedule: () => void;
+  #isStateDamaged = false;
 
   /** `schedule` schedules a turn of the replica loop. */
   constructor(parts: DamageParts, schedule: () => void) {
@@ -41,6 +50,27 @@ export class Damage {
     return new KvraftError('NOT_LEADER', message, { retryable: true });
   }
 
+  /** What an excluded replica is waiting for, or an empty string. */
+  get waiting(): string {
+    const [verdict] = this.#parts.verdicts.all;
+    if (verdict === undefined || verdict.kind === 'damaged') return '';
+    return `to be rebuilt ${verdict.kind === 'stale' ? 'from the others' : 'or recovered'}: ${verdict.reason}`;
+  }
+
+  /** Enforces the verdicts of earlier runs. */
+  start(): void {
+    for (const verdict of this.#parts.verdicts.all) {
+      if (verdict.kind === 'damaged') this.#quarantine(new KvraftError('STORE_DAMAGED', verdict.reason));
+      else this.#exclude(verdict);
+    }
+  }
+
+  /** Excludes the replica if its core has found a fault in the log. Call this before the core's output is used. */
+  checkLog(): void {
+    const { logFault } = this.#parts.node;
+    if (logFault !== null) this.#exclude(logFault);
+  }
+
   /** Records damage that cannot cause a wrong result, so that the replica continues to serve. */
   report(error: KvraftError): void {
     if (this.error === null) this.#record(error);
@@ -48,13 +78,13 @@ export class Damage {
 
   /** Quarantines the replica if the error is about damage. Returns false if the caller must treat the error as fatal. */
   contain(error: unknown): boolean {
-    if (!isDamage(error) || !this.mayQuarantine()) return false;
-    if (this.isQuarantined) return true;
-    this.isQuarantined = true;
-    // An entry may be half applied, so no checkpoint must follow.
-    this.#parts.store.fail(error);
-    this.#record(error);
-    return true;
+    if (!isDamage(error)) return false;
+    if (this.#isStateDamaged) return true;
+    const isContained = this.mayQuarantine();
+    if (isContained || this.recordsFatal)
+      this.#parts.verdicts.record({ kind: 'damaged', reason: error.message });
+    if (isContained) this.#quarantine(error);
+    return isContained;
   }
 
   /** Runs work that the replica cannot survive being interrupted. */
@@ -65,10 +95,27 @@ export class Damage {
     this.mayQuarantine = mayQuarantine;
   }
 
-  #record(error: KvraftError): void {
+  #quarantine(error: KvraftError): void {
+    this.#isStateDamaged = true;
+    this.isQuarantined = true;
+    // An entry may be half applied, so no checkpoint must follow.
+    this.#parts.store.fail(error);
+    this.#record(error);
+  }
+
+  #exclude(verdict: Verdict): void {
+    if (this.isExcluded) return;
+    this.isExcluded = true;
+    this.isQuarantined = true;
+    this.#parts.verdicts.record(verdict);
+    this.#parts.node.forgetLeader();
+    this.#record(new KvraftError('LOG_DAMAGED', verdict.reason), `this server is waiting ${this.waiting}`);
+  }
+
+  #record(error: KvraftError, message = `the data of this server is damaged: ${error.message}`): void {
     this.error = error;
     const { isQuarantined } = this;
-    this.#parts.logger.error({ isQuarantined }, `the data of this server is damaged: ${error.message}`);
+    this.#parts.logger.error({ isQuarantined }, message);
     this.#schedule();
     this.onChange();
   }

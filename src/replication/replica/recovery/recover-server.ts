@@ -20,6 +20,9 @@ export function recoverServer(
   const { identity, store, initial, engine, prng } = member;
   if (!identity.isRecovering)
     identity.beginRecovery(randomHex(prng, 4), lastPosition(member).index + 1, initial.hardState.term + 1);
+  // These verdicts compare the log with that of the old cluster. In the new one, this log is the reference.
+  member.verdicts.remove('stale');
+  member.verdicts.remove('diverged');
   return finishRecovery(member, (stampMs) => {
     assert(identity.recovery !== null, 'the recovery has begun');
     changeMachine(stampMs);

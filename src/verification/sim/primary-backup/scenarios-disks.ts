@@ -1,4 +1,4 @@
-import { damageNextWrite, isQuarantined } from '../damaged-state.ts';
+import { damageNextWrite, isQuarantined, removeVerdict } from '../damaged-state.ts';
 import type { PrimaryBackupScenario } from './scenario.ts';
 import type { PrimaryBackupStage } from './stage.ts';
 
@@ -48,6 +48,10 @@ function oneStateIsDamaged(stage: PrimaryBackupStage): void {
       return ![primary?.server, backup?.server].includes(damaged.id);
     });
     load.progress(20);
+    damaged.losePower();
+    damaged.start();
+    stage.expect(isQuarantined(damaged), 'the quarantine survives a restart');
+    removeVerdict(damaged);
     damaged.losePower();
     damaged.start();
   }

@@ -1,4 +1,4 @@
-import { damageNextWrite, isQuarantined, quarantine } from '../damaged-state.ts';
+import { damageNextWrite, isQuarantined, quarantine, removeVerdict } from '../damaged-state.ts';
 import type { SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';
@@ -34,10 +34,13 @@ function withOnlyCopy(stage: Stage): void {
   behind.crash();
   clients.mustCall('c', leader, { kind: 'append', key: 'k', value: 'b;' });
   leader.crash();
+  damaged.losePower();
+  damaged.start();
   behind.start();
   const get = { kind: 'get', key: 'k' } as const;
   stage.expect(clients.mustCall('c', stage.leader([behind]), get).value === 'a;b;', 'the write survives');
   stage.expect(!clients.call('c', damaged, get).ok, 'the damaged server answers no read');
+  removeVerdict(damaged);
   damaged.crash();
 }
 
@@ -60,7 +63,10 @@ function amidFailures(stage: Stage): void {
       stage.startAll();
     }
     // The state hashes after the restart show whether a half-applied entry has reached the disk.
-    for (const server of servers.filter(isQuarantined)) server.losePower();
+    for (const server of servers.filter(isQuarantined)) {
+      removeVerdict(server);
+      server.losePower();
+    }
     stage.startAll();
   }
 }
