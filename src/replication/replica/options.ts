@@ -18,7 +18,7 @@ export interface ReplicaOptions {
    * election timeout.
    */
   readonly restTicks?: number;
-  /** A leader is replaced if a disk write has been in flight, or a long entry has made no progress, for longer than this. */
+  /** A leader hands over if its disk, a long entry or its replication has made no progress for longer than this. */
   readonly diskStallMsMax: number;
   /** The size limit of the log that is kept in memory and on disk for lagging followers. */
   readonly logBytesMax: number;

@@ -160,9 +160,11 @@ test('a continuously busy log writes a durability marker at most every 50 ms', (
   assert.ok(marks > 20 && marks <= 40, `${marks} marks`);
 });
 
-test('a change of term or vote is saved in a slot before it is acknowledged', () => {
+test('a change of term or vote is durable when it is acknowledged, after one sync', () => {
   const bench = settled();
+  const { syncs } = bench.disk.counts;
   bench.append([], hardState(7, 3));
+  assert.equal(bench.disk.counts.syncs, syncs + 1);
   const { hardState: state } = summary(bench.powerLost());
   assert.deepEqual(state, { term: 7, votedFor: 3, commitIndex: 0 });
 });

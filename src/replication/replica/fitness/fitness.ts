@@ -1,4 +1,4 @@
-/** Finds out whether another server would do this server's job better (docs/adr/0066-slow-is-not-down.md). */
+/** Finds out whether another server would do this server's job better (docs/adr/0064-slow-is-not-down.md). */
 import { DEFECTS, type Defect, type FitnessReport } from '../../net/transport.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterRelease } from '../cluster-release.ts';

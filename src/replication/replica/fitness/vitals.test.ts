@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { defaultReplicaOptions as options } from '../options.ts';
+import { Vitals } from './vitals.ts';
+
+/** Ticks after each of the intervals, and returns the slowdowns that were reported. */
+function slowdowns(intervalsMs: number[], { cpuShare = 0, ticksMax = 1, syncMs = 1 } = {}) {
+  let nowMs = 0;
+  const parts = { clock: { cpuMs: () => cpuShare * nowMs }, wal: { lastSyncMs: syncMs }, options };
+  const vitals = new Vitals(parts, () => nowMs % syncMs);
+  const seen = intervalsMs.flatMap((ms) => {
+    vitals.tick((nowMs += ms), ticksMax);
+    return vitals.slowdown ?? [];
+  });
+  return [...new Set(seen)];
+}
+
+const every = (ms: number) => Array.from({ length: 10_000 / ms }, () => ms);
+
+test('short and long pauses that repeat count as throttling', () => {
+  for (const ms of [100, 500, 2_000])
+    assert.deepEqual(slowdowns(every(ms), { cpuShare: 0.2 }), ['throttled']);
+});
+
+test('work, sleep and a single pause do not count as throttling', () => {
+  assert.deepEqual(slowdowns(every(500), { cpuShare: 0.9 }), []);
+  assert.deepEqual(slowdowns(every(500), { ticksMax: 20 }), []);
+  assert.deepEqual(slowdowns([...every(25), 60_000, ...every(25)]), []);
+});
+
+test('a disk is slow if its syncs stay above an eighth of the stall limit', () => {
+  assert.deepEqual(slowdowns(every(25), { syncMs: 200 }), []);
+  assert.deepEqual(slowdowns(every(25), { syncMs: 300 }), ['disk-slow']);
+});
+
+test('a disk that has always been slow is not hung', () => {
+  const isHung = (lastSyncMs: number) =>
+    new Vitals({ clock: {}, wal: { lastSyncMs }, options }, () => 15_000).isDiskHung;
+  assert.deepEqual([isHung(1), isHung(14_000)], [true, false]);
+});
