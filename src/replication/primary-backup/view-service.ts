@@ -1,5 +1,5 @@
 import type { Prng } from '../../base/prng.ts';
-import type { MemberId } from '../raft/types.ts';
+import { NO_MEMBER, type MemberId } from '../raft/types.ts';
 import { isSuccessor, sameIncarnation, type Incarnation, type Ping, type ViewNotice } from './types.ts';
 import { isAcknowledged, mayFollow, type ViewCommand, type ViewState } from './view-state.ts';
 
@@ -39,6 +39,9 @@ export class ViewService {
   #interval = 0;
   /** The outstanding liveness probe, while a view change is pending. */
   #question: Question | null = null;
+  #askedAt = 0;
+  /** The last server that sent pings but did not answer a probe, and the interval until which it counts as leaving. */
+  #deaf = { server: NO_MEMBER, until: 0 };
 
   constructor(options: ViewServiceOptions) {
     this.#options = options;
@@ -50,6 +53,7 @@ export class ViewService {
   begin(): void {
     this.#heard.clear();
     this.#interval = 0;
+    this.#deaf.until = 0;
     this.#question = null;
   }
 
@@ -65,6 +69,11 @@ export class ViewService {
   /** Advances by one ping interval. */
   tick(): void {
     this.#interval++;
+    const question = this.#question;
+    // A server that has died times out first.
+    if (question === null || this.#interval - this.#askedAt < 2 * this.#options.deadPings) return;
+    if (this.#heard.get(question.to)?.ping.answer !== question.number)
+      this.#deaf = { server: question.to, until: this.#interval + SHUN_INTERVALS };
   }
 
   /** Records a ping, and returns the command that it requires, if any. */
@@ -153,6 +162,7 @@ export class ViewService {
   #hasAnsweredProbe({ server: to }: Incarnation): boolean {
     if (this.#question?.to !== to) {
       this.#question = { to, number: 1 + this.#options.prng.below(QUESTIONS_MAX - 1) };
+      this.#askedAt = this.#interval;
     }
     return this.#heard.get(to)?.ping.answer === this.#question.number;
   }
@@ -206,8 +216,8 @@ export class ViewService {
    */
   #spare(primary: Incarnation, former: Incarnation | null): Incarnation | null {
     const candidates = this.#live().filter(
-      ({ incarnation, ping }) =>
-        incarnation.server !== primary.server && !ping.leaving && !this.#isShunned(incarnation),
+      ({ incarnation }) =>
+        incarnation.server !== primary.server && !this.#leaves(incarnation) && !this.#isShunned(incarnation),
     );
     const rank = ({ incarnation, ping }: Heard): [number, number, number] => [
       sameIncarnation(incarnation, former) ? 0 : 1,
@@ -241,6 +251,7 @@ export class ViewService {
   }
 
   #leaves({ server }: Incarnation): boolean {
+    if (server === this.#deaf.server && this.#interval < this.#deaf.until) return true;
     return this.#heard.get(server)?.ping.leaving ?? false;
   }
 }
