@@ -14,12 +14,17 @@ import type { Traces } from './traces/traces.ts';
 const RETRY_AFTER_MS = 50;
 /** The number of election timeouts without a response after which a forward is presumed lost. */
 const FORWARD_LOST_AFTER = 4;
+/** More bytes than this in one tick show that an entry is arriving. */
+const KEEPALIVE_BYTES_MAX = 128;
 
 /** The number of forwards remembered per sender, which is more than a sender has in flight. */
 const REMEMBERED = 1_024;
 
 /** The part of a replication core that orders proposals. */
-export type ProposalNode = Pick<CoreNode, 'id' | 'role' | 'leaderId' | 'sendCommit' | 'propose'>;
+export type ProposalNode = Pick<
+  CoreNode,
+  'id' | 'role' | 'leaderId' | 'sendCommit' | 'propose' | 'lastIndex' | 'appliedIndex'
+>;
 
 export interface ProposalRouterOptions {
   readonly node: ProposalNode;
@@ -79,6 +84,8 @@ export class ProposalRouter<Result> {
   readonly #taken = new TakenForwards();
   readonly #slices: SliceSender;
   #slicedMs = -Infinity;
+  /** The applied index, when it last changed, and the bytes received from the leader as of the last tick. */
+  readonly #log = { appliedIndex: 0, appliedMs: 0, receivedBytes: 0, slowMs: -Infinity };
   /**
    * Why the disk is not accepting writes, or empty if it is. While this is set, proposals are rejected before
    * they are appended.
@@ -232,11 +239,31 @@ export class ProposalRouter<Result> {
     this.#proposals.expire(nowMs);
     if (this.#options.node.role === 'leader') return;
     const lostBeforeMs = nowMs - FORWARD_LOST_AFTER * electionTimeoutMs;
-    this.#proposals.returnSentBefore(lostBeforeMs);
+    this.#proposals.returnSentBefore(
+      lostBeforeMs,
+      this.#slowEntryMs(nowMs, electionTimeoutMs) >= lostBeforeMs,
+    );
     for (const [proposal, { sentMs }] of this.#forwards) {
       if (sentMs >= lostBeforeMs) break;
       this.#forwards.delete(proposal);
     }
+  }
+
+  /**
+   * Returns when an entry was last seen to take longer than `usualMs` to arrive or to be applied. Forwards wait behind such an
+   * entry, and copies of them would only add to the load of a slow link or disk.
+   */
+  #slowEntryMs(nowMs: number, usualMs: number): number {
+    const { node, transport } = this.#options;
+    const log = this.#log;
+    if (node.appliedIndex !== log.appliedIndex || !this.#proposals.hasSent) log.appliedMs = nowMs;
+    log.appliedIndex = node.appliedIndex;
+    const receivedBytes = transport.receivedBytes?.(node.leaderId) ?? 0;
+    const isInFlight =
+      node.lastIndex > node.appliedIndex || receivedBytes > log.receivedBytes + KEEPALIVE_BYTES_MAX;
+    if (isInFlight && nowMs - log.appliedMs > usualMs) log.slowMs = nowMs;
+    log.receivedBytes = receivedBytes;
+    return log.slowMs;
   }
 
   failAll(error: KvraftError): void {

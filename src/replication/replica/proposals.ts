@@ -164,7 +164,9 @@ export class Proposals<Result> {
     const pending = this.#end(id);
     if (pending === undefined) return;
     this.#executedMs = this.#clock.monotonicMs();
-    this.#executedSentMs = Math.max(this.#executedSentMs, pending.sentMs ?? -Infinity);
+    // After several sends, it is unknown which one arrived.
+    if (pending.sends === 1)
+      this.#executedSentMs = Math.max(this.#executedSentMs, pending.sentMs ?? -Infinity);
     this.durations.add(this.#executedMs - pending.sinceMs);
     pending.done({ ok: true, result, mayBeRepeat: id <= this.#lastUnseenId });
     this.#traces?.wrote(pending, index, this.#executedMs);
@@ -203,10 +205,11 @@ export class Proposals<Result> {
 
   /**
    * Requeues proposals sent before `beforeMs`, which may have been lost. Proposals are applied in send order,
-   * so while earlier ones are still completing, later ones are only presumed slow.
+   * so while earlier ones are still completing, later ones are only presumed slow. So are all of them while
+   * the log `isBusy`, unless a later one has overtaken them.
    */
-  returnSentBefore(beforeMs: number): void {
-    const nextSentMs = this.#executedMs < beforeMs ? Infinity : this.#executedSentMs;
+  returnSentBefore(beforeMs: number, isBusy = false): void {
+    const nextSentMs = this.#executedMs < beforeMs && !isBusy ? Infinity : this.#executedSentMs;
     for (const pending of this.#pending.values()) {
       if (pending.sentMs !== null && pending.sentMs < Math.min(beforeMs, nextSentMs)) this.#requeue(pending);
     }
