@@ -53,6 +53,8 @@ export class Raft extends CoreState<Message> {
   preVotes = new Map<MemberId, boolean>();
   /** How many ticks the last sync took, as reported by the caller. */
   syncTicks = 0;
+  /** `config.restTicks`, or 1 while the caller has suspended the idle mode. */
+  restTicks: number;
   /** The target of the leadership transfer in progress, and the ticks since it began (thesis §3.10). */
   transferee: MemberId = NO_MEMBER;
   transferElapsed = 0;
@@ -62,6 +64,7 @@ export class Raft extends CoreState<Message> {
     super(initial);
     this.id = config.id;
     this.config = config;
+    this.restTicks = config.restTicks ?? 1;
     this.confs = new ConfHistory(initial.appliedIndex, initial.confState);
     this.tracker = new Tracker(config.id, config);
     for (const entry of initial.entries) {

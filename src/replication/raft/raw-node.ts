@@ -58,8 +58,7 @@ export class RawNode extends CoreNode<Message> {
    * follower that receives the next heartbeat first does not need to wake up for these ticks.
    */
   override get restTicks(): number {
-    const { role, config, heartbeatElapsed, electionTimeout, electionElapsed } = this.#raft;
-    const { restTicks = 1 } = config;
+    const { role, restTicks, heartbeatElapsed, electionTimeout, electionElapsed } = this.#raft;
     if (restTicks === 1 || !this.hearsLeader) return 1;
     if (role === 'leader') return isIdle(this.#raft) ? Math.max(1, restTicks - heartbeatElapsed) : 1;
     return role === 'follower' ? Math.min(2 * restTicks, electionTimeout - electionElapsed) : 1;
@@ -210,6 +209,11 @@ export class RawNode extends CoreNode<Message> {
   /** Reports how many ticks a sync takes, so that a leadership transfer does not time out on slow disks. */
   reportSyncTicks(ticks: number): void {
     this.#raft.syncTicks = ticks;
+  }
+
+  /** While this is on, every tick matters, and an idle leader sends heartbeats at the normal interval. */
+  suspendIdleMode(isOn: boolean): void {
+    this.#raft.restTicks = isOn ? 1 : (this.#raft.config.restTicks ?? 1);
   }
 
   /** Makes the leader a follower in the same term, for when it can no longer do its work. */

@@ -84,8 +84,7 @@ function sendHeartbeats(raft: Raft, to: Iterable<Progress>, isClusterIdle = fals
 }
 
 /** True if the cluster is idle: all followers are active and up to date, and no read or transfer is pending. */
-export function isIdle({ config, tracker, log, commitIndex, readOnly, transferee }: Raft): boolean {
-  const { restTicks = 1 } = config;
+export function isIdle({ restTicks, tracker, log, commitIndex, readOnly, transferee }: Raft): boolean {
   if (restTicks === 1) return false;
   if (readOnly.count > 0 || transferee !== NO_MEMBER || commitIndex < log.lastIndex) return false;
   for (const { matchIndex, sentCommitIndex, isActive } of tracker.peers) {

@@ -65,7 +65,7 @@ export function tick(raft: Raft, mayCampaign: boolean): void {
 }
 
 function tickLeader(raft: Raft): void {
-  const { electionTicks, heartbeatTicks, restTicks = 1 } = raft.config;
+  const { electionTicks, heartbeatTicks } = raft.config;
   // The leadership transfer timed out, so accept proposals again (thesis §3.10).
   if (raft.transferee !== NO_MEMBER && ++raft.transferElapsed >= transferTicks(raft))
     raft.transferee = NO_MEMBER;
@@ -76,7 +76,7 @@ function tickLeader(raft: Raft): void {
     if (!raft.tracker.takeQuorumActive(raft.conf)) return raft.becomeFollower(raft.term, NO_MEMBER);
   }
   const elapsed = ++raft.heartbeatElapsed;
-  if (elapsed >= heartbeatTicks && (elapsed >= restTicks || !isIdle(raft))) {
+  if (elapsed >= heartbeatTicks && (elapsed >= raft.restTicks || !isIdle(raft))) {
     raft.heartbeatElapsed = 0;
     beat(raft);
   }

@@ -101,6 +101,7 @@ export class RaftEngine implements ReplicaEngine {
     node.reportSyncTicks(Math.floor(wal.lastSyncMs / options.tickMs));
     const { damage, fitness } = this.#loop;
     if (node.role === 'leader') fitness.survey(nowMs, this);
+    node.suspendIdleMode(fitness.isMeasuring(nowMs));
     this.#succession.tick(nowMs);
     if (damage.isQuarantined) return;
     this.#moving.tick();

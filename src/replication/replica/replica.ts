@@ -493,7 +493,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#release.tick(this.engine.members, this.isLeader);
     this.#traces.tick(nowMs);
     const restTicks = Math.min(this.#node.restTicks, Math.floor(this.#requests.idleMs / options.tickMs));
-    if (restTicks > 1 && !this.fitness.isMeasuring(nowMs)) return restTicks;
+    if (restTicks > 1) return restTicks;
     this.#schedule();
     return 1;
   }
