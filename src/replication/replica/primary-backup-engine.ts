@@ -69,7 +69,14 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     const { fitness } = this.#loop;
     fitness.survey(nowMs, this);
     const { impairment } = fitness;
-    const resigns = impairment !== null && this.#hasReplacement(impairment);
+    const isReplaceable = impairment !== null && this.#hasReplacement(impairment);
+    // If a spare receives the entries that the backup lacks, the fault is not this server's.
+    const isBackupCutOff =
+      isReplaceable &&
+      impairment === 'entries-lost' &&
+      this.node.progress().some(({ matchIndex }) => matchIndex > this.node.commitIndex);
+    const resigns = isReplaceable && !isBackupCutOff;
+    this.#pinger.isBackupCutOff = isBackupCutOff;
     if (resigns && !this.#pinger.resigns && this.node.viewRole !== 'spare') fitness.resign(impairment);
     this.#pinger.resigns = resigns;
   }
@@ -180,8 +187,9 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     this.#pinger.onNotice(notice);
     const before = this.node.view.number;
     this.node.onView(notice.view);
-    if (this.node.view.number !== before)
-      logger.info({ place: this.node.viewRole }, describeView(this.node.view));
+    if (this.node.view.number === before) return;
+    this.#pinger.isBackupCutOff = false;
+    logger.info({ place: this.node.viewRole }, describeView(this.node.view));
   }
 
   /** An empty server admits the servers of any cluster, so it must disconnect some when it joins one. */
@@ -224,6 +232,8 @@ class Pinger {
   #isStopping = false;
   /** True while another server would do better in this server's role. */
   resigns = false;
+  /** True while the backup responds to this primary, but receives no entries. */
+  isBackupCutOff = false;
   #lastReported = '';
   /** The number of the view service's last liveness probe, which pings echo. */
   #answer = 0;
@@ -271,8 +281,13 @@ class Pinger {
 
   /** Pings immediately if a field that the view service acts on has changed. */
   pingIfChanged(): void {
-    const { acknowledged, inSync, unreachable } = this.#parts.node.ping();
+    const { acknowledged, inSync, unreachable } = this.#state;
     if (this.#lastReported !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`) this.ping();
+  }
+
+  get #state(): ReturnType<PrimaryBackup['ping']> {
+    const state = this.#parts.node.ping();
+    return this.isBackupCutOff ? { ...state, unreachable: true } : state;
   }
 
   /** Whether to ask to be replaced. */
@@ -281,11 +296,10 @@ class Pinger {
   }
 
   ping(send = (to: MemberId, ping: Ping): void => void this.#parts.transport.send(to, ping)): void {
-    const { node } = this.#parts;
     // A server with a hung disk stops pinging, so that it counts as dead and is replaced.
     if (this.#loop.fitness.vitals.isDiskHung) return;
     if (this.#loop.damage.isExcluded) return;
-    const ping: Ping = { type: 'Ping', ...node.ping(), leaving: this.#leaves, answer: this.#answer };
+    const ping: Ping = { type: 'Ping', ...this.#state, leaving: this.#leaves, answer: this.#answer };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) send(viewServer, ping);
   }

@@ -30,7 +30,7 @@ test('work, sleep and a single pause do not count as throttling', () => {
 
 test('a disk is slow if its syncs stay above an eighth of the stall limit', () => {
   assert.deepEqual(slowdowns(every(25), { syncMs: 200 }), []);
-  assert.deepEqual(slowdowns(every(25), { syncMs: 300 }), ['disk-slow']);
+  for (const syncMs of [300, 3_000]) assert.deepEqual(slowdowns(every(25), { syncMs }), ['disk-slow']);
 });
 
 test('a disk that has always been slow is not hung', () => {

@@ -2,7 +2,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { Wal } from '../../wal/wal-types.ts';
 import type { ReplicaOptions } from '../options.ts';
 
-/** A lasting slowdown of a server's own machine. A stalled disk has exceeded `diskStallMsMax`. */
+/** A lasting slowdown of a server's own machine. A stalled write has exceeded `diskStallMsMax` and twice the previous sync. */
 export type Slowdown = 'disk-stalled' | 'throttled' | 'disk-slow';
 
 /** As shares of `diskStallMsMax`: the length of a measurement window, and the time from which a sync is slow. */
@@ -44,7 +44,8 @@ export class Vitals {
   }
 
   get slowdown(): Slowdown | null {
-    if (this.#diskStalledMs() > this.#parts.options.diskStallMsMax) return 'disk-stalled';
+    const { wal, options } = this.#parts;
+    if (this.#diskStalledMs() > Math.max(options.diskStallMsMax, 2 * wal.lastSyncMs)) return 'disk-stalled';
     if (this.#throttledWindows >= LASTING_WINDOWS) return 'throttled';
     return this.#slowSyncWindows >= LASTING_WINDOWS ? 'disk-slow' : null;
   }
