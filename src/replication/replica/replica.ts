@@ -33,7 +33,7 @@ import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';
 import { Traces } from './traces/traces.ts';
 import { afterTransientState } from './transient-state.ts';
-import { isFull, Unapplied } from './unapplied.ts';
+import { isFull, mustWaitForStore, Unapplied } from './unapplied.ts';
 
 /**
  * A follower normally learns of a commit with the next entry, and acknowledges that entry only after it has applied the committed one.
@@ -168,7 +168,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
     const diskStalledMs = (): number => this.#longWork.diskStalledMs;
-    const fitness = new Fitness(parts, { release, damage, diskStalledMs });
+    const fitness = new Fitness(parts, {
+      release,
+      damage,
+      diskStalledMs,
+      waitsForStore: () => mustWaitForStore(parts),
+    });
     this.fitness = fitness;
     this.engine = engineOf({ requests: this.#requests, logTime, release, damage, schedule, fitness });
     this.#longWork = new LongWork(parts, {

@@ -1,9 +1,14 @@
 /** Finds out whether another server would do this server's job better (docs/adr/0064-slow-is-not-down.md). */
-import { DEFECTS, type Defect, type FitnessReport } from '../../net/transport.ts';
+import type { Clock } from '../../../base/clock.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { DEFECTS, type Defect, type FitnessReport, type Transport } from '../../net/transport.ts';
+import type { CoreNode } from '../../raft/core-node.ts';
 import type { MemberId } from '../../raft/types.ts';
+import type { Wal } from '../../wal/wal-types.ts';
 import type { ClusterRelease } from '../cluster-release.ts';
-import type { Core, EngineParts, Loop } from '../replica-engine.ts';
-import { mustWaitForStore } from '../unapplied.ts';
+import type { DiskSpace } from '../disk-space.ts';
+import type { Damage } from '../integrity/damage.ts';
+import type { ReplicaOptions } from '../options.ts';
 import { Vitals, type Slowdown } from './vitals.ts';
 
 /** Why a server does its job badly. `entries-lost`: the followers respond to a leader, but its entries do not reach them. */
@@ -22,11 +27,21 @@ const REMEMBERED_MS = 3_600_000;
 const delayMsOf = ({ syncMs, pausedPercent }: Pick<FitnessReport, 'syncMs' | 'pausedPercent'>): number =>
   syncMs + MS_PER_PERCENT * pausedPercent;
 
-type FitnessParts = EngineParts & { readonly node: Core };
+interface FitnessParts {
+  readonly node: Pick<CoreNode, 'id' | 'role' | 'commitIndex' | 'lastIndex' | 'progress'>;
+  readonly wal: Wal;
+  readonly space: DiskSpace;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly options: ReplicaOptions;
+}
 
 interface FitnessHooks {
   readonly release: Pick<ClusterRelease, 'sharesWith'>;
-  readonly damage: Loop['damage'];
+  readonly damage: Pick<Damage, 'error' | 'isQuarantined'>;
+  /** See `mustWaitForStore`. */
+  readonly waitsForStore: () => boolean;
   /** See `LongWork.diskStalledMs`. */
   readonly diskStalledMs: () => number;
 }
@@ -102,7 +117,7 @@ export class Fitness {
       defect: this.#defect,
       syncMs: Math.round(syncMs),
       pausedPercent: Math.max(pausedPercent, remembers ? this.#resigned.pausedPercent : 0),
-      awaitsEntries: receivedBytes !== undefined && wal.stalledMs === 0 && !mustWaitForStore(this.#parts),
+      awaitsEntries: receivedBytes !== undefined && wal.stalledMs === 0 && !this.#hooks.waitsForStore(),
       receivedBytes: receivedBytes ?? 0,
     });
   }
