@@ -37,7 +37,12 @@ const scenarioOf = (name: string): Scenario => {
   return scenario;
 };
 
-const fiveServers = { ...roughWorld, servers: 5 };
+/** Long delays let candidates compete for a term, and most of their votes arrive twice. */
+const contestedElections = {
+  ...roughWorld,
+  servers: 5,
+  network: { ...roughWorld.network!, delayMsMax: 30, repetition: 0.7 },
+};
 
 /** Injected bugs in Raft and the replica. */
 export const raftSabotages: readonly Sabotage[] = [
@@ -141,7 +146,7 @@ export const raftSabotages: readonly Sabotage[] = [
   {
     name: 'count a duplicated vote twice',
     seedsMax: 20,
-    world: fiveServers,
+    world: contestedElections,
     apply: () =>
       patch(Raft.prototype, 'becomeCandidate', (becomeCandidate) => {
         return function (this: Raft) {
