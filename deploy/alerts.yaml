@@ -100,6 +100,51 @@ groups:
             Run `kvraft status` to see whether the server is running. If it is, compare its disk and network
             performance with the other servers. Do not restart another server until this one has caught up.
 
+      - alert: KvraftCommitStalled
+        expr: kvraft_commit_stalled{job="kvraft"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} commits no writes'
+          description: >-
+            Run `kvraft status`. If it names no stalled disk, check the MTU of the network between the servers.
+
+      - alert: KvraftDiskStalled
+        expr: kvraft_disk_stalled{job="kvraft"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} has stalled
+          description: >-
+            Check the volume for I/O errors, throttling and other writers, or move the server to a faster disk.
+
+      - alert: KvraftServerThrottled
+        expr: kvraft_throttled{job="kvraft"} == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is paused most of the time'
+          description: >-
+            Raise its CPU limit, and check the machine for swapping and competing processes.
+
+      - alert: KvraftFollowerUnhealthy
+        expr: kvraft_follower_unhealthy{job="kvraft"} == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.server }} does not keep up with the leader
+          description: >-
+            Run `kvraft status` for the cause. Do not restart another server until this one has caught up.
+
+      - alert: KvraftHandover
+        expr: kvraft_recent_handover{job="kvraft"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} gave up its role because of a fault'
+          description: >-
+            Run `kvraft status`, or read the server's log, for the reason.
+
       - alert: KvraftManyElections
         expr: changes(kvraft_term{job="kvraft"}[10m]) > 3
         labels: { severity: warning }

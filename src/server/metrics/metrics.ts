@@ -18,6 +18,7 @@ import type { Wal } from '../../replication/wal/wal-types.ts';
 import type { Refusals } from '../service/refusals.ts';
 import type { AuditLog } from '../security/audit-log.ts';
 import { PrometheusText } from './prometheus-text.ts';
+import { hasStalledDisk } from '../status/resilience.ts';
 import { backupDueAt, backupLagMs, type IntegrityStatus } from '../status/status.ts';
 
 /** The components of a server that metrics are read from. */
@@ -45,6 +46,7 @@ const US_PER_S = 1_000_000;
 export function metricsOf(parts: MeasuredParts, principal: Principal | null): string {
   const to = new PrometheusText();
   addConsensus(to, parts);
+  addHealth(to, parts);
   addRequests(to, parts);
   addState(to, parts);
   addIntegrity(to, parts);
@@ -76,6 +78,44 @@ function addConsensus(to: PrometheusText, { replica, store }: MeasuredParts): vo
     'Number of log entries that each follower lacks, as seen by the leader.',
     'server',
     [...lagsOf(node)],
+  );
+}
+
+function addHealth(to: PrometheusText, { replica }: MeasuredParts): void {
+  const health = replica.fitness.health.status();
+  const { followers, slowdown, handover } = health;
+  to.gauge(
+    'kvraft_disk_stalled',
+    'Whether a log write is taking too long.',
+    Number(hasStalledDisk({ health })),
+  );
+  to.gauge('kvraft_throttled', 'Whether this process is mostly paused.', Number(slowdown === 'throttled'));
+  to.gauge(
+    'kvraft_commit_stalled',
+    'Whether entries wait, and none is being committed.',
+    Number(health.isCommitStalled),
+  );
+  to.gauge(
+    'kvraft_uncommitted_age_seconds',
+    'Age of the oldest uncommitted log entry.',
+    health.uncommittedMs / MS_PER_S,
+  );
+  to.gauges(
+    'kvraft_follower_lag_seconds',
+    'Age of the oldest committed entry that each follower lacks.',
+    'server',
+    followers.map(({ id, lagMs }) => [id, lagMs / MS_PER_S]),
+  );
+  to.gauges(
+    'kvraft_follower_unhealthy',
+    'Whether each follower has been silent or behind for too long.',
+    'server',
+    followers.map(({ id, condition }) => [id, Number(condition !== 'ok')]),
+  );
+  to.gauge(
+    'kvraft_recent_handover',
+    'Whether this server gave up its role because of a fault in the last hour.',
+    Number(handover !== null),
   );
 }
 

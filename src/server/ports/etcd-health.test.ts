@@ -26,6 +26,8 @@ test('each fault fails exactly the checks that concern it', () => {
   const failing = (changes: object): string[] =>
     paths.filter((path) => !get(path, changes).startsWith('200 '));
   assert.deepEqual(failing({}), []);
+  assert.deepEqual(failing({ health: { slowdown: 'disk-stalled' } }), []);
+  assert.deepEqual(failing({ health: { isCommitStalled: true } }), failing({ leaderId: null }));
   assert.deepEqual(failing({ leaderId: null }), ['/health', '/readyz', '/readyz/linearizable_read']);
   assert.deepEqual(failing({ refusal: 'full' }), ['/health', '/readyz']);
   assert.deepEqual(failing({ refusesNewData: true }), []);

@@ -1,4 +1,5 @@
 import type { Alarm } from '../../api/access-change.ts';
+import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
 import { alarmsOf } from '../protocols/etcd/answers/alarms.ts';
 import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
@@ -33,7 +34,9 @@ export function etcdHealthPages({
     done(learners.includes(id) ? 'not supported for learner' : '');
   };
   const reads: Check = (done) => {
-    if (status().leaderId === null) return done('RAFT NO LEADER');
+    const server = status();
+    if (server.leaderId === null) return done('RAFT NO LEADER');
+    if (server.health?.isCommitStalled === true) return done(COMMIT_STALLED);
     replicator.readBarrier(clock.monotonicMs() + HEALTH_MS_MAX, (outcome) =>
       done(outcome.ok ? '' : `QGET ERROR:${status().waiting || outcome.error.message}`),
     );

@@ -1,8 +1,19 @@
 /** Rules about leadership, membership and replication. */
-import { describeCurrentTolerance, majorityOf, votersNow } from '../status/resilience.ts';
+import type { FollowerHealth } from '../../replication/replica/fitness/health.ts';
+import { describeCurrentTolerance, hasStalledDisk, majorityOf, votersNow } from '../status/resilience.ts';
 import { absenceOf, LAG_USUAL, type ServerStatus } from '../status/status.ts';
 import { hasLostData, isRestoring } from './data.ts';
-import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
+import {
+  groupBy,
+  idsOf,
+  listed,
+  perCluster,
+  perServer,
+  secondsText,
+  type Facts,
+  type Rule,
+} from './facts.ts';
+import { stalledDiskStep } from './progress.ts';
 
 /** Returns the leader that the servers report if it is missing from the configuration, and null otherwise. */
 export function unlistedLeader(rows: Facts['servers']): number | null {
@@ -48,9 +59,10 @@ export const noLeader = perCluster((_, facts) => {
     severity: 'critical',
     summary: reason === undefined ? summary : `${summary}; the view service is waiting: ${reason}`,
     nextStep:
-      facts.engine === 'raft'
+      stalledDiskStep(facts) ??
+      (facts.engine === 'raft'
         ? "an election takes a few seconds; if this lasts, check that the servers can reach each other's peer ports (LogPort)"
-        : 'start a majority of the monitors, and the last primary or backup with its data',
+        : 'start a majority of the monitors, and the last primary or backup with its data'),
   };
 });
 
@@ -134,13 +146,33 @@ export const serverIsolated = perServer((server, facts) =>
     : null,
 );
 
+/** The leader's view of a server that hears it, unless the server's disk explains a lack of progress. */
+function followerHealth(server: ServerStatus, facts: Facts): FollowerHealth | undefined {
+  const isExplained = server.leaderId === null || server.refusal !== '' || hasStalledDisk(server);
+  if (isExplained || !shouldFollow(server, facts)) return undefined;
+  return facts.leader?.health?.followers.find(({ id }) => id === server.id);
+}
+
+export const serverUnheard = perServer((server, facts) =>
+  followerHealth(server, facts)?.condition === 'silent'
+    ? {
+        severity: 'warning',
+        summary: 'hears the leader, but its responses do not arrive',
+        nextStep: "check the firewall rules and routes from it to the leader's peer port (LogPort)",
+      }
+    : null,
+);
+
 export const serverLagging = perServer((server, facts) => {
   const lag = (facts.leader?.commitIndex ?? 0) - server.lastApplied;
-  if (!shouldFollow(server, facts) || lag <= LAG_USUAL) return null;
+  const follower = followerHealth(server, facts);
+  const isLate = follower?.condition === 'lagging';
+  if (!shouldFollow(server, facts) || lag <= (isLate ? 0 : LAG_USUAL)) return null;
   return {
     severity: 'warning',
-    summary: `is ${lag} log entries behind`,
-    nextStep: 'stop no other server until it has caught up; if the lag grows, check its disk and network',
+    summary: `is ${isLate ? secondsText(follower.lagMs) : `${lag} log entries`} behind`,
+    nextStep:
+      'stop no other server until it has caught up; if the lag grows, check its disk, and the bandwidth and MTU of its network',
   };
 });
 

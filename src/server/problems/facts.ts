@@ -75,6 +75,8 @@ export function groupBy<Item>(
   return [...groups];
 }
 
+export const secondsText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+
 export const idsOf = (members: readonly { readonly id: number }[]): number[] => members.map(({ id }) => id);
 
 /** `server 1`, or `servers 1, 2`. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Problem } from '../../api/http/problems.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
+import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
 import { Permissions } from '../../state/access/permissions.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import {
@@ -10,6 +11,7 @@ import {
   type MonitorStatus,
   type ServerStatus,
 } from '../status/status.ts';
+import { describeCurrentTolerance } from '../status/resilience.ts';
 import type { MemberRow, Observation } from './facts.ts';
 import { findProblems, RULES, type ProblemCode } from './problems.ts';
 
@@ -45,6 +47,17 @@ const integrity = (change: Partial<IntegrityStatus>): { integrity: IntegrityStat
     ...change,
   },
 });
+
+const health = (change: Partial<HealthStatus>): Partial<ServerStatus> => ({
+  health: {
+    ...{ slowdown: null, syncMs: 3_000, pausedPercent: 80, uncommittedMs: 7_000, isCommitStalled: false },
+    ...{ followers: [], handover: null },
+    ...change,
+  },
+});
+const hung = health({ slowdown: 'disk-hung' });
+const seesFollower = (condition: 'lagging' | 'silent'): Change =>
+  health({ followers: [{ id: 1, lagMs: 9_000, condition }] });
 
 const certificate = (leftMs: number, lifetimeMs: number, file: 'cert' | 'ca' = 'cert'): Change => ({
   tls: {
@@ -169,7 +182,20 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'server-isolated': [
     [cluster({}, {}, leaderless), /^warning \[2\] server 2 has no contact with the leader/],
   ],
+  'disk-stalled': [
+    [cluster(health({ slowdown: 'disk-stalled' })), /^warning .* stalled disk.* 3.0 s; it keeps leading/],
+    [cluster(seesFollower('lagging'), { ...hung, lastApplied: 49_999 }, {}), /^warning .* 1 has a hung disk/],
+  ],
+  'disk-slow': [[cluster(health({ slowdown: 'disk-slow' })), /^warning .* 3000 ms/]],
+  'server-throttled': [[cluster(health({ slowdown: 'throttled' })), /paused 80% .* CPU limit/]],
+  'commit-stalled': [[cluster(health({ isCommitStalled: true })), /^critical .* 7.0 s => .*MTU/]],
+  'recent-handover': [
+    [cluster({}, health({ handover: { reason: 'entries-lost', ageMs: MINUTE } })), /^warning .*MTU/],
+    [cluster({}, health({ handover: { reason: 'throttled', ageMs: MINUTE } })), /^notice .* 1 minute ago/],
+  ],
+  'server-unheard': [[cluster(seesFollower('silent'), {}, {}), /server 1 hears the leader, but/]],
   'server-lagging': [
+    [cluster(seesFollower('lagging'), { lastApplied: 49_999 }), /server 1 is 9.0 s behind/],
     [cluster({}, { lastApplied: 39_999 }), /^warning \[1\] server 1 is 10001 log entries behind/],
   ],
   'voter-unlisted': [
@@ -315,6 +341,25 @@ test('without a leader, the most up-to-date server speaks for the cluster', () =
   const behind = { ...leaderless, commitIndex: 5, voters: [0, 1, 2, 3] };
   const observation = cluster(behind, { ...leaderless, backupLagMs: DAY }, leaderless);
   assert.deepEqual(codesOf(observation), ['no-leader', 'backup-lagging']);
+});
+
+test('a stalled disk comes before the outage that it causes', () => {
+  assert.deepEqual(codesOf(cluster(health({ isCommitStalled: true }), hung)), [
+    'disk-stalled',
+    'commit-stalled',
+  ]);
+  assert.deepEqual(codesOf(cluster({ ...hung, ...leaderless })), ['disk-stalled', 'no-leader']);
+});
+
+test('only servers that could take over count towards the fault tolerance', () => {
+  for (const { servers, engine } of [
+    cluster({}, hung, {}),
+    cluster(seesFollower('silent'), {}, {}),
+    primaryBackup([{}, hung]),
+  ])
+    assert.match(describeCurrentTolerance(servers, engine), /^1 of .* tolerates no failure$/);
+  const { servers } = cluster({}, health({ slowdown: 'disk-slow' }), {});
+  assert.match(describeCurrentTolerance(servers, 'raft'), /tolerates 1 failure$/);
 });
 
 test('the most severe problems come first', () => {

@@ -5,11 +5,13 @@ import * as data from './data.ts';
 import { factsOf, type Observation, type Rule } from './facts.ts';
 import * as limits from './limits.ts';
 import * as maintenance from './maintenance.ts';
+import * as progress from './progress.ts';
 
 /** The rules by problem code, causes before their effects. Programs depend on the codes, so never change one. */
 export const RULES = {
   'connection-refused': maintenance.connectionRefused,
   'no-quorum': availability.noQuorum,
+  'disk-stalled': progress.diskStalled,
   'no-leader': availability.noLeader,
   'different-clusters': data.differentClusters,
   'server-without-data': data.serverWithoutData,
@@ -19,12 +21,17 @@ export const RULES = {
   'server-closed': availability.serverClosed,
   'server-down': availability.serverDown,
   'monitor-down': availability.monitorDown,
+  'disk-slow': progress.diskSlow,
+  'server-throttled': progress.serverThrottled,
+  'recent-handover': progress.recentHandover,
   'single-copy': availability.singleCopy,
   'server-waiting': availability.serverWaiting,
   'server-isolated': availability.serverIsolated,
+  'server-unheard': availability.serverUnheard,
   'server-lagging': availability.serverLagging,
   'voter-unlisted': availability.voterUnlisted,
   'disk-unwritable': limits.diskUnwritable,
+  'commit-stalled': progress.commitStalled,
   'disk-low': limits.diskLow,
   'cluster-full': limits.clusterFull,
   'etcd-alarm': limits.etcdAlarm,

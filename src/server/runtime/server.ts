@@ -18,6 +18,7 @@ import { openPrimaryBackup, type OpenPrimaryBackup } from '../../replication/rep
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { openReplica, type OpenReplica } from '../../replication/replica/open-replica.ts';
+import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
 import { isRaft } from '../../replication/replica/raft-engine.ts';
 import { generationOf } from '../../replication/raft/types.ts';
 import { lockDirectory, type DirectoryLock } from '../../replication/wal/directory-lock.ts';
@@ -374,7 +375,7 @@ class Server implements OpenServer {
       metrics: (principal) => metricsOf(this.#measured, principal),
       measured: () => this.#measured,
       status: () => this.status(),
-      whyNotReady: whyClosed,
+      whyNotReady: () => (replica.fitness.health.isCommitStalled ? COMMIT_STALLED : whyClosed()),
       isDraining: setup.isDraining,
       onReadiness: (isReady) => progress.checked(isReady),
       admin: this.admin,
@@ -506,6 +507,7 @@ class Server implements OpenServer {
       alarms: machine.alarms.active,
       recentRefusals: this.#refusals.recent,
       integrity: this.#integrity.status(),
+      health: replica.fitness.health.status(),
       nearlyUsedQuotas: nearlyUsedQuotas(machine),
       importedDatabases: machine.importedDatabases,
       closed: this.#whyClosed(),

@@ -50,6 +50,20 @@ export function describeToleranceWith(running: number, voters: number): string {
   return `${answering}, but a quorum needs ${majorityOf(voters)}: writes fail, and only stale reads work`;
 }
 
+export const hasStalledDisk = ({ health }: Pick<Up, 'health'>): boolean =>
+  health?.slowdown === 'disk-stalled' || health?.slowdown === 'disk-hung';
+
+/** The voters that are up, but cannot store new entries in time, so that they could not replace a server that fails. */
+function unfitVoters(servers: readonly StatusRow[]): number[] {
+  const running = newestFirst(servers);
+  const followers = running.find(({ id, leaderId }) => id === leaderId)?.health?.followers ?? [];
+  return votersNow(servers).filter(
+    (voter) =>
+      followers.some(({ id, condition }) => id === voter && condition !== 'ok') ||
+      running.some((server) => server.id === voter && (hasStalledDisk(server) || server.refusal !== '')),
+  );
+}
+
 /** Describes the current fault tolerance of the cluster. */
 export function describeCurrentTolerance(
   servers: readonly StatusRow[],
@@ -58,6 +72,10 @@ export function describeCurrentTolerance(
   const [newest] = newestFirst(servers);
   if (newest === undefined) return 'no server is responding';
   const running = votersNow(servers).length;
+  const unfit = unfitVoters(servers).length;
+  const spare = running - (engine === 'raft' ? majorityOf(newest.voters.length) : 1);
+  if (unfit > 0 && spare > 0)
+    return `${unfit} of ${running} running voters cannot take over, so the cluster ${mayFail(Math.max(0, spare - unfit))}`;
   if (engine === 'primary-backup') {
     return running === 2
       ? 'the primary and the backup have all data, so the cluster tolerates 1 failure'

@@ -2,6 +2,7 @@ import { databasePrefix } from '../../api/redis/request.ts';
 import type { Alarm } from '../../api/access-change.ts';
 import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 import type { ServerEntry } from '../../replication/replica/envelope.ts';
+import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { Principal } from '../service/access/principal.ts';
 import type { RecentRefusal } from '../service/refusals.ts';
@@ -104,6 +105,8 @@ export interface ServerStatus {
   readonly recentRefusals?: readonly RecentRefusal[];
   /** Absent before version 0.4.0. */
   readonly integrity?: IntegrityStatus;
+  /** Absent before version 0.5.0. */
+  readonly health?: HealthStatus;
   /** Absent before version 0.4.0. */
   readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
   /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */

@@ -7,7 +7,7 @@ export type Slowdown = 'disk-stalled' | 'throttled' | 'disk-slow';
 
 /** As shares of `diskStallMsMax`: the length of a measurement window, and the time from which a sync is slow. */
 const WINDOW_SHARE = 1 / 2;
-const SLOW_SYNC_SHARE = 1 / 8;
+export const SLOW_SYNC_SHARE = 1 / 8;
 /** A slowdown must show in this many consecutive windows. A single pause ends only one window, however long it is. */
 const LASTING_WINDOWS = 3;
 const THROTTLED_PERCENT = 50;

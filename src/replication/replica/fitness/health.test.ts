@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { memberId } from '../../raft/types.ts';
+import { Health } from './health.ts';
+
+class Bench {
+  nowMs = 0;
+  readonly peer = { member: memberId(1, 0), matchIndex: 5, recentActive: true };
+  readonly node = { id: memberId(0, 0), term: 1, commitIndex: 5, lastIndex: 5, progress: () => [this.peer] };
+  readonly clock = { monotonicMs: () => this.nowMs };
+  readonly wal = { lastSyncMs: 1 };
+  readonly options = { electionTimeoutMs: 300, diskStallMsMax: 2_000 };
+  readonly health = new Health(this as never, {
+    vitals: {} as never,
+    lastHandover: { reason: 'throttled', atMs: 0 },
+  });
+
+  run(ms: number, step?: () => unknown): void {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs; this.nowMs += 250) {
+      step?.();
+      this.health.tick(this.nowMs);
+    }
+  }
+}
+
+test('commits stall only if an entry waits for several timeouts and syncs without any progress', () => {
+  const bench = new Bench();
+  const { node, health, wal } = bench;
+  bench.run(60_000);
+  node.lastIndex += 100;
+  bench.run(1_000);
+  bench.nowMs += 60_000;
+  bench.run(1_000);
+  assert.equal(health.isCommitStalled, false, 'idle time and pauses do not count');
+  bench.run(5_000);
+  assert.equal(health.isCommitStalled, true);
+  wal.lastSyncMs = 3_000;
+  assert.equal(health.isCommitStalled, false);
+  bench.run(10_000, () => node.commitIndex++);
+  assert.deepEqual([health.isCommitStalled, health.status().uncommittedMs], [false, 17_050]);
+  node.term++;
+  bench.run(250);
+  assert.equal(health.status().uncommittedMs, 0);
+});
+
+test('a follower lags by the age of the first entry that it lacks', () => {
+  const bench = new Bench();
+  const { node, health, peer } = bench;
+  bench.run(600_250, () => (node.commitIndex = ++node.lastIndex));
+  assert.deepEqual(health.status().followers, [{ id: 1, lagMs: 600_000, condition: 'lagging' }]);
+  peer.matchIndex = node.lastIndex - 5;
+  assert.deepEqual(health.status().followers, [{ id: 1, lagMs: 1_000, condition: 'ok' }]);
+  peer.recentActive = false;
+  bench.run(7_000);
+  assert.equal(health.status().followers[0]?.condition, 'silent');
+});
+
+test('the disk of an idle server is slow after three slow syncs in a row', () => {
+  const bench = new Bench();
+  const slowdowns = [300, 301, 302, 2].map((syncMs) => {
+    bench.run(60_000, () => (bench.wal.lastSyncMs = syncMs));
+    return bench.health.status().slowdown;
+  });
+  assert.deepEqual(slowdowns, [null, null, 'disk-slow', null]);
+});
+
+test('a handover is reported for an hour', () => {
+  const bench = new Bench();
+  assert.deepEqual(bench.health.status().handover, { reason: 'throttled', ageMs: 0 });
+  bench.nowMs = 3_600_000;
+  assert.equal(bench.health.status().handover, null);
+});

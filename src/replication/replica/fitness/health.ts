@@ -1,0 +1,153 @@
+/** Judges the health of a server by its progress, for the status, the metrics and the readiness check. */
+import type { Clock } from '../../../base/clock.ts';
+import { serverOf, type MemberId } from '../../raft/types.ts';
+import type { Wal } from '../../wal/wal-types.ts';
+import type { ReplicaOptions } from '../options.ts';
+import type { Core } from '../replica-engine.ts';
+import type { Fitness, Impairment } from './fitness.ts';
+import { SLOW_SYNC_SHARE, type Slowdown } from './vitals.ts';
+
+export interface FollowerHealth {
+  readonly id: number;
+  /** The age of the oldest committed entry that the follower lacks, or 0. */
+  readonly lagMs: number;
+  /** `silent`: the leader receives no responses from it. */
+  readonly condition: 'ok' | 'lagging' | 'silent';
+}
+
+export interface HealthStatus {
+  readonly slowdown: Slowdown | 'disk-hung' | null;
+  /** See `Vitals`. */
+  readonly syncMs: number;
+  readonly pausedPercent: number;
+  /** The age of the oldest entry that is not known to be committed, or 0. */
+  readonly uncommittedMs: number;
+  /** True if entries are waiting, and none has been committed for too long. */
+  readonly isCommitStalled: boolean;
+  /** Empty unless this server is the leader. */
+  readonly followers: readonly FollowerHealth[];
+  /** When and why this server last gave up its role, if it did in the last hour. */
+  readonly handover: { readonly reason: Impairment; readonly ageMs: number } | null;
+}
+
+interface HealthParts {
+  readonly node: Pick<Core, 'id' | 'term' | 'leaderId' | 'commitIndex' | 'lastIndex' | 'progress'>;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly wal: Pick<Wal, 'lastSyncMs'>;
+  readonly options: Pick<ReplicaOptions, 'electionTimeoutMs' | 'diskStallMsMax'>;
+}
+
+export const COMMIT_STALLED = 'writes are waiting, but none is being committed';
+
+const SAMPLE_EVERY_MS = 250;
+const SAMPLES_MAX = 256;
+/** A wait is too long after this multiple of the configured timeouts and of the last sync. */
+const PATIENCE_FACTOR = 3;
+/** An idle server syncs too rarely for `Vitals`. Its disk is slow after this many slow syncs in a row. */
+const SLOW_SYNCS = 3;
+const HANDOVER_SHOWN_MS = 3_600_000;
+
+/** Ages are lower bounds: they are sampled, and start again with each leader. */
+export class Health {
+  readonly #parts: HealthParts;
+  readonly #fitness: Pick<Fitness, 'vitals' | 'lastHandover'>;
+  /** A clock that skips long pauses of this process, in which it could not have seen any progress. */
+  #observedMs = 0;
+  #sampledMs = -Infinity;
+  #leadership = { term: 0, leaderId: 0 };
+  /** When the log was first seen to reach each index, oldest first. */
+  #growth: { readonly index: number; readonly atMs: number }[] = [];
+  #commit = { index: 0, atMs: 0 };
+  readonly #heardMs = new Map<MemberId, number>();
+  #lastSyncMs = 0;
+  #slowSyncs = 0;
+
+  constructor(parts: HealthParts, fitness: Pick<Fitness, 'vitals' | 'lastHandover'>) {
+    this.#parts = parts;
+    this.#fitness = fitness;
+  }
+
+  tick(nowMs: number): void {
+    const { node, options } = this.#parts;
+    this.#countSlowSyncs();
+    if (nowMs - this.#sampledMs < SAMPLE_EVERY_MS) return;
+    this.#observedMs += Math.min(nowMs - this.#sampledMs, SAMPLE_EVERY_MS + options.electionTimeoutMs);
+    this.#sampledMs = nowMs;
+    const atMs = this.#observedMs;
+    const { term, leaderId, commitIndex } = node;
+    if (term !== this.#leadership.term || leaderId !== this.#leadership.leaderId) {
+      this.#leadership = { term, leaderId };
+      this.#growth = [];
+      this.#heardMs.clear();
+    }
+    if (commitIndex !== this.#commit.index) this.#commit = { index: commitIndex, atMs };
+    for (const { member, recentActive } of node.progress())
+      if (recentActive || !this.#heardMs.has(member)) this.#heardMs.set(member, atMs);
+    this.#sampleLog();
+  }
+
+  get isCommitStalled(): boolean {
+    const { commitIndex } = this.#parts.node;
+    const waitedMs = Math.min(this.#ageAfter(commitIndex), this.#observedMs - this.#commit.atMs);
+    return commitIndex === this.#commit.index && waitedMs > this.#patienceMs;
+  }
+
+  status(): HealthStatus {
+    const { node, clock } = this.#parts;
+    const { vitals, lastHandover } = this.#fitness;
+    const slowdown = vitals.slowdown ?? (this.#slowSyncs >= SLOW_SYNCS ? 'disk-slow' : null);
+    const ageMs = Math.round(clock.monotonicMs() - (lastHandover?.atMs ?? 0));
+    return {
+      slowdown: vitals.isDiskHung ? 'disk-hung' : slowdown,
+      syncMs: Math.round(vitals.syncMs),
+      pausedPercent: vitals.pausedPercent,
+      uncommittedMs: this.#ageAfter(node.commitIndex),
+      isCommitStalled: this.isCommitStalled,
+      followers: this.#followers(),
+      handover: lastHandover && ageMs < HANDOVER_SHOWN_MS ? { reason: lastHandover.reason, ageMs } : null,
+    };
+  }
+
+  #followers(): FollowerHealth[] {
+    const { node } = this.#parts;
+    const followers = new Map<number, FollowerHealth>();
+    // A server that is being rebuilt has two incarnations; the newer one counts.
+    for (const peer of node.progress().toSorted((a, b) => a.member - b.member)) {
+      const id = serverOf(peer.member);
+      const lagMs = peer.matchIndex < node.commitIndex ? this.#ageAfter(peer.matchIndex) : 0;
+      const silentMs = this.#observedMs - (this.#heardMs.get(peer.member) ?? Infinity);
+      const isSilent = !peer.recentActive && silentMs > this.#patienceMs;
+      const pace = lagMs > this.#patienceMs ? 'lagging' : 'ok';
+      followers.set(id, { id, lagMs, condition: isSilent ? 'silent' : pace });
+    }
+    followers.delete(serverOf(node.id));
+    return [...followers.values()];
+  }
+
+  #countSlowSyncs(): void {
+    const { wal, options } = this.#parts;
+    if (wal.lastSyncMs === this.#lastSyncMs) return;
+    this.#lastSyncMs = wal.lastSyncMs;
+    this.#slowSyncs = wal.lastSyncMs > SLOW_SYNC_SHARE * options.diskStallMsMax ? this.#slowSyncs + 1 : 0;
+  }
+
+  #sampleLog(): void {
+    const index = this.#parts.node.lastIndex;
+    while ((this.#growth.at(-1)?.index ?? 0) > index) this.#growth.pop();
+    if (this.#growth.at(-1)?.index !== index) this.#growth.push({ index, atMs: this.#observedMs });
+    // Old samples need less precision.
+    if (this.#growth.length > SAMPLES_MAX)
+      this.#growth = this.#growth.filter((_, at) => at % 2 === 0 || at > SAMPLES_MAX / 2);
+  }
+
+  /** The age of the entry that follows `index`, or 0 if there is none. */
+  #ageAfter(index: number): number {
+    const sample = this.#growth.find((each) => each.index > index);
+    return sample === undefined ? 0 : Math.round(this.#observedMs - sample.atMs);
+  }
+
+  get #patienceMs(): number {
+    const { options, wal } = this.#parts;
+    return PATIENCE_FACTOR * Math.max(options.diskStallMsMax, options.electionTimeoutMs, wal.lastSyncMs);
+  }
+}
