@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { Problem, Severity } from '../../api/http/problems.ts';
 import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
+import { unreachableLeader } from '../../server/problems/availability.ts';
+import type { Observation } from '../../server/problems/facts.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import type { ServerOptions } from '../client/servers.ts';
@@ -38,13 +40,14 @@ export function registerStatus(program: Command): void {
     .option('--json', 'print {"servers": […], "problems": […]} as JSON, with "monitors" if there are any')
     .action(async (options: ServerOptions & { readonly json?: true }) => {
       const { rows, monitors } = await (await findMembers(options)).ask();
-      const problems = findProblems({
+      const observation: Observation = {
         engine: monitors.length > 0 ? 'primary-backup' : 'raft',
         servers: rows,
         monitors,
         nowMs: Date.now(),
         optionsText: clusterOptionsText(options),
-      });
+      };
+      const problems = findProblems(observation);
       if (options.json)
         console.log(JSON.stringify({ servers: rows, ...(monitors.length > 0 && { monitors }), problems }));
       else
@@ -58,7 +61,7 @@ export function registerStatus(program: Command): void {
             ...(problems.length === 0 ? ['no problems found'] : problems.map(formatProblem)),
           ].join('\n'),
         );
-      process.exitCode = exitCodeFor(rows, problems);
+      process.exitCode = exitCodeFor(observation, problems);
     });
 }
 
@@ -69,9 +72,10 @@ const DATA_PROBLEMS: ReadonlySet<string> = new Set<ProblemCode>([
   'different-clusters',
 ]);
 
-function exitCodeFor(rows: readonly StatusRow[], problems: readonly Problem[]): number {
+function exitCodeFor(observation: Observation, problems: readonly Problem[]): number {
+  const rows = observation.servers;
   if (!rows.some(({ up }) => up)) return absenceExitCode(rows);
-  if (leaderOf(rows) === undefined) return exitCodes.failed;
+  if (leaderOf(rows) === undefined && unreachableLeader(observation) === null) return exitCodes.failed;
   if (problems.some(({ code }) => DATA_PROBLEMS.has(code))) return exitCodes.damaged;
   return problems.some(({ severity }) => severity === 'critical') ? exitCodes.failed : exitCodes.done;
 }

@@ -1,6 +1,12 @@
 /** Rules about leadership, membership and replication. */
 import type { FollowerHealth } from '../../replication/replica/fitness/health.ts';
-import { describeCurrentTolerance, hasStalledDisk, majorityOf, votersNow } from '../status/resilience.ts';
+import {
+  describeCurrentTolerance,
+  hasStalledDisk,
+  majorityOf,
+  newestFirst,
+  votersNow,
+} from '../status/resilience.ts';
 import { absenceOf, LAG_USUAL, type ServerStatus } from '../status/status.ts';
 import { hasLostData, isRestoring } from './data.ts';
 import {
@@ -23,8 +29,26 @@ export function unlistedLeader(rows: Facts['servers']): number | null {
   return leaders.find((leader) => !rows.some(({ id }) => id === leader)) ?? null;
 }
 
-const hasLeader = ({ leader, servers }: Facts): boolean =>
-  leader !== undefined || unlistedLeader(servers) !== null;
+/**
+ * Returns the leader that a quorum follows although the caller cannot reach it, or null. A row without a reason means
+ * that the process is gone, which its followers notice only after a timeout.
+ */
+export function unreachableLeader({ servers, engine }: Pick<Facts, 'servers' | 'engine'>): number | null {
+  const running = newestFirst(servers);
+  const [newest] = running;
+  if (newest === undefined) return null;
+  const followersOf = (leader: number): number =>
+    running.filter(
+      ({ id, term, leaderId }) => leaderId === leader && term === newest.term && newest.voters.includes(id),
+    ).length;
+  const needed = engine === 'raft' ? Math.max(1, majorityOf(newest.voters.length) - 1) : 1;
+  return (
+    servers.find((row) => !row.up && row.reason !== undefined && followersOf(row.id) >= needed)?.id ?? null
+  );
+}
+
+const hasLeader = ({ leader, servers, engine }: Facts): boolean =>
+  leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader({ servers, engine }) !== null;
 
 const lacksQuorum = ({ engine, servers, newest }: Facts): boolean =>
   engine === 'raft' && votersNow(servers).length < majorityOf(newest?.voters.length ?? 0);
@@ -69,6 +93,13 @@ export const noLeader = perCluster((_, facts) => {
 export const serverDown: Rule = (facts) =>
   facts.servers.flatMap((row) => {
     if (row.up || row.refused || isOutsider(row.id, facts)) return [];
+    if (row.id === unreachableLeader(facts))
+      return {
+        severity: 'warning',
+        servers: [row.id],
+        summary: `${absenceOf('server', row)}; the other servers still follow it as their leader`,
+        nextStep: 'check its certificate, and the network between this machine and it',
+      };
     const hasQuorum = facts.leader !== undefined && !lacksQuorum(facts);
     const tolerance = hasQuorum ? `; ${describeCurrentTolerance(facts.servers, facts.engine)}` : '';
     const replacement =

@@ -362,6 +362,20 @@ test('only servers that could take over count towards the fault tolerance', () =
   assert.match(describeCurrentTolerance(servers, 'raft'), /tolerates 1 failure$/);
 });
 
+test('a leader that only the caller cannot reach is not reported as missing', () => {
+  assert.deepEqual(codesOf(cluster('refused', {}, {})), ['connection-refused']);
+  assert.deepEqual(codesOf(primaryBackup(['refused', {}])), ['connection-refused']);
+  assert.deepEqual(codesOf(cluster('refused', leaderless, leaderless)), ['no-leader', 'connection-refused']);
+  const observation = cluster({}, {}, {});
+  const servers = observation.servers.with(0, { id: 0, up: false, reason: 'timed out' });
+  assert.match(
+    findProblems({ ...observation, servers })
+      .map(textOf)
+      .join(),
+    /^warning .* still follow it/,
+  );
+});
+
 test('the most severe problems come first', () => {
   const observation = cluster({ lastBackupAt: 0, refusesNewData: true, clockSkewMs: 5_000 }, {}, 'down');
   assert.deepEqual(codesOf(observation), ['cluster-full', 'server-down', 'clock-skew', 'backup-old']);

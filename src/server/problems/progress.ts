@@ -13,13 +13,14 @@ const FIX_NETWORK =
 export const stalledDiskStep = ({ running }: Facts): string | null =>
   running.some(hasStalledDisk) ? 'fix the stalled disks first' : null;
 
-export const diskStalled = perServer((server, { leader }) => {
+export const diskStalled = perServer((server, { leader, running }) => {
   const { id, health } = server;
   if (health === undefined || !hasStalledDisk(server)) return null;
+  const isLeaderless = running.every(({ leaderId }) => leaderId === null);
   const state = health.slowdown === 'disk-hung' ? 'hung' : 'stalled';
   const role = id === leader?.id ? '; it keeps leading until another server can do better' : '';
   return {
-    severity: leader === undefined || leader.health?.isCommitStalled === true ? 'critical' : 'warning',
+    severity: isLeaderless || leader?.health?.isCommitStalled === true ? 'critical' : 'warning',
     summary: `has a ${state} disk: a log write is taking ${secondsText(health.syncMs)}${role}`,
     nextStep: FIX_DISK,
   };
