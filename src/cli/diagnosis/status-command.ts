@@ -1,5 +1,7 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { Problem, Severity } from '../../api/http/problems.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
 import { unreachableLeader } from '../../server/problems/availability.ts';
 import type { Observation } from '../../server/problems/facts.ts';
@@ -10,7 +12,7 @@ import { coloured } from '../terminal/colours.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { withExitCodes } from '../program/help.ts';
 import { findMembers } from '../admin/members.ts';
-import { addClusterOptions } from '../program/options.ts';
+import { addClusterOptions, durationOption } from '../program/options.ts';
 import { clusterOptionsText } from '../terminal/printed-commands.ts';
 import {
   absenceExitCode,
@@ -29,7 +31,7 @@ export function registerStatus(program: Command): void {
   addClusterOptions(
     withExitCodes(program.command('status'), {
       0: 'no problem is critical',
-      1: 'there is no leader, or the cluster refuses requests for another reason',
+      1: 'there is no leader, the cluster refuses requests, or --wait timed out',
       2: 'invalid usage or configuration, or the servers refused the connection',
       3: "a server is damaged, or lacks the cluster's data",
       4: 'no server responds',
@@ -38,15 +40,17 @@ export function registerStatus(program: Command): void {
     .summary('show cluster status')
     .description('show the status of every server and monitor, and each problem with its next step')
     .option('--json', 'print {"servers": […], "problems": […]} as JSON, with "monitors" if there are any')
-    .action(async (options: ServerOptions & { readonly json?: true }) => {
-      const { rows, monitors } = await (await findMembers(options)).ask();
-      const observation: Observation = {
-        engine: monitors.length > 0 ? 'primary-backup' : 'raft',
-        servers: rows,
-        monitors,
-        nowMs: Date.now(),
-        optionsText: clusterOptionsText(options),
-      };
+    .addOption(
+      durationOption(
+        '--wait [duration]',
+        'wait until all members are up and in sync, and fail after this time',
+      ).preset('1m'),
+    )
+    .action(async (options: ServerOptions & { readonly json?: true; readonly wait?: number }) => {
+      const observation = await (options.wait === undefined
+        ? observe(options)
+        : waitUntilSettled(options, options.wait));
+      const { servers: rows, monitors } = observation;
       const problems = findProblems(observation);
       if (options.json)
         console.log(JSON.stringify({ servers: rows, ...(monitors.length > 0 && { monitors }), problems }));
@@ -61,8 +65,57 @@ export function registerStatus(program: Command): void {
             ...(problems.length === 0 ? ['no problems found'] : problems.map(formatProblem)),
           ].join('\n'),
         );
-      process.exitCode = exitCodeFor(observation, problems);
+      const exitCode = exitCodeFor(observation, problems);
+      const hasTimedOut = options.wait !== undefined && !isSettled(observation);
+      process.exitCode = hasTimedOut && exitCode === exitCodes.done ? exitCodes.failed : exitCode;
     });
+}
+
+async function observe(options: ServerOptions): Promise<Observation> {
+  const { rows, monitors } = await (await findMembers(options)).ask();
+  return {
+    engine: monitors.length > 0 ? 'primary-backup' : 'raft',
+    servers: rows,
+    monitors,
+    nowMs: Date.now(),
+    optionsText: clusterOptionsText(options),
+  };
+}
+
+const POLL_MS = 500;
+
+/** The warnings that `--wait` waits for, because it is not safe to stop a server while they last. */
+const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
+  'connection-refused',
+  'server-down',
+  'monitor-down',
+  'single-copy',
+  'server-closed',
+  'server-waiting',
+  'server-isolated',
+  'server-unheard',
+  'server-lagging',
+  'voter-unlisted',
+  'disk-stalled',
+  'disk-unwritable',
+]);
+
+const isSettled = (observation: Observation): boolean =>
+  findProblems(observation).every(({ code, severity }) => severity !== 'critical' && !UNSETTLED.has(code));
+
+/** Returns the first observation of a settled cluster, or one from after the timeout. */
+async function waitUntilSettled(options: ServerOptions, timeoutMs: number): Promise<Observation> {
+  const deadlineMs = performance.now() + timeoutMs;
+  while (performance.now() < deadlineMs) {
+    try {
+      const observation = await observe(options);
+      if (isSettled(observation)) return observation;
+    } catch (error) {
+      if (!(error instanceof KvraftError && error.retryable)) throw error;
+    }
+    await sleep(POLL_MS);
+  }
+  return observe(options);
 }
 
 const DATA_PROBLEMS: ReadonlySet<string> = new Set<ProblemCode>([

@@ -110,3 +110,16 @@ test('the cluster records the interval of scheduled backups, until they are disc
   assert.equal((await run(cluster, 'backup', '--discontinue')).code, 0);
   assert.match(await later(), /^no problems found$/m);
 });
+
+test('status --wait fails while a server is down, and returns once it is back', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  const started = run(cluster, 'status', '--wait');
+  cluster.startAll();
+  assert.equal((await started).code, 0);
+  await cluster.kill('SIGTERM', 2);
+  await listed(cluster, 'server-down');
+  assert.equal((await run(cluster, 'status', '--wait', '1s')).code, 1);
+  const restarted = run(cluster, 'status', '--wait');
+  cluster.start(2);
+  assert.match((await restarted).stdout, /^no problems found$/m);
+});
