@@ -1,4 +1,4 @@
-/** Rules about clocks, certificates and upgrades. */
+/** Rules about clocks, credentials and upgrades. */
 import { ageText } from '../../base/age-text.ts';
 import { versionFor } from '../../common/releases.ts';
 import { absenceOf } from '../status/status.ts';
@@ -32,6 +32,20 @@ export const connectionRefused: Rule = (facts) =>
       nextStep: 'compare its certificate and cluster secret with those that this command uses',
     };
   });
+
+export const loginsFailing: Rule = ({ running }) =>
+  running.flatMap(({ id, failedLogins = [] }) =>
+    failedLogins.map(({ user, address, count }) => {
+      const who = user === '' ? 'with an unknown user or token' : `of user ${JSON.stringify(user)}`;
+      return {
+        severity: 'warning',
+        servers: [id],
+        summary: `server ${id} has refused ${count} logins ${who}${address === '' ? '' : ` from ${address}`}`,
+        nextStep:
+          'give that client a valid password or token, or block it; this message stays for two minutes',
+      };
+    }),
+  );
 
 const RENEWALS = {
   cert: 'renew it and replace the file; after `kvraft init --secure`, run `kvraft cert server <host>` and restart the systemd unit',

@@ -239,6 +239,12 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^warning \[0,2\] servers 0, 2 last refused a request 4 s ago .* rateQuota => `kvraft top`.*`kvraft quota set --requests`$/,
     ],
   ],
+  'logins-failing': [
+    [
+      cluster({ failedLogins: [{ user: 'app', address: '::1', count: 9 }] }),
+      /^warning .* 9 logins of user "app" from ::1/,
+    ],
+  ],
   'backup-lagging': [
     [cluster({ backupLagMs: 3 * DAY, lastBackupAt: NOW - 3 * DAY }), /^warning \[\] .* is 3 days behind/],
   ],
@@ -386,6 +392,7 @@ test('a user sees only the quotas and imports of keys that the user can read, an
     ...(integrity({ damage: 'the key secret/1' }) as object),
     nearlyUsedQuotas: ['own/', 'secret/'].map((prefix) => ({ prefix, unit: 'keys', used: 1, limit: 1 })),
     importedDatabases: [1, 7],
+    failedLogins: [{ user: 'secret', address: '::1', count: 9 }],
   });
   const enforcedPermissions = new Permissions([{ read: ['own/', 'redis/1/'], write: [], manage: [] }]);
   const servers = observation.servers.map((row) =>

@@ -37,6 +37,7 @@ export const RULES = {
   'etcd-alarm': limits.etcdAlarm,
   'quota-nearly-used': limits.quotaNearlyUsed,
   'requests-refused': limits.requestsRefused,
+  'logins-failing': maintenance.loginsFailing,
   'backup-lagging': data.backupLagging,
   'backup-overdue': data.backupOverdue,
   'backup-missing': data.backupMissing,

@@ -505,6 +505,7 @@ class Server implements OpenServer {
       diskSpace: replica.diskSpace,
       refusesNewData: machine.isNearlyFull,
       alarms: machine.alarms.active,
+      failedLogins: this.#refusals.logins.repeated,
       recentRefusals: this.#refusals.recent,
       integrity: this.#integrity.status(),
       health: replica.fitness.health.status(),

@@ -1,5 +1,6 @@
 /** Counts and logs the requests that this server refuses because of a limit. Many client libraries hide such errors. */
 import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { FailedLogins } from './access/failed-logins.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError, type KvraftErrorOptions } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -81,6 +82,7 @@ export type Denial = keyof typeof DENIALS;
 
 export class Refusals {
   readonly clients: RefusedClients;
+  readonly logins: FailedLogins;
   readonly denials: Record<Denial, number> = { permission: 0, authentication: 0 };
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -94,6 +96,7 @@ export class Refusals {
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
+    this.logins = new FailedLogins(clock);
     this.clients = new RefusedClients(clock, RECENT_MS);
   }
 

@@ -4,6 +4,7 @@ import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 import type { ServerEntry } from '../../replication/replica/envelope.ts';
 import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
+import type { FailedLogin } from '../service/access/failed-logins.ts';
 import type { Principal } from '../service/access/principal.ts';
 import type { RecentRefusal } from '../service/refusals.ts';
 import type { SpaceLevel } from '../../common/state-machine.ts';
@@ -107,6 +108,8 @@ export interface ServerStatus {
   readonly integrity?: IntegrityStatus;
   /** Absent before version 0.5.0. */
   readonly health?: HealthStatus;
+  /** The clients that keep failing to log in. Absent before version 0.5.0. */
+  readonly failedLogins?: readonly FailedLogin[];
   /** Absent before version 0.4.0. */
   readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
   /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
@@ -210,6 +213,7 @@ export const visibleStatus = <S extends ServerStatus>(
     : {
         ...status,
         stateHash: '',
+        ...(status.failedLogins && { failedLogins: [] }),
         ...(status.tls && { tls: withoutClients(status.tls) }),
         ...(status.nearlyUsedQuotas && {
           nearlyUsedQuotas: status.nearlyUsedQuotas.filter(({ prefix }) => permissions.mayReadSome(prefix)),

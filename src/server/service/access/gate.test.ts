@@ -349,3 +349,21 @@ test('the program that embeds a server does not get all permissions back when it
   assert.equal(bench.enter(principal, { user: 'app', password: 'word' }).code, 'UNAUTHENTICATED');
   assert.deepEqual([principal.isAuthenticated, principal.can('write', 'other')], [false, false]);
 });
+
+test('repeated failed logins are reported until they stop, with the names of existing users only', () => {
+  const bench = new Bench();
+  const { logins } = bench.gate.refusals;
+  const address = '10.0.0.8';
+  const principal = bench.gate.principal({ address, certificate: null });
+  const { text } = makeToken();
+  for (let attempt = 0; attempt < 5; attempt++) {
+    assert.equal(logins.repeated.length, 0);
+    for (const user of ['app', text]) bench.enter(principal, { user, password: text });
+  }
+  assert.deepEqual(
+    logins.repeated,
+    ['app', ''].map((user) => ({ user, address, count: 5 })),
+  );
+  bench.clock.advance(120_000);
+  assert.deepEqual(logins.repeated, []);
+});

@@ -151,12 +151,14 @@ export class Gate implements PrincipalHost {
   }
 
   #recordFailure(principal: Principal, credentials: Credentials): void {
-    // The name is not shown, because a misconfigured client can send a password in its place.
+    const name = 'token' in credentials ? (this.#ownerOf(credentials.token) ?? '') : credentials.user;
+    // An unknown name is not shown, because a misconfigured client can send a password in its place.
+    this.refusals.logins.record(this.access.users.has(name) ? name : '', principal.peer.address);
     principal.wasDenied('authentication', { command: 'login' });
     if (!('token' in credentials))
       return this.auditor?.recordFailedLogin(principal, withoutSecret(credentials.user));
     const { token } = credentials;
-    this.auditor?.recordFailedLogin(principal, this.#ownerOf(token) ?? '', parseToken(token)?.id ?? null);
+    this.auditor?.recordFailedLogin(principal, name, parseToken(token)?.id ?? null);
   }
 
   #check(
