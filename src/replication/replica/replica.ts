@@ -9,6 +9,7 @@ import { ClusterRelease } from './cluster-release.ts';
 import { EntryApplier } from './entry-applier.ts';
 import { proposalsOf, releaseNeededBy } from './envelope.ts';
 import { Fitness } from './fitness/fitness.ts';
+import { Health } from './fitness/health.ts';
 import { Damage } from './integrity/damage.ts';
 import { StateHashes } from './integrity/state-hashes.ts';
 import type { Verdicts } from './integrity/verdicts.ts';
@@ -60,6 +61,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly leaderContact: LeaderContact;
   readonly stalls: Stalls;
   readonly fitness: Fitness;
+  readonly health: Health;
   readonly damage: Damage;
   readonly hashes: StateHashes;
   readonly #parts: ReplicaParts<Result>;
@@ -175,6 +177,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       waitsForStore: () => mustWaitForStore(parts),
     });
     this.fitness = fitness;
+    this.health = new Health(parts, fitness);
     this.engine = engineOf({ requests: this.#requests, logTime, release, damage, schedule, fitness });
     this.#longWork = new LongWork(parts, {
       ...{ engine: this.engine, stalls, schedule, release: releaseNow },
@@ -468,6 +471,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    */
   #poll(): number {
     this.fitness.tick(this.#parts.clock.monotonicMs(), this.#ticks.granted);
+    this.health.tick(this.#parts.clock.monotonicMs());
     if (!this.damage.isQuarantined) {
       try {
         return this.#servingPoll();

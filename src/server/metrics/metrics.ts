@@ -82,7 +82,7 @@ function addConsensus(to: PrometheusText, { replica, store }: MeasuredParts): vo
 }
 
 function addHealth(to: PrometheusText, { replica }: MeasuredParts): void {
-  const health = replica.fitness.health.status();
+  const health = replica.health.status();
   const { followers, slowdown, handover } = health;
   to.gauge(
     'kvraft_disk_stalled',

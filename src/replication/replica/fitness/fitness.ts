@@ -9,7 +9,6 @@ import type { ClusterRelease } from '../cluster-release.ts';
 import type { DiskSpace } from '../disk-space.ts';
 import type { Damage } from '../integrity/damage.ts';
 import type { ReplicaOptions } from '../options.ts';
-import { Health } from './health.ts';
 import { Vitals, type Slowdown } from './vitals.ts';
 
 /** Why a server does its job badly. `entries-lost`: the followers respond to a leader, but its entries do not reach them. */
@@ -57,7 +56,6 @@ interface Heard {
 /** A server that may be impaired asks its peers for their condition. Healthy servers exchange nothing. Times are monotonic. */
 export class Fitness {
   readonly vitals: Vitals;
-  readonly health: Health;
   lastHandover: { readonly reason: Impairment; readonly atMs: number } | null = null;
   /** Returns false while clients cannot connect to this server, because its certificate has expired. */
   acceptsClients: () => boolean = () => true;
@@ -75,7 +73,6 @@ export class Fitness {
     this.#parts = parts;
     this.#hooks = hooks;
     this.vitals = new Vitals(parts, hooks.diskStalledMs);
-    this.health = new Health(parts, this);
   }
 
   get impairment(): Impairment | null {
@@ -98,7 +95,6 @@ export class Fitness {
     this.#stuckTicks = isWaiting ? this.#stuckTicks + 1 : 0;
     this.#commitIndex = commitIndex;
     this.vitals.tick(nowMs, ticksMax);
-    this.health.tick(nowMs);
   }
 
   /** Asks the members for their reports, if this server may be impaired. Call this at each tick. */

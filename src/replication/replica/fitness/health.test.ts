@@ -10,8 +10,9 @@ class Bench {
   readonly clock = { monotonicMs: () => this.nowMs };
   readonly wal = { lastSyncMs: 1 };
   readonly options = { electionTimeoutMs: 300, diskStallMsMax: 2_000 };
+  readonly vitals = { slowdown: null as string | null };
   readonly health = new Health(this as never, {
-    vitals: {} as never,
+    vitals: this.vitals as never,
     lastHandover: { reason: 'throttled', atMs: 0 },
   });
 
@@ -69,4 +70,14 @@ test('a handover is reported for an hour', () => {
   assert.deepEqual(bench.health.status().handover, { reason: 'throttled', ageMs: 0 });
   bench.nowMs = 3_600_000;
   assert.equal(bench.health.status().handover, null);
+});
+
+test('throttling is reported only if it lasts', () => {
+  const bench = new Bench();
+  bench.run(60_000);
+  bench.vitals.slowdown = 'throttled';
+  bench.run(10_000);
+  assert.equal(bench.health.status().slowdown, null);
+  bench.run(10_000);
+  assert.equal(bench.health.status().slowdown, 'throttled');
 });

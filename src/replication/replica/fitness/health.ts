@@ -45,6 +45,8 @@ const SAMPLES_MAX = 256;
 const PATIENCE_FACTOR = 3;
 /** An idle server syncs too rarely for `Vitals`. Its disk is slow after this many slow syncs in a row. */
 const SLOW_SYNCS = 3;
+/** A busy machine pauses a process now and then, so throttling must last for this multiple of `diskStallMsMax`. */
+const THROTTLED_FACTOR = 8;
 const HANDOVER_SHOWN_MS = 3_600_000;
 
 /** Ages are lower bounds: they are sampled, and start again with each leader. */
@@ -61,6 +63,7 @@ export class Health {
   readonly #heardMs = new Map<MemberId, number>();
   #lastSyncMs = 0;
   #slowSyncs = 0;
+  #unthrottledMs = 0;
 
   constructor(parts: HealthParts, fitness: Pick<Fitness, 'vitals' | 'lastHandover'>) {
     this.#parts = parts;
@@ -70,6 +73,7 @@ export class Health {
   tick(nowMs: number): void {
     const { node, options } = this.#parts;
     this.#countSlowSyncs();
+    if (this.#fitness.vitals.slowdown !== 'throttled') this.#unthrottledMs = nowMs;
     if (nowMs - this.#sampledMs < SAMPLE_EVERY_MS) return;
     this.#observedMs += Math.min(nowMs - this.#sampledMs, SAMPLE_EVERY_MS + options.electionTimeoutMs);
     this.#sampledMs = nowMs;
@@ -95,10 +99,9 @@ export class Health {
   status(): HealthStatus {
     const { node, clock } = this.#parts;
     const { vitals, lastHandover } = this.#fitness;
-    const slowdown = vitals.slowdown ?? (this.#slowSyncs >= SLOW_SYNCS ? 'disk-slow' : null);
     const ageMs = Math.round(clock.monotonicMs() - (lastHandover?.atMs ?? 0));
     return {
-      slowdown: vitals.isDiskHung ? 'disk-hung' : slowdown,
+      slowdown: this.#slowdown(),
       syncMs: Math.round(vitals.syncMs),
       pausedPercent: vitals.pausedPercent,
       uncommittedMs: this.#ageAfter(node.commitIndex),
@@ -106,6 +109,16 @@ export class Health {
       followers: this.#followers(),
       handover: lastHandover && ageMs < HANDOVER_SHOWN_MS ? { reason: lastHandover.reason, ageMs } : null,
     };
+  }
+
+  #slowdown(): HealthStatus['slowdown'] {
+    const { slowdown, isDiskHung } = this.#fitness.vitals;
+    if (isDiskHung) return 'disk-hung';
+    const throttledMs = this.#sampledMs - this.#unthrottledMs;
+    const isBrief =
+      slowdown === 'throttled' && throttledMs < THROTTLED_FACTOR * this.#parts.options.diskStallMsMax;
+    if (slowdown !== null && !isBrief) return slowdown;
+    return this.#slowSyncs >= SLOW_SYNCS ? 'disk-slow' : null;
   }
 
   #followers(): FollowerHealth[] {
