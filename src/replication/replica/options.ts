@@ -58,6 +58,8 @@ export const defaultReplicaOptions: ReplicaOptions = {
   finishUpgradeMs: 24 * 60 * 60 * 1_000,
 };
 
+export const defaultPrimaryBackupTimings = { pingIntervalMs: 100, deadPings: 5 } as const;
+
 /** Asserts that the timings are consistent. A configuration file is validated earlier, with better messages. */
 export function assertOptions(options: ReplicaOptions): void {
   assert(options.tickMs > 0, 'tickMs is positive');

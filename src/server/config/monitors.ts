@@ -2,6 +2,7 @@ import { limits } from '../../common/limits.ts';
 import type { EngineName } from '../../replication/replica/members/identity.ts';
 import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/view-server-ids.ts';
 import type { PrimaryBackupTimings } from '../../replication/replica/open-primary-backup.ts';
+import { defaultPrimaryBackupTimings } from '../../replication/replica/options.ts';
 import { parseHost, type HostEntry, type HostConfig } from './bind.ts';
 import type { ConfigFields, TopFields } from './fields.ts';
 import { PORT_MAX } from './listeners.ts';
@@ -23,8 +24,6 @@ export interface EngineConfig {
 
 const ENGINES: readonly EngineName[] = ['raft', 'primary-backup'];
 const MONITOR_ID_MAX = 999;
-const PING_INTERVAL_MS = 100;
-const DEAD_PINGS = 5;
 
 /** A monitor's id in the transport, where servers and monitors share one id space. */
 export const monitorNode = (id: number): number => VIEW_SERVER_IDS_FROM + id;
@@ -39,8 +38,13 @@ export function parseEngine(
   const engine = top.choice('engine', ENGINES, 'raft');
   const monitors = top.list('monitors', 0, limits.serversMax).map((fields) => parseMonitor(fields, bind));
   const timings = {
-    pingIntervalMs: top.milliseconds('pingIntervalMs', 10, 60_000, PING_INTERVAL_MS),
-    deadPings: top.integer('deadPings', 2, 1_000, DEAD_PINGS),
+    pingIntervalMs: top.milliseconds(
+      'pingIntervalMs',
+      10,
+      60_000,
+      defaultPrimaryBackupTimings.pingIntervalMs,
+    ),
+    deadPings: top.integer('deadPings', 2, 1_000, defaultPrimaryBackupTimings.deadPings),
   };
   if (engine === 'raft' && monitors.length > 0)
     throw top.fault('monitors', 'only the primary-backup engine uses monitors');

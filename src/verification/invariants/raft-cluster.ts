@@ -112,6 +112,13 @@ export class ClusterInvariants {
     this.observe(node);
   }
 
+  /** Records that a member's disk was replaced by an old copy, which lacks entries that the member has acknowledged. */
+  rolledBack(member: MemberId): void {
+    const before = this.#observations.get(member);
+    if (before !== undefined) this.#emptied.set(member, before);
+    this.#acknowledged.delete(member);
+  }
+
   /** Checks a member's whole log at the end of a run. `observe` assumes that the log is unchanged if its tail is. */
   checkWhole(node: ObservedNode): void {
     checkLog(node);

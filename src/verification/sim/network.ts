@@ -2,12 +2,14 @@ import { crc32 } from 'node:zlib';
 import type { Prng } from '../../base/prng.ts';
 import { RELEASE_1 } from '../../common/releases.ts';
 import { generationOf, serverOf, type MemberId } from '../../replication/raft/types.ts';
-import type {
-  PeerIdentity,
-  PeerMessage,
-  Transport,
-  TransportHandler,
+import {
+  channelOf,
+  type PeerIdentity,
+  type PeerMessage,
+  type Transport,
+  type TransportHandler,
 } from '../../replication/net/transport.ts';
+import { BulkLink, type BulkLimits } from './bulk-link.ts';
 import type { SimProcess } from './process.ts';
 import type { Scheduling } from './scheduler.ts';
 
@@ -60,6 +62,8 @@ export class SimNetwork {
   readonly #cut = new Set<string>();
   /** The extra delay of each direction. */
   readonly #slow = new Map<string, number>();
+  /** The directions whose bulk channel has been limited. In all others, both channels share one order. */
+  readonly #bulkLinks = new Map<string, BulkLink>();
   /** The arrival time of the last message in each direction, used to preserve order. */
   readonly #lastArrivalMs = new Map<string, number>();
   readonly counts: NetworkCounts = { sent: 0, lost: 0, repeated: 0, slowed: 0, cut: 0, bytes: 0 };
@@ -92,6 +96,8 @@ export class SimNetwork {
     this.#endpoints.delete(machine);
     if (machine !== serverId) this.#second.delete(serverId);
     for (const [id, other] of this.#endpoints) {
+      this.#bulkLinks.get(`${machine}>${id}`)?.reset();
+      this.#bulkLinks.get(`${id}>${machine}`)?.reset();
       const broken = (refused: boolean): void => other.broken({ machine, serverId }, refused);
       other.process.after(this.delayMs(), () => broken(false));
       other.process.after(RECONNECT_MS + this.delayMs(), () => {
@@ -134,6 +140,13 @@ export class SimNetwork {
     return this.#slow.get(`${from}>${to}`) ?? 0;
   }
 
+  /** Limits the bulk channel in one direction. The control channel is not affected. */
+  limitBulk(from: number, to: number, limits: BulkLimits): void {
+    const link = this.#bulkLinks.get(`${from}>${to}`) ?? new BulkLink(this.#scheduler);
+    link.limits = limits;
+    this.#bulkLinks.set(`${from}>${to}`, link);
+  }
+
   /** Partitions the network into groups. A server in no group is isolated. */
   partition(...groups: readonly (readonly number[])[]): void {
     this.heal();
@@ -149,6 +162,7 @@ export class SimNetwork {
   heal(): void {
     this.#cut.clear();
     this.#slow.clear();
+    for (const link of this.#bulkLinks.values()) link.limits = {};
     this.onLinksChange();
   }
 
@@ -172,7 +186,15 @@ export class SimNetwork {
       leaves(null);
       return true;
     }
-    const letter = { from, to, sender: from.identity(), bytes };
+    const isBulk = channelOf(message) === 'bulk';
+    const letter = { from, to, sender: from.identity(), bytes, bulkBytes: isBulk ? bytes.length : 0 };
+    const link = isBulk ? this.#bulkLinks.get(`${from.machine}>${machine}`) : undefined;
+    if (link !== undefined && target !== undefined) {
+      return link.push(bytes.length, (bulkBytes, isLast) => {
+        if (isLast) leaves(this.#deliver({ ...letter, bulkBytes }));
+        else if (!this.isCut(from.machine, machine)) target.countReceived(letter.sender.member, bulkBytes);
+      });
+    }
     leaves(this.#deliver(letter));
     if (this.#prng.chance(this.faults.repetition)) {
       this.counts.repeated++;
@@ -214,7 +236,7 @@ export class SimNetwork {
   }
 
   /** Schedules a message's delivery and returns its arrival time. */
-  #deliver({ from, to, sender, bytes }: Envelope): number {
+  #deliver({ from, to, sender, bytes, bulkBytes }: Envelope): number {
     // Connections end with their process, so a message never reaches the recipient's next process.
     const receiver = this.#endpointOf(to);
     const machine = receiver?.machine ?? serverOf(to);
@@ -233,6 +255,7 @@ export class SimNetwork {
       receiver.process.enter(() => {
         const message = this.#format.decode(new Uint8Array(bytes));
         this.onDelivery(from.machine, machine, message, crc32(bytes));
+        receiver.countReceived(sender.member, bulkBytes);
         receiver.receive(to, sender, message, from);
       });
     });
@@ -258,6 +281,8 @@ interface Envelope {
   /** The sender's identity at the time of sending. */
   readonly sender: PeerIdentity;
   readonly bytes: Uint8Array;
+  /** The bytes that the delivery adds to `receivedBytes`. Earlier packets of the message are already counted. */
+  readonly bulkBytes: number;
 }
 
 /** Which server runs on which machine. */
@@ -280,6 +305,7 @@ export class SimTransport implements Transport {
   finds: (serverId: number, host: string) => boolean = () => true;
   /** Called with every outgoing message. */
   onSend: (message: PeerMessage) => void = () => undefined;
+  readonly #receivedBytes = new Map<MemberId, number>();
   #handler: TransportHandler | null = null;
   /** What the server on each machine introduced itself as, and whether it was admitted. */
   readonly #peers = new Map<
@@ -310,6 +336,15 @@ export class SimTransport implements Transport {
   connected(serverId: number): boolean {
     for (const peer of this.#peers.values()) if (peer.serverId === serverId && peer.admitted) return true;
     return false;
+  }
+
+  receivedBytes(from: MemberId): number {
+    return this.#receivedBytes.get(from) ?? 0;
+  }
+
+  /** Counts bytes that have arrived on the bulk channel. */
+  countReceived(from: MemberId, bytes: number): void {
+    this.#receivedBytes.set(from, this.receivedBytes(from) + bytes);
   }
 
   dismiss(serverId: number): void {

@@ -172,6 +172,11 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     return this.#incarnations.rebuild(server);
   }
 
+  /** Records that the server's disk was replaced by an old copy. */
+  rolledBack({ member }: SimServer): void {
+    this.#invariants.rolledBack(member);
+  }
+
   /** Draws servers at random until they form a quorum in every configuration that may be in force. */
   core(prng: Prng): SimServer[] {
     const { servers } = this;

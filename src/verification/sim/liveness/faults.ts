@@ -1,0 +1,162 @@
+import { cut, limitLinks, restartAll, restartLeader, slowDisks, throttle } from './injections.ts';
+import type { LastingFault } from './lasting-fault.ts';
+import { startOldCopy } from './stale-servers.ts';
+
+type Service = Pick<LastingFault, 'recoveryMs' | 'latencyMs'>;
+
+/** The service of a cluster that has a healthy majority. */
+const NORMAL: Service = { recoveryMs: 10_000, latencyMs: 50 };
+/** The service of a cluster that cannot avoid a slow disk. */
+const withSyncsOf = (syncMs: number): Service => ({ recoveryMs: 2_000 + 10 * syncMs, latencyMs: 6 * syncMs });
+
+/** A sync that outlasts the check of progress. */
+const HUNG_MS = 30_000;
+const WRONG_MTU = { packetBytesMax: 1_400 };
+/** About twice the rate at which the clients write. */
+const SLOW_LINK = { bytesPerSecond: 22_000 };
+
+const slowDiskFaults = (syncMs: number): LastingFault[] => [
+  {
+    name: `all syncs take ${syncMs} ms`,
+    inject: ({ machines }) => slowDisks(machines, syncMs),
+    ...withSyncsOf(syncMs),
+  },
+  {
+    name: `all syncs take ${syncMs} ms, and the leader is killed`,
+    inject: ({ machines, leader }) => {
+      slowDisks(machines, syncMs);
+      leader.crash();
+    },
+    excused: 'leader',
+    ...withSyncsOf(syncMs),
+  },
+  {
+    name: `all syncs take ${syncMs} ms, and the leader restarts`,
+    inject: (scene) => {
+      slowDisks(scene.machines, syncMs);
+      restartLeader(scene);
+    },
+    ...withSyncsOf(syncMs),
+  },
+  {
+    name: `all syncs take ${syncMs} ms, and all machines restart`,
+    inject: (scene) => {
+      slowDisks(scene.machines, syncMs);
+      restartAll(scene);
+    },
+    ...withSyncsOf(syncMs),
+  },
+  {
+    name: `the disks differ, with syncs of up to ${syncMs} ms`,
+    inject: ({ stage, machines }) => {
+      for (const machine of machines) slowDisks([machine], stage.prng.float() * syncMs);
+    },
+    ...withSyncsOf(syncMs),
+  },
+  {
+    name: `the disks differ, with syncs of up to ${syncMs} ms, and the leader is killed`,
+    inject: ({ stage, leader, follower, third }) => {
+      slowDisks([follower], syncMs);
+      slowDisks([third], stage.prng.float() ** 2 * syncMs);
+      leader.crash();
+    },
+    excused: 'leader',
+    ...withSyncsOf(syncMs),
+  },
+];
+
+const throttleFaults = (periodMs: number): LastingFault[] => [
+  {
+    name: `the leader is paused for 80% of every ${periodMs} ms`,
+    inject: (scene) => throttle(scene, [scene.leader], periodMs),
+    excused: 'leader',
+    ...NORMAL,
+  },
+  {
+    name: `all servers are paused for 80% of every ${periodMs} ms`,
+    inject: (scene) => throttle(scene, scene.stage.servers, periodMs),
+    recoveryMs: 10_000,
+    latencyMs: 6 * periodMs,
+  },
+];
+
+const faultsOfOneServer = (role: 'leader' | 'follower'): LastingFault[] => [
+  {
+    name: `the disk of the ${role} hangs`,
+    inject: (scene) => slowDisks([scene[role]], HUNG_MS),
+    excused: role,
+    ...NORMAL,
+  },
+  {
+    name: `large packets from the ${role} are lost`,
+    inject: (scene) => limitLinks(scene, [scene[role]], scene.machines, WRONG_MTU),
+    excused: role,
+    ...NORMAL,
+  },
+  {
+    name: `the ${role} cannot send`,
+    inject: (scene) => cut(scene, [scene[role]], scene.machines),
+    excused: role,
+    ...NORMAL,
+  },
+  {
+    name: `the ${role} cannot receive`,
+    inject: (scene) => cut(scene, scene.machines, [scene[role]]),
+    excused: role,
+    ...NORMAL,
+  },
+];
+
+/** One row for each lasting fault. */
+export const lastingFaults: readonly LastingFault[] = [
+  ...[300, 1_000, 3_000].flatMap(slowDiskFaults),
+  ...[100, 500].flatMap(throttleFaults),
+  ...faultsOfOneServer('leader'),
+  ...faultsOfOneServer('follower'),
+  {
+    name: 'large packets to the follower are lost',
+    inject: (scene) => limitLinks(scene, scene.machines, [scene.follower], WRONG_MTU),
+    excused: 'follower',
+    ...NORMAL,
+  },
+  {
+    name: 'large packets from one server are lost, and all machines restart',
+    inject: (scene) => {
+      limitLinks(scene, [scene.leader], scene.machines, WRONG_MTU);
+      restartAll(scene);
+    },
+    excused: 'leader',
+    ...NORMAL,
+  },
+  {
+    name: 'all links carry twice the write rate',
+    inject: (scene) => limitLinks(scene, scene.machines, scene.machines, SLOW_LINK),
+    recoveryMs: 2_000,
+    latencyMs: 1_000,
+    keepsTerm: true,
+  },
+  {
+    name: 'all links are slow, and one entry takes seven seconds to send',
+    inject: (scene) => {
+      limitLinks(scene, scene.machines, scene.machines, SLOW_LINK);
+      const value = 'x'.repeat(7 * SLOW_LINK.bytesPerSecond);
+      scene.stage.clients.send('large', scene.leader, { kind: 'put', key: 'large', value }, () => undefined);
+    },
+    recoveryMs: 20_000,
+    latencyMs: 1_000,
+    keepsTerm: true,
+  },
+  {
+    name: 'the leader and the follower cannot reach each other',
+    inject: (scene) => cut(scene, [scene.leader, scene.follower], [scene.leader, scene.follower]),
+    excused: 'follower',
+    ...NORMAL,
+  },
+  {
+    name: 'the follower starts from an old copy, and the servers restart',
+    engines: ['raft'],
+    inject: startOldCopy,
+    excused: 'follower',
+    ...NORMAL,
+  },
+];
