@@ -16,7 +16,8 @@ export const accessSabotages: readonly Sabotage[] = [
   {
     name: 'execute a write that was authorized earlier, ignoring later permission changes',
     seedsMax: 5,
-    world,
+    // The bug needs a write in flight while its permission is revoked, and outages leave few of either.
+    world: { ...world, rates: { pause: 0.5 }, network: { ...world.network!, loss: 0 } },
     apply: () =>
       patch(KvStateMachine.prototype, 'apply', (apply) => {
         return function (this: KvStateMachine, bytes, ...more) {
