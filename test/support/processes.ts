@@ -9,7 +9,9 @@ import type { Tls } from '#dist/common/tls/tls.js';
 import type { ServerStatus } from '#dist/server/status/status.js';
 import type { Program } from './command.ts';
 import { freePorts } from './ports.ts';
+import { SlowDisk } from './slow-disk.ts';
 import { TextClient } from './text-client.ts';
+import { throttle } from './throttle.ts';
 
 /** The build under test. */
 const THIS = join(import.meta.dirname, '..', '..', '..');
@@ -82,6 +84,7 @@ export class ProcessCluster {
   readonly #adopted: Program[] = [];
   /** The configuration files of servers that do not use the shared one. */
   readonly #configFiles = new Map<number, string>();
+  readonly #disks = new Map<number, SlowDisk>();
   /** The build directory of each server that does not run the current build. */
   readonly builds = new Map<number, string>();
   /** The Node.js executable for newly started servers. */
@@ -148,6 +151,20 @@ export class ProcessCluster {
     this.#configFiles.set(id, file);
   }
 
+  /** Gives servers a disk that the test can slow down, from their next start. */
+  slowDisk(...ids: number[]): SlowDisk {
+    const disk = new SlowDisk(this.folder);
+    for (const id of ids) this.#disks.set(id, disk);
+    return disk;
+  }
+
+  /** Pauses a server 80% of the time, until the result is disposed of. */
+  throttle(id: number): Disposable {
+    const pid = this.pid(id);
+    if (pid === undefined) throw new Error(`server ${id} is not running`);
+    return throttle(pid);
+  }
+
   get ids(): number[] {
     return this.servers.map(({ Id }) => Id);
   }
@@ -178,6 +195,7 @@ export class ProcessCluster {
     const configFile = this.#configFiles.get(id) ?? this.configFile;
     const kvraft = executableOf(this.builds.get(id) ?? THIS);
     const command = [this.node, kvraft, 'server', String(id), '--config', configFile, ...more];
+    command.unshift(...(this.#disks.get(id)?.launcher ?? []));
     if (this.openFilesMax !== null)
       command.unshift('sh', '-c', `ulimit -n ${this.openFilesMax}; exec "$0" "$@"`);
     const [file = '', ...args] = command;

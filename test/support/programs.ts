@@ -14,7 +14,7 @@ export const programNames = [
   ...['buildah', 'runc', 'docker-compose', 'debian-bookworm.tar'],
   ...['qemu-aarch64-static', 'node-arm64'],
   ...['weed', 'age', 'age-keygen'],
-  ...['memcached', 'memccat', 'php', 'systemd-analyze', 'zsh', 'fish'],
+  ...['memcached', 'memccat', 'php', 'systemd-analyze', 'zsh', 'fish', 'gcc'],
 ] as const;
 
 export type ProgramName = (typeof programNames)[number];
