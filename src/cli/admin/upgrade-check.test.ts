@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
 import type { StatusRow } from './status-rows.ts';
-import { outdatedLeader } from './upgrade-check.ts';
+import { outdatedLeader, upgradeBlockers } from './upgrade-check.ts';
 
 const running = (...programs: readonly string[]): StatusRow[] =>
   programs.map((program, id) => ({ id, up: true, program }) as StatusRow);
@@ -13,4 +13,17 @@ test('an upgrade is not finished while the leader runs an older version than ano
   assert.ok(outdatedLeader(RELEASE - 1, running(older, programVersion)).includes(versionFor(RELEASE)));
   assert.equal(outdatedLeader(RELEASE - 1, running(older, older)), '');
   assert.equal(outdatedLeader(RELEASE, running(programVersion, programVersion)), '');
+});
+
+test('lag blocks an upgrade by its duration, or by its entries if the leader measures no times', () => {
+  const blockers = (health?: object): string => {
+    const common = { up: true, leaderId: 0, commitIndex: 50_000, waiting: '', refusal: '', health };
+    const rows = [50_000, 49_999, 0].map((lastApplied, id) => ({ id, lastApplied, ...common }) as StatusRow);
+    return upgradeBlockers(rows, []).join();
+  };
+  assert.match(
+    blockers({ followers: [{ id: 1, lagMs: 9_000, condition: 'lagging' }] }),
+    /^server 1 is 9.0 s behind[^,]*$/,
+  );
+  assert.match(blockers(), /^server 2 is 50000 log entries behind/);
 });

@@ -1,7 +1,8 @@
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
-import { unlistedLeader } from '../../server/problems/availability.ts';
-import { absenceOf, LAG_USUAL } from '../../server/status/status.ts';
+import { unlistedLeader, unreachableLeader } from '../../server/problems/availability.ts';
+import { describeLag } from '../../server/status/lag.ts';
+import { absenceOf } from '../../server/status/status.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 /**
@@ -14,7 +15,11 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
   const unlisted = unlistedLeader(servers);
   if (unlisted !== null)
     blockers.push(`server ${unlisted} is the leader but is missing from the configuration`);
-  else if (leader === undefined && !servers.some(({ refused }) => refused))
+  else if (
+    leader === undefined &&
+    unreachableLeader(servers) === null &&
+    !servers.some(({ refused }) => refused)
+  )
     blockers.push('there is no leader');
   for (const row of servers) {
     if (!row.up) continue;
@@ -26,8 +31,8 @@ export function upgradeBlockers(servers: readonly StatusRow[], monitors: readonl
     }
     if (row.waiting !== '') blockers.push(`${name} is waiting: ${row.waiting}`);
     if (row.refusal !== '') blockers.push(`${name} rejects writes: ${row.refusal}`);
-    const lag = leader?.up === true ? leader.commitIndex - row.lastApplied : 0;
-    if (lag > LAG_USUAL) blockers.push(`${name} is ${lag} entries behind: wait until it has caught up`);
+    const lag = leader?.up === true ? describeLag(row, leader) : null;
+    if (lag !== null) blockers.push(`${name} is ${lag}: wait until it has caught up`);
   }
   return blockers;
 }

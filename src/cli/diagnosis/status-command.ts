@@ -128,7 +128,7 @@ const DATA_PROBLEMS: ReadonlySet<string> = new Set<ProblemCode>([
 function exitCodeFor(observation: Observation, problems: readonly Problem[]): number {
   const rows = observation.servers;
   if (!rows.some(({ up }) => up)) return absenceExitCode(rows);
-  if (leaderOf(rows) === undefined && unreachableLeader(observation) === null) return exitCodes.failed;
+  if (leaderOf(rows) === undefined && unreachableLeader(rows) === null) return exitCodes.failed;
   if (problems.some(({ code }) => DATA_PROBLEMS.has(code))) return exitCodes.damaged;
   return problems.some(({ severity }) => severity === 'critical') ? exitCodes.failed : exitCodes.done;
 }

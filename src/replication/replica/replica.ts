@@ -301,6 +301,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#logTime.isCurrent;
   }
 
+  get diskShortage(): SpaceReserve['shortage'] {
+    return this.#reserve.shortage;
+  }
+
   /** How far this server's wall clock is ahead of the cluster's, or null if that is unknown. */
   get clockSkewMs(): number | null {
     return this.#node.hearsLeader ? this.#requests.clockKeeper.skewMs : null;

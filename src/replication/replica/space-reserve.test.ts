@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SpaceLevel } from '../../common/state-machine.ts';
-import { assess, levelOfQuorum, SpaceReserve, type DiskUsage } from './space-reserve.ts';
+import { assess, levelOfQuorum, remedyFor, SpaceReserve, type DiskUsage } from './space-reserve.ts';
 
 const MIB = 1024 * 1024;
 
@@ -25,6 +25,22 @@ test('the level of a disk counts what the log and the next checkpoint will take'
   assert.equal(levelAt({ freeBytes: 300, dirtyBytes: 23 }), 'nearly-full');
   assert.equal(levelAt({ freeBytes: 300, logBytes: 80 }), 'nearly-full');
   assert.equal(levelAt({ freeBytes: 196, logBytes: 4, stateBytes: 0 }), 'ample', 'a small, empty disk');
+});
+
+test('deleting helps only if the state is large enough, and compacting only if it can return the space', () => {
+  const disk = {
+    freeBytes: 10 * MIB,
+    logBytes: 128 * MIB,
+    segmentBytes: 64 * MIB,
+    freePageBytes: 0,
+    dirtyBytes: 0,
+  };
+  const remedy = (state: number, entries: number): string =>
+    remedyFor({ ...disk, stateBytes: state * MIB }, 'nearly-full', entries * MIB);
+  assert.deepEqual(
+    [remedy(2, 1), remedy(500, 1), remedy(500, 300), remedy(500, 499)],
+    ['add-space', 'compact', 'compact', 'delete'],
+  );
 });
 
 test('a nearly full disk recovers with a margin, to which free pages contribute only a part', () => {

@@ -64,6 +64,25 @@ export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
   return { level, reserveBytes, pendingBytes, slackBytes: aboveShort - segmentBytes };
 }
 
+/** What helps a disk that lacks space: deleting keys and compacting, deleting keys alone, or only more space. */
+export type SpaceRemedy = 'compact' | 'delete' | 'add-space';
+
+export interface Shortage {
+  readonly freeBytes: number;
+  readonly remedy: SpaceRemedy;
+}
+
+/** `entryBytes` is the part of the database that is in use. The database shrinks only if a copy of that part fits. */
+export function remedyFor(usage: DiskUsage, level: SpaceLevel, entryBytes: number): SpaceRemedy {
+  const { freeBytes, stateBytes, freePageBytes } = usage;
+  const isEnough = (freed: number): boolean =>
+    assess({ ...usage, freeBytes: freeBytes + freed, stateBytes: stateBytes - freed, dirtyBytes: 0 }, level)
+      .level !== level;
+  if (!isEnough(stateBytes)) return 'add-space';
+  const fileBytes = stateBytes - entryBytes - freePageBytes;
+  return entryBytes < freeBytes + fileBytes || isEnough(fileBytes) ? 'compact' : 'delete';
+}
+
 /** The best level that a quorum of servers has. With fewer servers than that, it is the worst of their levels. */
 export function levelOfQuorum(levels: readonly SpaceLevel[], quorum: number): SpaceLevel {
   let missing = Math.min(quorum, levels.length);
@@ -91,6 +110,8 @@ interface ReserveHooks {
 
 /** Measures this server's disk, exchanges the result with its peers, and frees what it can while space is short. */
 export class SpaceReserve {
+  /** Null while the space is ample. */
+  shortage: Shortage | null = null;
   readonly #parts: ReserveParts;
   readonly #hooks: ReserveHooks;
   #level: SpaceLevel = 'ample';
@@ -153,6 +174,10 @@ export class SpaceReserve {
     wal.conserveSpace(slackBytes < 0);
     // Large checkpoints need much temporary space.
     if (slackBytes < 0 && dirtyBytes > reserveBytes / 8) store.checkpoint();
+    this.shortage =
+      level === 'ample'
+        ? null
+        : { freeBytes: Math.max(0, freeBytes), remedy: remedyFor(usage, level, store.entryBytesOnDisk) };
     if (level === this.#level) return;
     const fields = {
       freeBytes: Math.max(0, freeBytes),

@@ -22,10 +22,19 @@ function limitBytes(): number {
   return Number(/^Max address space +(\d+)/m.exec(limits)?.[1] ?? Infinity);
 }
 
+const mapBytesWithin = (limit: number): number =>
+  Math.min(MAP_BYTES_MAX, Math.floor((limit - RUNTIME_BYTES) / MAPS / GIB) * GIB);
+
+/** The largest data file that `mapBytesFor` accepts. */
+export function mappedFileBytesMax(): number {
+  const bytes = mapBytesWithin(limitBytes());
+  return bytes < MAP_BYTES_MAX ? bytes / 2 : Infinity;
+}
+
 /** Throws unless the map has space for twice the data file. */
 export function mapBytesFor(fileBytes: number): number {
   const limit = limitBytes();
-  const bytes = Math.min(MAP_BYTES_MAX, Math.floor((limit - RUNTIME_BYTES) / MAPS / GIB) * GIB);
+  const bytes = mapBytesWithin(limit);
   const wanted = Math.min(MAP_BYTES_MAX, Math.max(MAP_BYTES_MIN, Math.ceil((2 * fileBytes) / GIB) * GIB));
   if (bytes >= wanted) return bytes;
   throw new KvraftError(

@@ -7,6 +7,7 @@ import { freeBytes } from '../../replication/wal/free-space.ts';
 import { askAll } from '../peers/admin-client.ts';
 import type { MeasuredParts } from '../metrics/metrics.ts';
 import type { Activity } from '../service/activity/activity.ts';
+import type { Usage } from '../status/resources.ts';
 import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';
 import { readOverview, type Overview, type OverviewParts } from './overview.ts';
@@ -30,6 +31,10 @@ export class Diagnostics {
   readonly holders: Holders;
   /** Free disk space as of the last sample, or null if unknown. */
   diskFreeBytes: number | null = null;
+  /** The inodes of the data disk as of the last sample, or null if unknown. */
+  inodes: Usage | null = null;
+  /** The size of the state file as of the last sample. */
+  stateFileBytes = 0;
   readonly #parts: DiagnosticsParts;
   readonly #series: SeriesLog;
   readonly #times: HoldersParts['times'];
@@ -113,9 +118,13 @@ export class Diagnostics {
     const { replica, machine, wal, store, admission, dataDirectory } = this.#parts;
     const { proposals, reads } = replica.measures;
     statfs(dataDirectory).then(
-      (space) => (this.diskFreeBytes = freeBytes(dataDirectory, space)),
+      (space) => {
+        this.diskFreeBytes = freeBytes(dataDirectory, space);
+        this.inodes = { used: space.files - space.ffree, limit: space.files };
+      },
       () => (this.diskFreeBytes = null),
     );
+    this.stateFileBytes = store.entryBytesOnDisk + store.freePageBytes;
     return {
       changes: machine.version,
       reads: this.#parts.service.activity.keysRead,

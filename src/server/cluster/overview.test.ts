@@ -52,3 +52,19 @@ test('servers of a cluster that is not yet bootstrapped are not reported as havi
     servers.every(({ isEmptied, waiting }) => !isEmptied && waiting === 'for the log entries of cluster c'),
   );
 });
+
+test('the overview names a leader that only the responding server cannot reach', async () => {
+  const follower = status(1, { leaderId: 0, connectedServers: [0, 2] });
+  const { leaderId, servers } = await overviewOf(status(2, { leaderId: null }), [null, follower]);
+  assert.deepEqual([leaderId, servers[1]?.waiting], [0, '']);
+});
+
+test('a server is catching up if it is behind by seconds, however many entries that is', async () => {
+  const health = { followers: [{ id: 1, lagMs: 9_000, condition: 'lagging' }] } as never;
+  const leader = status(2, { commitIndex: 50_000, lastApplied: 50_000, health });
+  const { servers } = await overviewOf(leader, [status(0), status(1, { lastApplied: 49_999 })]);
+  assert.deepEqual(
+    servers.map(({ waiting }) => waiting),
+    ['', 'catching up: 9.0 s behind', ''],
+  );
+});

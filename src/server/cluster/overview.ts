@@ -3,10 +3,12 @@ import type { Clock } from '../../base/clock.ts';
 import { statusRow } from '../peers/admin-client.ts';
 import type { Directory } from '../peers/directory.ts';
 import { remainingSteps } from '../members/plan.ts';
+import { unreachableLeader } from '../problems/availability.ts';
 import type { Observation } from '../problems/facts.ts';
 import { findProblems } from '../problems/problems.ts';
 import type { Principal } from '../service/access/principal.ts';
-import { LAG_USUAL, visibleStatus, type ServerStatus, type StatusRow } from '../status/status.ts';
+import { describeLag } from '../status/lag.ts';
+import { visibleStatus, type ServerStatus, type StatusRow } from '../status/status.ts';
 import {
   describeCurrentTolerance,
   newestFirst,
@@ -71,7 +73,8 @@ export async function readOverview({
   const others = directory.servers.filter(({ id }) => id !== own.id);
   const found = await Promise.all(others.map(({ id }) => statusRow(id, (message) => ask(id, message))));
   const servers = [{ ...own, up: true as const }, ...found].toSorted((a, b) => a.id - b.id);
-  const leaderId = newestFirst(servers).find((server) => server.id === server.leaderId)?.id ?? null;
+  const leaderId =
+    newestFirst(servers).find((server) => server.id === server.leaderId)?.id ?? unreachableLeader(servers);
   const nowMs = clock.wallMs();
   return {
     observation: { engine, servers, monitors: [], nowMs, optionsText: '' },
@@ -114,20 +117,21 @@ function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | 
       'its data directory is empty or was replaced: restore the directory or rebuild the server';
     return { ...server, lag, waiting, isEmptied: true };
   }
-  const waiting = waitingOf(server, lag, leaderId === null ? electionOf(all) : '');
+  const leader = newestFirst(all).find(({ id }) => id === leaderId);
+  const waiting = waitingOf(server, describeLag(server, leader), leaderId === null ? electionOf(all) : '');
   return { ...server, lag, waiting, isEmptied: isExcluded(server) };
 }
 
 function waitingOf(
   { waiting, refusal, diskSpace, migrating }: ServerStatus,
-  lag: number,
+  lag: string | null,
   election: string,
 ): string {
   if (waiting !== '') return waiting;
   if (refusal !== '') return `its disk is not accepting writes: ${refusal}`;
   if (election !== '') return election;
-  if (diskSpace === 'nearly-full') return 'its disk is nearly full: remove data or add disk space';
-  if (lag > LAG_USUAL) return `catching up: ${lag} log entries behind`;
+  if (diskSpace === 'nearly-full') return 'its disk is nearly full';
+  if (lag !== null) return `catching up: ${lag}`;
   if (diskSpace === 'short') return 'its disk is low on space';
   return migrating === true ? 'migrating records from an earlier release' : '';
 }

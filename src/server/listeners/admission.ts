@@ -59,6 +59,8 @@ const calmMs = 60_000;
  * closed promptly too.
  */
 const shedEveryMs = 250;
+/** Disconnecting stalled clients ends a shortage of memory, so it is reported for this long afterwards. */
+const exhaustionShownMs = 30_000;
 
 /**
  * The fraction of the memory limit that unsent replies can use, so that they never stop the server from
@@ -109,6 +111,7 @@ export class Admission {
   #hasCapacity = true;
   /** When the last period of pressure ended. */
   #relievedMs = -Infinity;
+  #exhaustedMs = -Infinity;
   #timeoutMs = stallTimeoutMsMax;
   #shedTimer: Timer | null = null;
 
@@ -151,6 +154,11 @@ export class Admission {
    */
   get hasCapacity(): boolean {
     return this.#hasCapacity;
+  }
+
+  /** True if clients have recently waited for memory for more than a moment. */
+  get wasExhausted(): boolean {
+    return this.#clock.monotonicMs() - this.#exhaustedMs < exhaustionShownMs;
   }
 
   /** True if a reply of `bytes` bytes can be built. */
@@ -247,11 +255,12 @@ export class Admission {
     for (const connection of this.#connections.keys()) connection.pressureChanged();
   }
 
-  #waitForClients(): void {
+  #waitForClients(waitedMs = shedEveryMs): void {
     this.#shedTimer = this.#clock.setTimer(shedEveryMs, () => {
+      if (waitedMs >= stallTimeoutMsMin) this.#exhaustedMs = this.#clock.monotonicMs();
       const sinceMs = this.#clock.monotonicMs() - this.#timeoutMs;
       for (const connection of this.#connections.keys()) connection.shed(sinceMs);
-      if (this.#shedTimer !== null) this.#waitForClients();
+      if (this.#shedTimer !== null) this.#waitForClients(waitedMs + shedEveryMs);
     });
   }
 }

@@ -19,6 +19,7 @@ import type { Refusals } from '../service/refusals.ts';
 import type { AuditLog } from '../security/audit-log.ts';
 import { PrometheusText } from './prometheus-text.ts';
 import { hasStalledDisk } from '../status/resilience.ts';
+import { RESOURCES, type LowResource } from '../status/resources.ts';
 import { backupDueAt, backupLagMs, type IntegrityStatus } from '../status/status.ts';
 
 /** The components of a server that metrics are read from. */
@@ -34,6 +35,8 @@ export interface MeasuredParts {
   readonly activity: Pick<Activity, 'counts' | 'keysRead'>;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly integrity: IntegrityStatus;
+  readonly lowResources: readonly LowResource[];
+  readonly clockSkewMs: number | null;
   readonly tls: Tls | null;
   readonly tlsUsage: TlsUsage | null;
   readonly audit: Pick<AuditLog, 'lost'> | null;
@@ -47,6 +50,7 @@ export function metricsOf(parts: MeasuredParts, principal: Principal | null): st
   const to = new PrometheusText();
   addConsensus(to, parts);
   addHealth(to, parts);
+  addResources(to, parts);
   addRequests(to, parts);
   addState(to, parts);
   addIntegrity(to, parts);
@@ -116,6 +120,15 @@ function addHealth(to: PrometheusText, { replica }: MeasuredParts): void {
     'kvraft_recent_handover',
     'Whether this server gave up its role because of a fault in the last hour.',
     Number(handover !== null),
+  );
+}
+
+function addResources(to: PrometheusText, { lowResources }: MeasuredParts): void {
+  to.gauges(
+    'kvraft_resource_low',
+    'Whether more than 90% of each resource is in use.',
+    'resource',
+    RESOURCES.map((name) => [name, Number(lowResources.some(({ resource }) => resource === name))]),
   );
 }
 
@@ -298,9 +311,9 @@ function addRedis(to: PrometheusText, { redis, machine }: MeasuredParts): void {
   );
 }
 
-function addClock(to: PrometheusText, { replica }: MeasuredParts): void {
+function addClock(to: PrometheusText, { clockSkewMs }: MeasuredParts): void {
   const help = "How far the clock of this server is from the cluster's clock, or 0 if that is unknown.";
-  to.gauge('kvraft_clock_skew_seconds', help, Math.abs(replica.clockSkewMs ?? 0) / MS_PER_S);
+  to.gauge('kvraft_clock_skew_seconds', help, Math.abs(clockSkewMs ?? 0) / MS_PER_S);
 }
 
 function addBackup(to: PrometheusText, { machine, replica }: MeasuredParts): void {

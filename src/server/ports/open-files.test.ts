@@ -13,13 +13,16 @@ test('the connection limit is connectionsMax, or lower if the open-file limit re
     clientCapacity({ ...config, clientThreads: 4 }, 1_024).connectionsMax < connectionsMax - 50,
     'client threads use descriptors',
   );
-  assert.match(fullMessage, /open-file limit of this process is 1024: raise that limit \(`ulimit -n`/);
+  assert.match(
+    fullMessage,
+    /open-file limit of this process is 1024: raise the open-file limit \(`ulimit -n`/,
+  );
 });
 
 test('a server refuses to start if the open-file limit is too low', () => {
   assert.throws(() => checkOpenFiles(config, 64), {
     code: 'INVALID_CONFIG',
-    message: /open-file limit of this process is 64, but a server needs 320: raise that limit/,
+    message: /open-file limit of this process is 64, but a server needs 320: raise the open-file limit/,
   });
   checkOpenFiles(config, 320);
   assert.throws(() => checkOpenFiles({ ...config, clientThreads: 4 }, 320), /a server needs 352/);

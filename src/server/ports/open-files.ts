@@ -3,7 +3,7 @@ import { refusedPart } from '../listeners/admission.ts';
 import { excessConnectionsMax } from '../protocols/http/http-listener.ts';
 import { netLimits } from '../../replication/net/net-limits.ts';
 import type { ClusterConfig } from '../config/config.ts';
-import { openFilesMax } from '../host/process-limits.ts';
+import { openFilesMax, RAISE_OPEN_FILES } from '../host/process-limits.ts';
 
 /*
  * Divides the process's limited file descriptors between the server and its clients. Clients never get the
@@ -25,13 +25,11 @@ type Settings = Pick<ClusterConfig, 'connectionsMax' | 'clientThreads'>;
 
 const ownFiles = ({ clientThreads }: Settings): number => OWN_MAX + clientThreads * FILES_PER_THREAD;
 
-const REMEDY = 'raise that limit (`ulimit -n`, `LimitNOFILE=` of systemd, `--ulimit nofile=` of Docker)';
-
 /** Throws `INVALID_CONFIG` if the open-file limit is too low for the server and a few clients. */
 export function checkOpenFiles(settings: Settings, filesMax = openFilesMax()): void {
   const filesMin = Math.max(FILES_MIN, ownFiles(settings) + CLIENTS_MIN);
   if (filesMax >= filesMin) return;
-  const message = `the open-file limit of this process is ${filesMax}, but a server needs ${filesMin}: ${REMEDY}`;
+  const message = `the open-file limit of this process is ${filesMax}, but a server needs ${filesMin}: ${RAISE_OPEN_FILES}`;
   throw new KvraftError('INVALID_CONFIG', message);
 }
 
@@ -47,7 +45,7 @@ export function clientCapacity(settings: Settings, filesMax = openFilesMax()): C
   const connectionsMax = Math.min(configured, capacity);
   const why =
     capacity < configured
-      ? `the open-file limit of this process is ${filesMax}: ${REMEDY}`
+      ? `the open-file limit of this process is ${filesMax}: ${RAISE_OPEN_FILES}`
       : 'the connectionsMax setting allows no more';
   return { connectionsMax, fullMessage: `refusing new clients: ${connectionsMax} are connected, and ${why}` };
 }

@@ -1,5 +1,4 @@
 /** Rules about leadership, membership and replication. */
-import type { FollowerHealth } from '../../replication/replica/fitness/health.ts';
 import {
   describeCurrentTolerance,
   hasStalledDisk,
@@ -7,19 +6,12 @@ import {
   newestFirst,
   votersNow,
 } from '../status/resilience.ts';
-import { absenceOf, LAG_USUAL, type ServerStatus } from '../status/status.ts';
+import { describeLag } from '../status/lag.ts';
+import { absenceOf, type ServerStatus } from '../status/status.ts';
 import { hasLostData, isRestoring } from './data.ts';
-import {
-  groupBy,
-  idsOf,
-  listed,
-  perCluster,
-  perServer,
-  secondsText,
-  type Facts,
-  type Rule,
-} from './facts.ts';
-import { stalledDiskStep } from './progress.ts';
+import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
+import { hasExpiredCertificate } from './maintenance.ts';
+import { diskStep } from './progress.ts';
 
 /** Returns the leader that the servers report if it is missing from the configuration, and null otherwise. */
 export function unlistedLeader(rows: Facts['servers']): number | null {
@@ -29,26 +21,30 @@ export function unlistedLeader(rows: Facts['servers']): number | null {
   return leaders.find((leader) => !rows.some(({ id }) => id === leader)) ?? null;
 }
 
-/**
- * Returns the leader that a quorum follows although the caller cannot reach it, or null. A row without a reason means
- * that the process is gone, which its followers notice only after a timeout.
- */
-export function unreachableLeader({ servers, engine }: Pick<Facts, 'servers' | 'engine'>): number | null {
+/** Returns the leader that a server follows although the caller cannot reach it, or null. A leader without a quorum steps down. */
+export function unreachableLeader(servers: Facts['servers']): number | null {
   const running = newestFirst(servers);
-  const [newest] = running;
-  if (newest === undefined) return null;
-  const followersOf = (leader: number): number =>
-    running.filter(
-      ({ id, term, leaderId }) => leaderId === leader && term === newest.term && newest.voters.includes(id),
-    ).length;
-  const needed = engine === 'raft' ? Math.max(1, majorityOf(newest.voters.length) - 1) : 1;
-  return (
-    servers.find((row) => !row.up && row.reason !== undefined && followersOf(row.id) >= needed)?.id ?? null
-  );
+  const current = running.filter(({ term }) => term === running[0]?.term);
+  // A follower still names a leader whose process has just exited. For an older follower, only a row without a reason shows that.
+  const isFollowed = (id: number, reason: string | undefined): boolean =>
+    current.some(
+      ({ leaderId, connectedServers }) =>
+        leaderId === id && (connectedServers?.includes(id) ?? reason !== undefined),
+    );
+  return servers.find((row) => !row.up && isFollowed(row.id, row.reason))?.id ?? null;
 }
 
-const hasLeader = ({ leader, servers, engine }: Facts): boolean =>
-  leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader({ servers, engine }) !== null;
+const hasLeader = ({ leader, servers }: Facts): boolean =>
+  leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader(servers) !== null;
+
+/** Says how the other servers show that a server runs although the caller cannot reach it. Returns null if they do not. */
+function evidenceOfRunning(server: number, { servers, leader }: Facts): string | null {
+  if (server === unreachableLeader(servers)) return 'the other servers still follow it as their leader';
+  const isHeard = leader?.health?.followers.some(({ id, condition }) => id === server && condition === 'ok');
+  return isHeard === true && leader?.connectedServers?.includes(server) === true
+    ? 'the leader has heard from it in the last seconds'
+    : null;
+}
 
 const lacksQuorum = ({ engine, servers, newest }: Facts): boolean =>
   engine === 'raft' && votersNow(servers).length < majorityOf(newest?.voters.length ?? 0);
@@ -64,13 +60,18 @@ export const noQuorum: Rule = (facts) => {
   // Servers that refuse the caller may well have a quorum.
   if (hasLeader(facts) || servers.some(({ refused }) => refused)) return [];
   if (running.length > 0 && !lacksQuorum(facts)) return [];
+  // A row without a reason means that the process is gone. The others may be beyond a partition.
+  const silent = servers.filter((row) => !row.up && row.reason !== undefined);
+  const mayHaveLeader = silent.length >= majorityOf(facts.newest?.voters.length ?? servers.length);
+  const check = mayHaveLeader
+    ? `check the network to ${listed('server', idsOf(silent))}, where a leader may still be serving; `
+    : '';
   return [
     {
       severity: 'critical',
       servers: [],
-      summary: `no leader: ${describeCurrentTolerance(servers, engine)}`,
-      nextStep:
-        'start the servers that are down; if a majority is lost for good, see `kvraft recover --help`',
+      summary: `no leader${mayHaveLeader ? ' is reachable' : ''}: ${describeCurrentTolerance(servers, engine)}`,
+      nextStep: `${check}start the servers that are down; if a majority is lost for good, see \`kvraft recover --help\``,
     },
   ];
 };
@@ -83,7 +84,7 @@ export const noLeader = perCluster((_, facts) => {
     severity: 'critical',
     summary: reason === undefined ? summary : `${summary}; the view service is waiting: ${reason}`,
     nextStep:
-      stalledDiskStep(facts) ??
+      diskStep(facts) ??
       (facts.engine === 'raft'
         ? "an election takes a few seconds; if this lasts, check that the servers can reach each other's peer ports (LogPort)"
         : 'start a majority of the monitors, and the last primary or backup with its data'),
@@ -92,13 +93,15 @@ export const noLeader = perCluster((_, facts) => {
 
 export const serverDown: Rule = (facts) =>
   facts.servers.flatMap((row) => {
-    if (row.up || row.refused || isOutsider(row.id, facts)) return [];
-    if (row.id === unreachableLeader(facts))
+    if (row.up || row.refused || hasExpiredCertificate(row) || isOutsider(row.id, facts)) return [];
+    const evidence = evidenceOfRunning(row.id, facts);
+    if (evidence !== null)
       return {
         severity: 'warning',
         servers: [row.id],
-        summary: `${absenceOf('server', row)}; the other servers still follow it as their leader`,
-        nextStep: 'check its certificate, and the network between this machine and it',
+        summary: `${absenceOf('server', row)}; ${evidence}`,
+        nextStep:
+          'check the network between this machine and it, and look in its log for an exhausted open-file limit or a certificate error',
       };
     const hasQuorum = facts.leader !== undefined && !lacksQuorum(facts);
     const tolerance = hasQuorum ? `; ${describeCurrentTolerance(facts.servers, facts.engine)}` : '';
@@ -110,7 +113,7 @@ export const serverDown: Rule = (facts) =>
       severity: 'warning',
       servers: [row.id],
       summary: absenceOf('server', row) + tolerance,
-      nextStep: `read the end of its log, and start it${replacement}`,
+      nextStep: `${row.reason === undefined ? '' : 'check the network, and whether its machine or process is frozen; otherwise '}read the end of its log, and start it${replacement}`,
     };
   });
 
@@ -177,15 +180,15 @@ export const serverIsolated = perServer((server, facts) =>
     : null,
 );
 
-/** The leader's view of a server that hears it, unless the server's disk explains a lack of progress. */
-function followerHealth(server: ServerStatus, facts: Facts): FollowerHealth | undefined {
-  const isExplained = server.leaderId === null || server.refusal !== '' || hasStalledDisk(server);
-  if (isExplained || !shouldFollow(server, facts)) return undefined;
-  return facts.leader?.health?.followers.find(({ id }) => id === server.id);
-}
+/** Whether a server's own status explains a lack of progress. */
+const hasOwnObstacle = (server: ServerStatus): boolean =>
+  server.leaderId === null || server.refusal !== '' || hasStalledDisk(server);
+
+const isUnheard = (server: ServerStatus, { leader }: Facts): boolean =>
+  leader?.health?.followers.some(({ id, condition }) => id === server.id && condition === 'silent') === true;
 
 export const serverUnheard = perServer((server, facts) =>
-  followerHealth(server, facts)?.condition === 'silent'
+  shouldFollow(server, facts) && !hasOwnObstacle(server) && isUnheard(server, facts)
     ? {
         severity: 'warning',
         summary: 'hears the leader, but its responses do not arrive',
@@ -195,13 +198,12 @@ export const serverUnheard = perServer((server, facts) =>
 );
 
 export const serverLagging = perServer((server, facts) => {
-  const lag = (facts.leader?.commitIndex ?? 0) - server.lastApplied;
-  const follower = followerHealth(server, facts);
-  const isLate = follower?.condition === 'lagging';
-  if (!shouldFollow(server, facts) || lag <= (isLate ? 0 : LAG_USUAL)) return null;
+  const lag = describeLag(server, facts.leader);
+  const isExplained = hasOwnObstacle(server) || isUnheard(server, facts);
+  if (lag === null || isExplained || !shouldFollow(server, facts)) return null;
   return {
     severity: 'warning',
-    summary: `is ${isLate ? secondsText(follower.lagMs) : `${lag} log entries`} behind`,
+    summary: `is ${lag}`,
     nextStep:
       'stop no other server until it has caught up; if the lag grows, check its disk, and the bandwidth and MTU of its network',
   };

@@ -46,6 +46,10 @@ export function factsOf(observation: Observation): Facts {
   };
 }
 
+/** Whether no write succeeds, because no server knows a leader or the leader commits nothing. */
+export const isOutage = ({ running, leader }: Facts): boolean =>
+  running.every(({ leaderId }) => leaderId === null) || leader?.health?.isCommitStalled === true;
+
 /** A rule that looks at each running server by itself. The summary completes a sentence that starts with the server's name. */
 export const perServer =
   (find: (server: ServerStatus, facts: Facts) => Omit<Finding, 'servers'> | null): Rule =>

@@ -1,41 +1,7 @@
-/** Rules about disk space, quotas and the other limits. */
+/** Rules about quotas and the other limits on requests. */
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
-
-const freeSpace = ({ command }: Facts): string =>
-  `${command('du')} shows what uses the space: delete keys and run ${command('compact')}`;
-
-export const diskUnwritable = perServer(({ id, refusal }, { leader }) =>
-  refusal === ''
-    ? null
-    : {
-        severity: id === leader?.id ? 'critical' : 'warning',
-        summary: `rejects writes: ${refusal}`,
-        nextStep:
-          'free space on its disk, but delete nothing in the data directory; the server recovers automatically',
-      },
-);
-
-export const diskLow = perServer(({ diskSpace = 'ample', diskFreeBytes }, facts) => {
-  if (diskSpace === 'ample') return null;
-  const free = diskFreeBytes == null ? '' : ` (${bytesText(diskFreeBytes)} free)`;
-  return {
-    severity: 'warning',
-    summary: `has a disk that is ${diskSpace === 'short' ? 'low on space' : 'nearly full'}${free}`,
-    nextStep: `${freeSpace(facts)}, or add disk space`,
-  };
-});
-
-export const clusterFull = perCluster(({ refusesNewData }, facts) =>
-  refusesNewData === true
-    ? {
-        severity: 'critical',
-        summary: 'the cluster refuses writes that add data, because its disks are nearly full',
-        nextStep: `${freeSpace(facts)}, or add disk space; writes resume automatically`,
-      }
-    : null,
-);
+import { groupBy, idsOf, listed, type Rule } from './facts.ts';
 
 export const etcdAlarm: Rule = ({ newest }) =>
   [...new Set(newest?.alarms?.map(({ type }) => type))].map((type) => ({
@@ -70,7 +36,7 @@ export const requestsRefused: Rule = ({ running, command }) => {
       severity: 'warning',
       servers: idsOf(group),
       summary: `${listed('server', idsOf(group))} last refused a request ${ageS} s ago because of the limit ${limit}`,
-      nextStep: `${command('top')} names the client; ${group[0]?.remedy.replaceAll(COMMAND, '`$&`')}`,
+      nextStep: `${command('top')} names the client; ${group[0]?.remedy.replaceAll(COMMAND, '`$&`')}; this message stays for ten minutes`,
     };
   });
 };

@@ -1,11 +1,19 @@
 /** Rules about clocks, credentials and upgrades. */
 import { ageText } from '../../base/age-text.ts';
 import { versionFor } from '../../common/releases.ts';
+import { certificateFault } from '../../common/tls/tls-faults.ts';
+import { CLOCK_SKEW_MS_MAX } from '../status/clock-check.ts';
 import { absenceOf } from '../status/status.ts';
-import { groupBy, membersOf, perCluster, perServer, type Facts, type Rule } from './facts.ts';
-
-/** The threshold of the alert in deploy/alerts.yaml. */
-const CLOCK_SKEW_MS_MAX = 1_000;
+import {
+  groupBy,
+  membersOf,
+  perCluster,
+  perServer,
+  type Facts,
+  type Finding,
+  type MemberRow,
+  type Rule,
+} from './facts.ts';
 
 /** A certificate is reported in the last tenth of its lifetime, so that a short-lived one can be renewed unnoticed. */
 const CERTIFICATE_LAST_PART = 1 / 10;
@@ -22,9 +30,13 @@ export const clockSkew = perServer(({ clockSkewMs }) => {
   };
 });
 
+/** Whether a member returned no status because the caller found its certificate expired. */
+export const hasExpiredCertificate = (row: MemberRow<object>): boolean =>
+  !row.up && row.reason?.includes(certificateFault('CERT_HAS_EXPIRED')) === true;
+
 export const connectionRefused: Rule = (facts) =>
   membersOf(facts).flatMap(({ row, servers }) => {
-    if (row.up || row.refused !== true) return [];
+    if (row.up || row.refused !== true || hasExpiredCertificate(row)) return [];
     return {
       severity: facts.running.length === 0 ? 'critical' : 'warning',
       servers,
@@ -53,8 +65,12 @@ const RENEWALS = {
 };
 
 export const certificateExpiring: Rule = (facts) =>
-  membersOf(facts).flatMap(({ name, servers, row }) =>
-    ((row.up && row.tls?.certificates) || []).flatMap(({ file, validFromMs, validToMs }) => {
+  membersOf(facts).flatMap(({ name, servers, row }): Finding[] => {
+    if (hasExpiredCertificate(row)) {
+      const summary = `the certificate of ${name} has expired, or that of its CA`;
+      return [{ severity: 'critical', servers, summary, nextStep: RENEWALS.cert }];
+    }
+    return ((row.up && row.tls?.certificates) || []).flatMap(({ file, validFromMs, validToMs }) => {
       const leftMs = validToMs - facts.nowMs;
       if (leftMs > Math.min(CERTIFICATE_WARNING_MS_MAX, CERTIFICATE_LAST_PART * (validToMs - validFromMs)))
         return [];
@@ -65,8 +81,8 @@ export const certificateExpiring: Rule = (facts) =>
         summary: `the ${file === 'ca' ? 'CA ' : ''}certificate of ${name} ${when}`,
         nextStep: RENEWALS[file],
       };
-    }),
-  );
+    });
+  });
 
 const TLS_STEPS = {
   allow:

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Problem } from '../../api/http/problems.ts';
+import { certificateFault } from '../../common/tls/tls-faults.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
 import { Permissions } from '../../state/access/permissions.ts';
@@ -19,10 +20,12 @@ const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const NOW = 1_000 * DAY;
 
 /** How a member differs from a healthy one of a cluster that server 0 leads. */
-type Change<Status = ServerStatus> = Partial<Status> | 'down' | 'refused';
+type Change<Status = ServerStatus> = Partial<Status> | 'down' | 'refused' | 'silent' | 'expired';
 
 function rowOf<Status>(id: number, change: Change<Status>, healthy: object): MemberRow<Status> {
   if (change === 'down') return { id, up: false };
+  if (change === 'silent') return { id, up: false, reason: 'timed out' };
+  if (change === 'expired') return { id, up: false, reason: certificateFault('CERT_HAS_EXPIRED') };
   if (change === 'refused') return { id, up: false, refused: true, reason: 'wrong secret' };
   const common = { term: 3, leaderId: 0, commitIndex: 50_000, clusterId: 'c', waiting: '', program: '0.4.0' };
   return { id, up: true, ...common, ...healthy, ...change };
@@ -51,12 +54,12 @@ const integrity = (change: Partial<IntegrityStatus>): { integrity: IntegrityStat
 const health = (change: Partial<HealthStatus>): Partial<ServerStatus> => ({
   health: {
     ...{ slowdown: null, syncMs: 3_000, pausedPercent: 80, uncommittedMs: 7_000, isCommitStalled: false },
-    ...{ followers: [], handover: null },
+    ...{ applyLagMs: 0, followers: [], handover: null },
     ...change,
   },
 });
 const hung = health({ slowdown: 'disk-hung' });
-const seesFollower = (condition: 'lagging' | 'silent'): Change =>
+const seesFollower = (condition: 'ok' | 'lagging' | 'silent'): Partial<ServerStatus> =>
   health({ followers: [{ id: 1, lagMs: 9_000, condition }] });
 
 const certificate = (leftMs: number, lifetimeMs: number, file: 'cert' | 'ca' = 'cert'): Change => ({
@@ -74,6 +77,11 @@ const schedule = (ageMs: number, everyMs: number): Change => ({
 const refused = (ageMs: number): Change => ({
   recentRefusals: [{ limit: 'rateQuota', ageMs, remedy: 'raise the quota with kvraft quota set --requests' }],
 });
+
+const low = (resource: string, used = 100): Partial<ServerStatus> => ({
+  lowResources: [{ resource: resource as never, used, limit: 100 }],
+});
+const full = { refusal: 'the disk is full' };
 
 const mode = (mode: TlsMode): { tls: { mode: TlsMode } } => ({ tls: { mode } });
 const leaderless = { leaderId: null };
@@ -98,6 +106,12 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'no-quorum': [
     [
+      cluster(leaderless, 'silent', 'silent'),
+      /no leader is reachable.* => check the network to servers 1, 2/,
+      'server-down',
+      'server-down',
+    ],
+    [
       cluster(leaderless, 'down', 'down'),
       /^critical \[\] no leader: 1 of 3 voters is up, but a quorum needs 2.*kvraft recover/,
       'server-down',
@@ -110,6 +124,8 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(leaderless, leaderless, leaderless), /^critical \[\] no leader: .*peer ports/],
     // The followers still name the leader that has failed.
     [cluster('down', {}, {}), /^critical/, 'server-down'],
+    [cluster('silent', { connectedServers: [2] }, { connectedServers: [1] }), /^critical/, 'server-down'],
+    [cluster({ ...full, ...leaderless }), /=> fix the disks that reject/, 'disk-unwritable'],
     [
       primaryBackup(['down', { ...leaderless, waiting: 'only server 0' }], { waiting: 'only server 0' }),
       /the view service is waiting: only server 0/,
@@ -155,6 +171,11 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster({}, { closed: 'no users' }), /^warning \[1\]/],
   ],
   'server-down': [
+    [cluster('down', { connectedServers: [0] }, {}), /still follow it/],
+    [
+      cluster({ ...seesFollower('ok'), connectedServers: [1] }, 'silent', {}),
+      /has heard from it .* => check the network/,
+    ],
     [
       cluster({}, 'down', {}),
       /^warning \[1\] server 1 is not responding; 2 of 3 voters are up, so the cluster tolerates no failure.*member move 1/,
@@ -195,6 +216,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'server-unheard': [[cluster(seesFollower('silent'), {}, {}), /server 1 hears the leader, but/]],
   'server-lagging': [
+    [cluster(seesFollower('ok'), { lastApplied: 49_999, ...health({ applyLagMs: 8_000 }) }), /8.0 s behind/],
     [cluster(seesFollower('lagging'), { lastApplied: 49_999 }), /server 1 is 9.0 s behind/],
     [cluster({}, { lastApplied: 39_999 }), /^warning \[1\] server 1 is 10001 log entries behind/],
   ],
@@ -205,18 +227,40 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     ],
     [cluster({ leaderId: 3, voters: [0, 3] }), /server 3 is the leader but .* => add it back$/],
   ],
+  'resource-low': [
+    [
+      cluster({}, low('connections', 95)),
+      /^warning \[1\] server 1 is running out of client connections: 95 of 100/,
+    ],
+    [cluster(low('leases'), low('leases')), /^warning \[\] the cluster has run out of leases/],
+    [cluster(low('threads')), /run out of threads.* => a newer version/],
+  ],
   'disk-unwritable': [
+    [cluster(leaderless, { ...full, ...leaderless }), /^critical \[1\]/, 'no-leader'],
+    [cluster({ ...full, spaceRemedy: 'compact' }), /=> add disk space.*compact --keep-history/],
+    [cluster({ ...full, ...low('inodes') }), /df -i/, 'resource-low'],
+    [cluster({ refusal: 'EMFILE' }), /=> raise the open-file limit/],
+    [cluster({ refusal: 'EROFS' }), /mounted writable/],
     [cluster({ refusal: 'the disk is full' }), /^critical \[0\] server 0 rejects writes: the disk is full/],
     [cluster({}, { refusal: 'the disk is full' }), /^warning \[1\]/],
   ],
   'disk-low': [
+    [cluster({ diskSpace: 'short', spaceRemedy: 'add-space' }), /=> add disk space[^`]*$/],
+    [cluster({ diskSpace: 'short', spaceRemedy: 'delete' }), /delete keys[^`]*$/],
+    [cluster(full, { diskSpace: 'short' }), /=> add disk space[^`]*$/, 'disk-unwritable'],
     [
       cluster({ diskSpace: 'short', diskFreeBytes: 2 ** 30 }),
       /low on space \(1 GiB free\).*kvraft du.*kvraft compact/,
     ],
     [cluster({}, { diskSpace: 'nearly-full' }), /^warning \[1\] .* nearly full =>/],
   ],
-  'cluster-full': [[cluster({ refusesNewData: true }), /^critical \[\] .*kvraft du.*kvraft compact/]],
+  'cluster-full': [
+    [
+      cluster({ refusesNewData: true, diskSpace: 'nearly-full' }),
+      /^critical \[\] .*kvraft du.*kvraft compact/,
+      'disk-low',
+    ],
+  ],
   'etcd-alarm': [
     [
       cluster({ alarms: [1, 2].map((member) => ({ type: 'NOSPACE', member })) }),
@@ -236,7 +280,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'requests-refused': [
     [
       cluster(refused(90_000), {}, refused(4_000)),
-      /^warning \[0,2\] servers 0, 2 last refused a request 4 s ago .* rateQuota => `kvraft top`.*`kvraft quota set --requests`$/,
+      /^warning \[0,2\] servers 0, 2 last refused a request 4 s ago .* rateQuota => `kvraft top`.*`kvraft quota set --requests`; this message stays/,
     ],
   ],
   'logins-failing': [
@@ -263,6 +307,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'clock-skew': [[cluster({}, { clockSkewMs: -1_500 }), /^warning \[1\] .* 1\.5 s behind/]],
   'certificate-expiring': [
+    [cluster({}, {}, 'expired'), /^critical \[2\] .* has expired.* => renew/],
     [
       cluster(certificate(29 * DAY, 365 * DAY)),
       /^warning \[0\] the certificate of server 0 expires in 29 days/,
@@ -316,6 +361,7 @@ test('a healthy cluster has no problems', () => {
   for (const observation of [
     cluster({}),
     cluster({}, { lastApplied: 40_000, clockSkewMs: 1_000 }, { clockSkewMs: null }),
+    cluster(seesFollower('ok'), { lastApplied: 0 }),
     cluster({ voters: [0], learners: [1] }, {}),
     cluster({ lastBackupAt: null, backupLagMs: null, backupSchedule: null, diskSpace: 'ample' }),
     cluster({ backupLagMs: 2 * MINUTE }),
@@ -360,6 +406,8 @@ test('a stalled disk comes before the outage that it causes', () => {
 test('only servers that could take over count towards the fault tolerance', () => {
   for (const { servers, engine } of [
     cluster({}, hung, {}),
+    cluster({}, integrity({ isQuarantined: true }), {}),
+    cluster({}, health({ applyLagMs: 8_000 }), {}),
     cluster(seesFollower('silent'), {}, {}),
     primaryBackup([{}, hung]),
   ])

@@ -2,16 +2,20 @@
 import type { Problem, Severity } from '../../api/http/problems.ts';
 import * as availability from './availability.ts';
 import * as data from './data.ts';
+import * as disks from './disks.ts';
 import { factsOf, type Observation, type Rule } from './facts.ts';
 import * as limits from './limits.ts';
 import * as maintenance from './maintenance.ts';
 import * as progress from './progress.ts';
+import { resourceLow } from './resources.ts';
 
 /** The rules by problem code, causes before their effects. Programs depend on the codes, so never change one. */
 export const RULES = {
+  'certificate-expiring': maintenance.certificateExpiring,
   'connection-refused': maintenance.connectionRefused,
   'no-quorum': availability.noQuorum,
   'disk-stalled': progress.diskStalled,
+  'disk-unwritable': disks.diskUnwritable,
   'no-leader': availability.noLeader,
   'different-clusters': data.differentClusters,
   'server-without-data': data.serverWithoutData,
@@ -21,6 +25,7 @@ export const RULES = {
   'server-closed': availability.serverClosed,
   'server-down': availability.serverDown,
   'monitor-down': availability.monitorDown,
+  'resource-low': resourceLow,
   'disk-slow': progress.diskSlow,
   'server-throttled': progress.serverThrottled,
   'recent-handover': progress.recentHandover,
@@ -30,10 +35,9 @@ export const RULES = {
   'server-unheard': availability.serverUnheard,
   'server-lagging': availability.serverLagging,
   'voter-unlisted': availability.voterUnlisted,
-  'disk-unwritable': limits.diskUnwritable,
   'commit-stalled': progress.commitStalled,
-  'disk-low': limits.diskLow,
-  'cluster-full': limits.clusterFull,
+  'disk-low': disks.diskLow,
+  'cluster-full': disks.clusterFull,
   'etcd-alarm': limits.etcdAlarm,
   'quota-nearly-used': limits.quotaNearlyUsed,
   'requests-refused': limits.requestsRefused,
@@ -43,7 +47,6 @@ export const RULES = {
   'backup-missing': data.backupMissing,
   'backup-old': data.backupOld,
   'clock-skew': maintenance.clockSkew,
-  'certificate-expiring': maintenance.certificateExpiring,
   'tls-optional': maintenance.tlsOptional,
   'data-repaired': data.dataRepaired,
   'import-active': data.importActive,

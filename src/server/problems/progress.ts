@@ -2,25 +2,26 @@
 import { ageText } from '../../base/age-text.ts';
 import type { Impairment } from '../../replication/replica/fitness/fitness.ts';
 import { hasStalledDisk } from '../status/resilience.ts';
-import { perCluster, perServer, secondsText, type Facts } from './facts.ts';
+import { isOutage, perCluster, perServer, secondsText, type Facts } from './facts.ts';
 
 const FIX_DISK = 'check its volume for I/O errors, throttling and other writers, or move it to a faster disk';
 const FIX_CPU = 'raise its CPU limit, and check its machine for swapping and competing processes';
 const FIX_NETWORK =
   'check that large packets pass between the servers (`ping -M do -s <MTU - 28> <host>`), and correct the MTU';
 
-/** The next step for an outage that a stalled disk explains. */
-export const stalledDiskStep = ({ running }: Facts): string | null =>
-  running.some(hasStalledDisk) ? 'fix the stalled disks first' : null;
+/** The next step for an outage that a disk explains. */
+export function diskStep({ running }: Facts): string | null {
+  if (running.some(hasStalledDisk)) return 'fix the stalled disks first';
+  return running.some(({ refusal }) => refusal !== '') ? 'fix the disks that reject writes first' : null;
+}
 
-export const diskStalled = perServer((server, { leader, running }) => {
+export const diskStalled = perServer((server, facts) => {
   const { id, health } = server;
   if (health === undefined || !hasStalledDisk(server)) return null;
-  const isLeaderless = running.every(({ leaderId }) => leaderId === null);
   const state = health.slowdown === 'disk-hung' ? 'hung' : 'stalled';
-  const role = id === leader?.id ? '; it keeps leading until another server can do better' : '';
+  const role = id === facts.leader?.id ? '; it keeps leading until another server can do better' : '';
   return {
-    severity: isLeaderless || leader?.health?.isCommitStalled === true ? 'critical' : 'warning',
+    severity: isOutage(facts) ? 'critical' : 'warning',
     summary: `has a ${state} disk: a log write is taking ${secondsText(health.syncMs)}${role}`,
     nextStep: FIX_DISK,
   };
@@ -48,8 +49,7 @@ export const commitStalled = perCluster((_, facts) => {
   return {
     severity: 'critical',
     summary: `the leader commits nothing: the oldest write has waited for ${secondsText(health.uncommittedMs)}`,
-    nextStep:
-      stalledDiskStep(facts) ?? `fix the problems of the other servers; if they have none, ${FIX_NETWORK}`,
+    nextStep: diskStep(facts) ?? `fix the problems of the other servers; if they have none, ${FIX_NETWORK}`,
   };
 });
 

@@ -50,6 +50,9 @@ import { prepareRebuild, replacedIn, startOver } from '../members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from '../status/status.ts';
+import { ClockCheck } from '../status/clock-check.ts';
+import { lowResources, type LowResource } from '../status/resources.ts';
+import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
 import { recordRepair } from '../integrity/repair-log.ts';
@@ -258,6 +261,9 @@ class Server implements OpenServer {
   readonly #redis: Service['redis'];
   readonly #activity: Service['activity'];
   readonly #refusals: Service['gate']['refusals'];
+  readonly #watches: Service['watch'];
+  readonly #clockCheck: ClockCheck;
+  readonly #stateFileBytesMax = mappedFileBytesMax();
   readonly #listeners: Listeners;
   readonly #whyClosed: () => string;
   readonly #startedMs = nodeClock.monotonicMs();
@@ -323,6 +329,8 @@ class Server implements OpenServer {
     this.#redis = service.redis;
     this.#activity = service.activity;
     this.#refusals = service.gate.refusals;
+    this.#watches = service.watch;
+    this.#clockCheck = new ClockCheck(nodeClock, replica);
     this.#rpc = new RpcService({
       service,
       engine: replica,
@@ -392,12 +400,26 @@ class Server implements OpenServer {
       redis: this.#redis,
       activity: this.#activity,
       refusals: this.#refusals,
+      lowResources: this.#lowResources,
+      clockSkewMs: this.#clockCheck.skewMs,
       integrity: this.#integrity.status(),
       exceptions: this.#exceptions,
       tls: this.#setup.tls,
       tlsUsage: this.#listeners.tlsUsage,
       audit: this.#audit,
     };
+  }
+
+  get #lowResources(): LowResource[] {
+    const { inodes, stateFileBytes } = this.admin.diagnostics;
+    return lowResources({
+      config: this.#setup.config,
+      admission: this.#admission,
+      machine: this.#open.machine,
+      watches: this.#watches.count,
+      map: { used: stateFileBytes, limit: this.#stateFileBytesMax },
+      inodes,
+    });
   }
 
   /** Keeps the transport's peers and the clients up to date as servers are added, moved or removed. */
@@ -436,6 +458,7 @@ class Server implements OpenServer {
     );
     replica.start();
     this.#integrity.start();
+    this.#clockCheck.start();
     const { config, logger } = this.#setup;
     const { tls, secret } = config;
     const hasUsers = (): boolean =>
@@ -501,8 +524,13 @@ class Server implements OpenServer {
       sessions: machine.sessionCount,
       listeners: this.#listeners.status(),
       rssBytes: memoryUsage().rss,
-      diskFreeBytes: this.admin.diagnostics.diskFreeBytes,
+      diskFreeBytes: replica.diskShortage?.freeBytes ?? this.admin.diagnostics.diskFreeBytes,
       diskSpace: replica.diskSpace,
+      ...(replica.diskShortage && { spaceRemedy: replica.diskShortage.remedy }),
+      lowResources: this.#lowResources,
+      connectedServers: this.#directory.servers.flatMap(({ id }) =>
+        this.#transport.connected(id) ? id : [],
+      ),
       refusesNewData: machine.isNearlyFull,
       alarms: machine.alarms.active,
       failedLogins: this.#refusals.logins.repeated,
@@ -519,7 +547,7 @@ class Server implements OpenServer {
       release: status.release,
       upgrade: status.upgrade,
       migrating: machine.isMigrating,
-      clockSkewMs: replica.clockSkewMs,
+      clockSkewMs: this.#clockCheck.skewMs,
       lastBackupAt: machine.lastBackupMs,
       backupLagMs: backupLagMs(machine, replica.logTimeMs),
       backupSchedule: machine.backupSchedule,
@@ -585,6 +613,7 @@ class Server implements OpenServer {
   async stop(): Promise<void> {
     this.#addressProbe?.stop();
     this.#integrity.stop();
+    this.#clockCheck.stop();
     this.#cancelStartupLog?.();
     this.admin.diagnostics.stop();
     this.admin.space.stop();

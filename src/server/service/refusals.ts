@@ -18,8 +18,7 @@ const REMEDIES = {
   keyBytesMax:
     'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',
   storageQuota: 'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set',
-  diskSpace:
-    'remove data (see kvraft du and kvraft compact), or add disk space to the servers, unless kvraft status shows an etcd alarm',
+  diskSpace: 'kvraft status shows the disks that lack space, or an etcd alarm, and what to do',
   rateQuota: 'raise the quota with kvraft quota set --requests',
   watches: 'spread watches, subscriptions and blocked commands over more connections and servers',
   requestSize: 'send smaller requests; no setting raises this limit',

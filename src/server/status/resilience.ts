@@ -53,14 +53,20 @@ export function describeToleranceWith(running: number, voters: number): string {
 export const hasStalledDisk = ({ health }: Pick<Up, 'health'>): boolean =>
   health?.slowdown === 'disk-stalled' || health?.slowdown === 'disk-hung';
 
-/** The voters that are up, but cannot store new entries in time, so that they could not replace a server that fails. */
+const isUnfit = (server: Up): boolean =>
+  hasStalledDisk(server) ||
+  server.refusal !== '' ||
+  server.integrity?.isQuarantined === true ||
+  (server.health?.applyLagMs ?? 0) > 0;
+
+/** The voters that are up, but cannot store or apply new entries in time, so that they could not replace a server that fails. */
 function unfitVoters(servers: readonly StatusRow[]): number[] {
   const running = newestFirst(servers);
   const followers = running.find(({ id, leaderId }) => id === leaderId)?.health?.followers ?? [];
   return votersNow(servers).filter(
     (voter) =>
       followers.some(({ id, condition }) => id === voter && condition !== 'ok') ||
-      running.some((server) => server.id === voter && (hasStalledDisk(server) || server.refusal !== '')),
+      running.some((server) => server.id === voter && isUnfit(server)),
   );
 }
 

@@ -11,9 +11,8 @@ import type { SpaceLevel } from '../../common/state-machine.ts';
 import type { Validity } from '../../common/tls/key-files.ts';
 import type { BackupSchedule } from '../../state/backup/restore.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
-
-/** The lag, in log entries, that is still normal in a cluster under load. */
-export const LAG_USUAL = 10_000;
+import type { SpaceRemedy } from '../../replication/replica/space-reserve.ts';
+import type { LowResource } from './resources.ts';
 
 /** The status of one client port. */
 export interface ListenerStatus {
@@ -98,6 +97,12 @@ export interface ServerStatus {
   readonly diskFreeBytes?: number | null;
   /** How the free space compares with the server's reserve (see docs/operations.md). Absent before version 0.4.0. */
   readonly diskSpace?: SpaceLevel;
+  /** Absent while the space is ample, and before version 0.5.0. */
+  readonly spaceRemedy?: SpaceRemedy;
+  /** The resources that are more than 90% used. Absent before version 0.5.0. */
+  readonly lowResources?: readonly LowResource[];
+  /** The other servers to which this one has a connection. Absent before version 0.5.0. */
+  readonly connectedServers?: readonly number[];
   /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */
   readonly refusesNewData?: boolean;
   /** The alarms that etcd clients have activated. Absent before version 0.4.0. */

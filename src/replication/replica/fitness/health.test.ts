@@ -44,6 +44,17 @@ test('commits stall only if an entry waits for several timeouts and syncs withou
   assert.equal(health.status().uncommittedMs, 0);
 });
 
+test('a server that stores entries but does not apply them lags too', () => {
+  const bench = new Bench();
+  const node = Object.assign(bench.node, { appliedIndex: 4 });
+  bench.run(5_250);
+  assert.equal(bench.health.status().applyLagMs, 0);
+  bench.run(2_000);
+  assert.equal(bench.health.status().applyLagMs, 7_000);
+  node.appliedIndex++;
+  assert.equal(bench.health.status().applyLagMs, 0);
+});
+
 test('a follower lags by the age of the first entry that it lacks', () => {
   const bench = new Bench();
   const { node, health, peer } = bench;

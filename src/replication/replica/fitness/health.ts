@@ -24,6 +24,8 @@ export interface HealthStatus {
   readonly uncommittedMs: number;
   /** True if entries are waiting, and none has been committed for too long. */
   readonly isCommitStalled: boolean;
+  /** The age of the oldest committed entry that is not applied, if it has waited for too long. Otherwise 0. */
+  readonly applyLagMs: number;
   /** Empty unless this server is the leader. */
   readonly followers: readonly FollowerHealth[];
   /** When and why this server last gave up its role, if it did in the last hour. */
@@ -31,7 +33,10 @@ export interface HealthStatus {
 }
 
 interface HealthParts {
-  readonly node: Pick<Core, 'id' | 'term' | 'leaderId' | 'commitIndex' | 'lastIndex' | 'progress'>;
+  readonly node: Pick<
+    Core,
+    'id' | 'term' | 'leaderId' | 'commitIndex' | 'appliedIndex' | 'lastIndex' | 'progress'
+  >;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly wal: Pick<Wal, 'lastSyncMs'>;
   readonly options: Pick<ReplicaOptions, 'electionTimeoutMs' | 'diskStallMsMax'>;
@@ -100,12 +105,14 @@ export class Health {
     const { node, clock } = this.#parts;
     const { vitals, lastHandover } = this.#fitness;
     const ageMs = Math.round(clock.monotonicMs() - (lastHandover?.atMs ?? 0));
+    const unappliedMs = node.appliedIndex < node.commitIndex ? this.#ageAfter(node.appliedIndex) : 0;
     return {
       slowdown: this.#slowdown(),
       syncMs: Math.round(vitals.syncMs),
       pausedPercent: vitals.pausedPercent,
       uncommittedMs: this.#ageAfter(node.commitIndex),
       isCommitStalled: this.isCommitStalled,
+      applyLagMs: unappliedMs > this.#patienceMs ? unappliedMs : 0,
       followers: this.#followers(),
       handover: lastHandover && ageMs < HANDOVER_SHOWN_MS ? { reason: lastHandover.reason, ageMs } : null,
     };

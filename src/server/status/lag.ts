@@ -1,0 +1,16 @@
+import type { ServerStatus } from './status.ts';
+
+/** A leader before version 0.5.0 measures no times. With it, a lag of this many entries is still normal under load. */
+const UNTIMED_ENTRIES_MAX = 10_000;
+
+/** Says how far a server is behind in storing or applying the log, such as `9.0 s behind`. Returns null if it keeps up. */
+export function describeLag(server: ServerStatus, leader: ServerStatus | undefined): string | null {
+  const entries = (leader?.commitIndex ?? 0) - server.lastApplied;
+  if (entries <= 0) return null;
+  if (leader?.health === undefined)
+    return entries > UNTIMED_ENTRIES_MAX ? `${entries} log entries behind` : null;
+  const follower = leader.health.followers.find(({ id }) => id === server.id);
+  const storeLagMs = follower === undefined || follower.condition === 'ok' ? 0 : follower.lagMs;
+  const lagMs = Math.max(storeLagMs, server.health?.applyLagMs ?? 0);
+  return lagMs === 0 ? null : `${(lagMs / 1_000).toFixed(1)} s behind`;
+}
