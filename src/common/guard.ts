@@ -6,6 +6,7 @@
 import type { Clock } from '../base/clock.ts';
 import { isDamage } from './damage.ts';
 import { messageOf } from './errors.ts';
+import { FailureLog } from './failure-log.ts';
 import type { Logger } from '../base/logger.ts';
 
 /** Receives an exception that a guard has caught. */
@@ -61,13 +62,13 @@ export class ExceptionLog {
   /** Receives the errors about damaged data instead, because they concern the whole server. */
   onDamage: (error: Error) => void = rethrow;
   readonly #clock: Clock;
-  readonly #logger: Logger;
+  readonly #logger: FailureLog;
   #count = 0;
   #loggedMs = -Infinity;
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
-    this.#logger = logger;
+    this.#logger = FailureLog.of(logger, clock);
   }
 
   get count(): number {
@@ -90,6 +91,6 @@ export class ExceptionLog {
     if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;
     this.#loggedMs = nowMs;
     const stack = error instanceof Error ? error.stack : undefined;
-    this.#logger.error({ error: messageOf(error), stack, exceptions: this.#count }, message);
+    this.#logger.failed('exception', message, { error: messageOf(error), stack, exceptions: this.#count });
   }
 }

@@ -1,7 +1,9 @@
 /** Protects the image's single server with the password from its environment. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts';
 import { applyUsers, declaredAccess } from '../serve/declared-users.ts';
@@ -57,11 +59,14 @@ export async function warnOfUnusedPassword(server: RunningServer, logger: Logger
 
 /** Repeats `requireLogin` until it succeeds. */
 async function secure(server: RunningServer, login: Login | null, logger: Logger): Promise<boolean> {
+  const failures = FailureLog.of(logger, nodeClock);
   for (;;) {
     try {
-      return await requireLogin(server, login);
+      const isOn = await requireLogin(server, login);
+      failures.succeeded('users');
+      return isOn;
     } catch (error) {
-      if (login !== null) logger.error({}, `cannot set the password: ${messageOf(error)}`);
+      if (login !== null) failures.failed('users', `cannot set the password: ${messageOf(error)}`);
       await sleep(RETRY_MS, undefined, { ref: false });
     }
   }

@@ -1,7 +1,9 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { connectAsOwner } from './owner-client.ts';
@@ -27,6 +29,7 @@ export async function writeAdminToken(server: RunningServer, file: string, logge
     const message = `wrote an admin token for user ${USER} to this file; it is valid for one hour`;
     logger.warn({ file: resolve(file) }, message);
   } catch (error) {
-    logger.error({ file }, `cannot create an admin token: ${messageOf(error)}`);
+    const message = `cannot create an admin token: ${messageOf(error)}`;
+    FailureLog.of(logger, nodeClock).failed('admin-token', message, { file });
   }
 }

@@ -2,8 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { decodeText } from '../../common/input/text.ts';
 import type { Logger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { applyUsers, declaredAccess, type DeclaredAccess } from './declared-users.ts';
 import { connectAsOwner } from './owner-client.ts';
@@ -32,14 +34,15 @@ async function createInitialUsers(
   declared: DeclaredAccess,
   logger: Logger,
 ): Promise<void> {
+  const failures = FailureLog.of(logger, nodeClock);
   for (;;) {
     try {
-      if (await attempt(server, declared, logger)) return;
+      if (await attempt(server, declared, logger)) return failures.succeeded('users');
       await sleep(CHECK_EVERY_MS, undefined, { ref: false });
     } catch (error) {
       // The server itself reports that it has no leader.
       if (server.status().role === 'leader')
-        logger.error({}, `cannot create the initial users: ${messageOf(error)}`);
+        failures.failed('users', `cannot create the initial users: ${messageOf(error)}`);
       await sleep(RETRY_MS, undefined, { ref: false });
     }
   }

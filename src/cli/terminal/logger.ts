@@ -2,6 +2,8 @@ import { constants, fstatSync, openSync } from 'node:fs';
 import { pino, type DestinationStream } from 'pino';
 import { escapeControls } from '../../base/escape.ts';
 import type { Logger } from '../../base/logger.ts';
+import { FailureLog } from '../../common/failure-log.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 
 const STDERR = 2;
 /** The maximum number of buffered bytes. Further lines are dropped. */
@@ -17,13 +19,12 @@ export interface LoggerOptions {
 
 /** Logs to standard error as JSON lines, or in a human-readable format on a terminal. */
 export async function createLogger({ level, ...base }: LoggerOptions): Promise<Logger> {
-  const output = openLogOutput((lines) =>
-    logger.warn({ lines }, 'log lines were dropped because the log could not be written'),
-  );
+  const output = openLogOutput(() => logger);
   const readable = process.stderr.isTTY ? await readableLine(base) : null;
   const write = (line: string): void =>
     output.write(readable === null ? escapeControls(line) : readable(line));
-  const logger: Logger = pino({ level, base, timestamp: pino.stdTimeFunctions.isoTime }, { write });
+  const options = { level, base, timestamp: pino.stdTimeFunctions.isoTime };
+  const logger: FailureLog = FailureLog.of(pino(options, { write }), nodeClock);
   return logger;
 }
 
@@ -44,10 +45,10 @@ async function readableLine(base: object): Promise<(line: string) => string> {
 
 /**
  * A non-blocking log destination on standard error. If the log cannot be written (an unread pipe, a terminal
- * paused with Ctrl-S, a full disk), lines are buffered and retried. Once the buffer drains, `onLost` receives
+ * paused with Ctrl-S, a full disk), lines are buffered and retried. Once the buffer drains, it logs
  * the number of dropped lines.
  */
-function openLogOutput(onLost: (lines: number) => void): DestinationStream {
+function openLogOutput(logger: () => FailureLog): DestinationStream {
   const output = pino.destination({
     dest: openStderr(),
     sync: true,
@@ -57,7 +58,9 @@ function openLogOutput(onLost: (lines: number) => void): DestinationStream {
   });
   let lost = 0;
   let retry: NodeJS.Timeout | null = null;
-  output.on('drop', () => lost++);
+  output.on('drop', () => {
+    if (lost++ === 0) logger().failed('log-output', 'standard error cannot be written');
+  });
   output.on('error', () => {
     retry ??= setTimeout(() => {
       retry = null;
@@ -67,9 +70,10 @@ function openLogOutput(onLost: (lines: number) => void): DestinationStream {
   output.on('drain', () => {
     if (lost === 0) return;
     const before = lost;
-    onLost(before);
+    logger().warn({ lines: before }, 'log lines were dropped because the log could not be written');
     // If the report itself was dropped, the buffer is still full. Keep the count for the next attempt.
     lost = lost === before ? 0 : before;
+    if (lost === 0) logger().succeeded('log-output');
   });
   return output;
 }

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { Server, TLSSocket } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import { ReasonLog } from '../../base/reason-log.ts';
+import { FailureLog } from '../failure-log.ts';
 import { certificateFault, explainFault, tlsFault } from './tls-faults.ts';
 
 /** How a server handles incoming connections until their TLS handshake completes. */
@@ -24,9 +24,9 @@ export interface Handshakes {
  */
 export const handshakeMsMax = 10_000;
 
-/** Limits the duration and number of handshakes, and logs why a handshake failed. */
+/** Limits the duration and number of handshakes, and reports why a handshake failed. */
 export function guardHandshakes(server: Server, { clock, logger, begin }: Handshakes): void {
-  const reasons = new ReasonLog(clock);
+  const failures = FailureLog.of(logger, clock);
   /**
    * The cleanup function of each pending handshake, keyed by its endpoints, because Node does not say which
    * raw socket a TLS socket belongs to.
@@ -67,8 +67,8 @@ export function guardHandshakes(server: Server, { clock, logger, begin }: Handsh
     const reason = refusalOf(error, socket);
     explainFault(error);
     const message = `refused a TLS connection from ${remote}: ${reason ?? error.message}`;
-    const level = reason !== null && reasons.shouldLog('handshakes', message) ? 'warn' : 'debug';
-    logger[level]({ remote }, message);
+    if (reason === null) logger.debug({ remote }, message);
+    else failures.failed('tls-handshake', message, { remote });
   });
 }
 

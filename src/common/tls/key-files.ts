@@ -2,6 +2,7 @@ import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError, messageOf } from '../errors.ts';
+import { FailureLog } from '../failure-log.ts';
 import { readPem } from '../input/files.ts';
 import type { Logger } from '../../base/logger.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
@@ -42,7 +43,7 @@ const LAST_PART = 1 / 10;
 export class KeyFiles {
   readonly #files: TlsFiles;
   readonly #clock: Clock;
-  readonly #logger: Logger;
+  readonly #logger: FailureLog;
   readonly #reasons: ReasonLog;
   #keys: Keys;
   #readMs: number;
@@ -51,7 +52,7 @@ export class KeyFiles {
   constructor(files: TlsFiles, clock: Clock, logger: Logger) {
     this.#files = files;
     this.#clock = clock;
-    this.#logger = logger;
+    this.#logger = FailureLog.of(logger, clock);
     this.#reasons = new ReasonLog(clock);
     this.#keys = this.#load(readAll(files));
     this.#readMs = clock.monotonicMs();
@@ -82,11 +83,12 @@ export class KeyFiles {
         this.#keys = this.#load(pems);
         this.#logger.info({}, 'reloaded the TLS files: new connections use them');
       }
-      this.#reasons.settle('files');
+      this.#logger.succeeded('tls-files');
     } catch (error) {
-      const reason = messageOf(error);
-      if (!this.#reasons.shouldLog('files', reason)) return;
-      this.#logger.warn({}, `the changed TLS files are invalid, keeping the previous ones: ${reason}`);
+      this.#logger.failed(
+        'tls-files',
+        `the changed TLS files are invalid, keeping the previous ones: ${messageOf(error)}`,
+      );
     }
   }
 

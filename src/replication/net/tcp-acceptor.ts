@@ -269,16 +269,19 @@ export class Acceptor {
     this.#pending.delete(incoming);
     this.#admins.delete(incoming);
     for (const [key, peer] of this.#peers) if (peer === incoming) this.#peers.delete(key);
-    const { counters, logger, reasons } = this.#options.context;
+    const { counters, logger } = this.#options.context;
     const name = incoming.name ?? 'an unidentified peer';
     const reason = error?.message ?? 'end of stream';
     if (incoming.name === null) counters.strangers++;
     const isFault = error instanceof KvraftError && error.code === 'PROTOCOL' && incoming.name !== null;
     if (isFault) counters.protocolErrors++;
-    const level = isFault && reasons.shouldLog(`frames of ${name}`, reason) ? 'warn' : 'debug';
-    logger[level](
-      { remote: incoming.remote },
-      `closed the connection of ${name} from ${incoming.remote}: ${reason}`,
-    );
+    const { remote, member } = incoming;
+    const message = `closed the connection of ${name} from ${remote}: ${reason}`;
+    if (isFault)
+      logger.failed('peer-frames', message, {
+        remote,
+        ...(member !== NO_MEMBER && { peer: serverOf(member) }),
+      });
+    else logger.debug({ remote }, message);
   }
 }

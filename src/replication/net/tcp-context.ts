@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
-import type { Logger } from '../../base/logger.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { ReasonLog } from '../../base/reason-log.ts';
 import type { Address } from './tcp-sockets.ts';
@@ -37,7 +37,7 @@ export const newCounters = (): TransportCounters => ({
 export interface TcpContext {
   readonly clock: Clock;
   readonly prng: Prng;
-  readonly logger: Logger;
+  readonly logger: FailureLog;
   readonly reasons: ReasonLog;
   readonly counters: TransportCounters;
   readonly handler: TransportHandler;

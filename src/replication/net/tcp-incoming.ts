@@ -103,7 +103,7 @@ export class AdminConversation {
     this.#step = 'responded';
     const frame = packFrame(value);
     if (frame.length - FRAME_HEADER_BYTES > netLimits.adminResponseBytesMax) {
-      this.#context.logger.error({ bytes: frame.length }, 'admin response is too large');
+      this.#context.logger.failed('exception', 'admin response is too large', { bytes: frame.length });
       return this.#socket.destroy(null);
     }
     this.#socket.end(frame);

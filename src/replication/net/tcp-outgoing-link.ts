@@ -160,11 +160,12 @@ export class OutgoingLink {
 
   #establish(socket: FramedSocket, peer: PeerIdentity): void {
     const { member } = peer;
-    const { clock, counters, reasons } = this.#context;
+    const { clock, counters, logger, reasons } = this.#context;
     const sender = new FrameSender(socket, this.#target.channel, counters);
     this.#state = { kind: 'established', socket, member, sender, sinceMs: clock.monotonicMs() };
     this.#lastMember = member;
     reasons.settle(this.#subject);
+    logger.succeeded('peer-handshake', { peer: this.#target.serverId });
     this.#log(this.#level, 'connected to a server', null);
     this.#events.onEstablished(peer);
   }
@@ -173,7 +174,7 @@ export class OutgoingLink {
     this.#failures++;
     this.#wait();
     socket.destroy(null);
-    this.#logOnce('warn', 'peer handshake failed', reason);
+    this.#log('failure', 'peer handshake failed', reason);
   }
 
   #onClose(socket: FramedSocket, error: Error | null): void {
@@ -183,10 +184,11 @@ export class OutgoingLink {
     if (state.kind === 'calling') {
       this.#failures++;
       this.#wait();
-      this.#logOnce(
-        tlsFault(error) === null ? 'info' : 'warn',
+      const reason = unansweredText(error);
+      this.#log(
+        tlsFault(error) === null ? this.#levelFor(reason) : 'failure',
         'cannot connect to a server',
-        unansweredText(error),
+        reason,
       );
       if (error !== null && isRefusedByMachine(error)) this.#events.onRefusedByMachine();
     } else {
@@ -225,14 +227,16 @@ export class OutgoingLink {
     return this.#target.channel === 'control' ? 'info' : 'debug';
   }
 
-  #logOnce(level: 'info' | 'warn', message: string, reason: string): void {
-    const shouldLog = this.#context.reasons.shouldLog(this.#subject, reason);
-    this.#log(shouldLog ? level : 'debug', message, reason);
+  /** A server that stays down is logged once. */
+  #levelFor(reason: string): 'info' | 'debug' {
+    return this.#context.reasons.shouldLog(this.#subject, reason) ? 'info' : 'debug';
   }
 
-  #log(level: 'debug' | 'info' | 'warn', message: string, reason: string | null): void {
+  #log(level: 'debug' | 'info' | 'failure', message: string, reason: string | null): void {
     const { serverId, channel, address } = this.#target;
     const text = `${message}: server ${serverId} at ${addressText(address)}${reason === null ? '' : `: ${reason}`}`;
-    this.#context.logger[level]({ peer: serverId, channel }, text);
+    const { logger } = this.#context;
+    if (level === 'failure') logger.failed('peer-handshake', text, { peer: serverId, channel });
+    else logger[level]({ peer: serverId, channel }, text);
   }
 }

@@ -2,6 +2,7 @@ import type { Server, Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { refusedBySystem, type KvraftError } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { rethrow, type OnException } from '../../common/guard.ts';
 import { ListeningPort } from '../../base/listening-port.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -88,7 +89,8 @@ export class TcpTransport implements Transport {
    * its data. Fails with `INVALID_CONFIG`.
    */
   listen(done: (error: KvraftError | null) => void): void {
-    const { listen, logger } = this.#options;
+    const { listen, clock, logger } = this.#options;
+    const failures = FailureLog.of(logger, clock);
     const name = addressText({ host: listen.host ?? '*', port: listen.port });
     this.#listening.open(listen, (error) => {
       if (error !== null) {
@@ -96,7 +98,7 @@ export class TcpTransport implements Transport {
         return done(refusedBySystem(message, error));
       }
       this.#server.on('error', (error) =>
-        logger.error({ error: error.message }, 'cannot accept connections'),
+        failures.failed('accept', 'cannot accept connections', { error: error.message }),
       );
       done(null);
     });
@@ -113,7 +115,7 @@ export class TcpTransport implements Transport {
     const context: TcpContext = {
       clock,
       prng,
-      logger,
+      logger: FailureLog.of(logger, clock),
       reasons: new ReasonLog(clock),
       counters: this.counters,
       handler,

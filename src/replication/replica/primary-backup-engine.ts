@@ -1,4 +1,5 @@
 import type { Timer } from '../../base/clock.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { isServerMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import { describeView } from '../primary-backup/describe.ts';
 import type { PrimaryBackup } from '../primary-backup/primary-backup.ts';
@@ -29,14 +30,14 @@ export class PrimaryBackupEngine implements ReplicaEngine {
   readonly #parts: PrimaryBackupParts;
   readonly #loop: Loop;
   readonly #pinger: Pinger;
-  /** The cluster id of a foreign view service, kept so that it is logged only once. */
-  #otherClusterId = '';
+  readonly #failures: FailureLog;
   /** The cluster id that each admitted server sent in its handshake. */
   readonly #peerClusters = new Map<MemberId, string>();
 
   constructor(parts: PrimaryBackupParts, loop: Loop) {
     this.node = parts.node;
     this.#parts = parts;
+    this.#failures = FailureLog.of(parts.logger, parts.clock);
     this.#loop = loop;
     this.#pinger = new Pinger(parts, loop);
   }
@@ -206,12 +207,11 @@ export class PrimaryBackupEngine implements ReplicaEngine {
    * service is down.
    */
   #passOver({ clusterId }: ViewNotice): void {
-    if (clusterId === '' || clusterId === this.#otherClusterId) return;
-    this.#otherClusterId = clusterId;
+    if (clusterId === '') return;
     const message =
       `the view service belongs to cluster ${clusterId}, but this data directory belongs to ${this.#parts.identity.clusterId}: ` +
       "no new view can start until the monitors' data is restored";
-    this.#parts.logger.error({}, message);
+    this.#failures.failed('view-service', message);
   }
 
   installed(index: number): void {

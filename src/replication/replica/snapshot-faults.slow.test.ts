@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { StoreUnderTest, type State } from '#test/support/replication/store/lmdb-faults.js';
 import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { encodeConf } from './members/membership.ts';
@@ -25,7 +27,7 @@ test('a snapshot transfer between LMDB stores survives a fault at every step', (
       let hasCommitFailed = false;
       const receiver = new SnapshotReceiver({
         store: follower.store,
-        logger: silentLogger,
+        logger: FailureLog.of(silentLogger, nodeClock),
         release: { need: () => undefined },
         ack: (_, ack) => clock.defer(() => sender?.onAck(ack, 0)),
         onStaged: () => {

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { messageOf } from '../../common/errors.ts';
-import type { Logger } from '../../base/logger.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
 import type { MemberId, SnapshotMeta } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../net/transport.ts';
 import type { Store, StoreInstall } from '../store/store.ts';
@@ -28,7 +28,7 @@ interface Transfer {
 
 export interface SnapshotReceiverOptions {
   readonly store: Store;
-  readonly logger: Logger;
+  readonly logger: FailureLog;
   readonly release: Pick<ClusterRelease, 'need'>;
   readonly ack: (to: MemberId, ack: SnapshotAck) => void;
   /** Called when the whole snapshot is staged and synced. The core then decides whether to install it. */
@@ -115,7 +115,10 @@ export class SnapshotReceiver {
       this.#options.logger.info({ from, index: meta.index }, 'receiving a snapshot');
       return true;
     } catch (error) {
-      this.#options.logger.warn({ from, error: messageOf(error) }, 'cannot receive a snapshot');
+      this.#options.logger.failed('snapshot-receive', 'cannot receive a snapshot', {
+        from,
+        error: messageOf(error),
+      });
       this.#fail(from, chunk.transfer);
       return false;
     }
@@ -137,6 +140,7 @@ export class SnapshotReceiver {
     transfer.staged = true;
     transfer.next++;
     this.#ack(transfer);
+    this.#options.logger.succeeded('snapshot-receive');
     this.#options.onStaged(transfer.from, transfer.meta);
   }
 
@@ -144,7 +148,10 @@ export class SnapshotReceiver {
     this.#transfer = null;
     transfer.install.abort();
     if (reason !== null)
-      this.#options.logger.warn({ from: transfer.from, reason }, 'aborted an incoming snapshot');
+      this.#options.logger.failed('snapshot-receive', `aborted an incoming snapshot: ${reason}`, {
+        from: transfer.from,
+        reason,
+      });
     this.#fail(transfer.from, transfer.id);
   }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { SnapshotChunk, Transport } from '../net/transport.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { ProgressState } from '../raft/tracker/progress.ts';
@@ -14,6 +15,7 @@ const TICK_MS = 100;
 /** A leader that sends snapshots to one follower. */
 class Leader {
   readonly clock = new ManualClock();
+  readonly failures = FailureLog.of(silentLogger, this.clock);
   readonly traffic: SnapshotTraffic;
   /** The chunks that await an acknowledgement. */
   chunks: SnapshotChunk[] = [];
@@ -51,7 +53,7 @@ class Leader {
         send: (_to: number, chunk: SnapshotChunk) => this.chunks.push(chunk),
       } as unknown as Transport,
       clock: this.clock,
-      logger: silentLogger,
+      logger: this.failures,
       release: { needs: { release: 1, version: '' }, need: () => undefined },
       firstTransfer: 1,
       onChange: () => undefined,
@@ -89,6 +91,17 @@ test('failed transfers are retried soon for small snapshots, and rarely for larg
   leader.startsWithin(hourMs, 'failed');
   const starts = leader.startsWithin(hourMs, 'failed');
   assert.ok(starts > 10 && starts < 20, `${starts} in an hour`);
+});
+
+test('transfers that keep failing are reported until one succeeds or the leader changes', () => {
+  const leader = new Leader();
+  for (const end of [() => leader.startsWithin(20_000, 'taken'), () => leader.traffic.onLeaderChange()]) {
+    leader.traffic.sendTo(FOLLOWER);
+    leader.startsWithin(60_000, 'failed');
+    assert.equal(leader.failures.current[0]?.peer, FOLLOWER);
+    end();
+    assert.equal(leader.failures.current.length, 0);
+  }
 });
 
 test('the retry delay is reset when the follower reconnects or a snapshot succeeds', () => {

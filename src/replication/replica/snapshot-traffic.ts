@@ -1,8 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { CoreNode } from '../raft/core-node.ts';
-import type { MemberId } from '../raft/types.ts';
+import { serverOf, type MemberId } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk, Transport } from '../net/transport.ts';
 import type { Store, StoreInstall } from '../store/store.ts';
 import type { ClusterRelease } from './cluster-release.ts';
@@ -76,15 +77,17 @@ export class SnapshotTraffic {
   /** The last retry delay of each follower that has not received a snapshot since. */
   readonly #pausesMs = new Map<MemberId, number>();
   readonly #receiver: SnapshotReceiver;
+  readonly #failures: FailureLog;
   #nextTransfer: number;
 
   constructor(options: SnapshotTrafficOptions) {
     this.#options = options;
     this.#nextTransfer = options.firstTransfer;
     const { node, store, transport, logger, release, onChange } = options;
+    this.#failures = FailureLog.of(logger, options.clock);
     this.#receiver = new SnapshotReceiver({
       store,
-      logger,
+      logger: this.#failures,
       release,
       ack: (to, ack) => transport.send(to, ack),
       onStaged: (from, snapshot) => {
@@ -109,11 +112,16 @@ export class SnapshotTraffic {
     if (this.#failed.has(member)) return;
     this.#senders.get(member)?.stop(REPLACED);
     this.#settling.delete(member);
+    const peer = serverOf(member);
     let snapshot;
     try {
       snapshot = store.openSnapshot();
     } catch (error) {
-      logger.warn({ member, error: messageOf(error) }, 'cannot open a snapshot for a follower');
+      this.#failures.failed('snapshot-send', `cannot open a snapshot for server ${peer}`, {
+        peer,
+        member,
+        error: messageOf(error),
+      });
       this.#failed.set(member, clock.monotonicMs() + RETRY_AFTER_MS);
       return;
     }
@@ -133,12 +141,19 @@ export class SnapshotTraffic {
         ended = true;
         this.#senders.delete(member);
         if (error === null) {
+          this.#failures.succeeded('snapshot-send', { peer });
           this.#settling.set(member, { index, untilMs: clock.monotonicMs() + SETTLE_MS_MAX });
           return;
         }
         if (error === REPLACED) return logger.info({ member, index }, error);
         const pauseMs = this.#pause(member, sentBytes);
-        logger.warn({ member, index, error, pauseMs }, 'a snapshot transfer failed');
+        this.#failures.failed('snapshot-send', `a snapshot transfer to server ${peer} failed`, {
+          peer,
+          member,
+          index,
+          error,
+          pauseMs,
+        });
       },
     });
     if (!ended) this.#senders.set(member, sender);
@@ -191,6 +206,8 @@ export class SnapshotTraffic {
     this.#settling.clear();
     this.#failed.clear();
     this.#pausesMs.clear();
+    this.#failures.forget('snapshot-send');
+    this.#failures.forget('snapshot-receive');
     if (this.#options.node.pendingSnapshotIndex === 0) this.#receiver.abort();
   }
 

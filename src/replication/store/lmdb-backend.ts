@@ -56,10 +56,10 @@ export function openLmdbStore(
   return new OverlayStore(new LmdbBackend(directory, startThread, prefetcher), options);
 }
 
-const newPrefetcher = ({ clock, prefetchThreadsMax }: StoreOptions): DiskPrefetcher =>
+const newPrefetcher = ({ clock, prefetchThreadsMax, logger }: StoreOptions): DiskPrefetcher =>
   new DiskPrefetcher(
     clock,
-    new FetchThreads(clock, startFetchThread, prefetchThreadsMax),
+    new FetchThreads(clock, startFetchThread, prefetchThreadsMax, logger),
     diskReadsOfProcess,
   );
 

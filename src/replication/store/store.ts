@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { StateFiles } from '../../common/state-files.ts';
@@ -166,6 +167,7 @@ export interface StoreInstall {
 export interface StoreOptions {
   readonly clock: Clock;
   readonly prng: Prng;
+  readonly logger?: Logger;
   /**
    * The size at which the active generation is frozen and written to disk, at the latest. The overlay holds
    * about twice as much during a checkpoint.

@@ -72,7 +72,10 @@ export async function findObstacle(
   if (others.length === 0) return 'its configuration has no other server';
   const directory = serverDirectory(config, serverId);
   const directoryId = Identity.peek(nodeVfs, directory)?.incarnation ?? '';
-  if (new Verdicts({ vfs: nodeVfs, directory, logger }, directoryId).get('diverged') !== undefined)
+  if (
+    new Verdicts({ vfs: nodeVfs, clock: nodeClock, directory, logger }, directoryId).get('diverged') !==
+    undefined
+  )
     return ONLY_COPY;
   const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
   return (

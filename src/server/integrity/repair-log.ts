@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from '
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
@@ -90,6 +91,6 @@ export async function recordRepair(
       else if (isDamagedCopy(copy)) await rm(copy, { recursive: true });
     }
   } catch (error) {
-    logger.warn({}, `cannot record the repair: ${messageOf(error)}`);
+    FailureLog.of(logger, nodeClock).failed('repair-record', `cannot record the repair: ${messageOf(error)}`);
   }
 }

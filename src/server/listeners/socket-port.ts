@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import type { Clock } from '../../base/clock.ts';
 import { withDirectReads } from '../../base/direct-socket.ts';
 import { messageOf, refusedBySystem } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { ListeningPort } from '../../base/listening-port.ts';
 import type { Logger } from '../../base/logger.ts';
 import { acceptedConnection } from '../../base/node-clock.ts';
@@ -70,7 +71,7 @@ export class SocketPort implements ClientPort {
   }
 
   async open(accept: Accept): Promise<void> {
-    const { logger, http1, port } = this.#options;
+    const { clock, logger, http1, port } = this.#options;
     if (http1 !== undefined) this.#http1 = await Http1Server.open(http1);
     this.#accept = accept;
     try {
@@ -79,8 +80,9 @@ export class SocketPort implements ClientPort {
       this.close(() => undefined);
       throw refusedBySystem(`cannot listen for clients on port ${port}: ${messageOf(error)}`, error);
     }
+    const failures = FailureLog.of(logger, clock);
     this.#server.on('error', (error) => {
-      logger.warn({ port: this.port, error: messageOf(error) }, 'cannot accept a client');
+      failures.failed('accept', 'cannot accept a client', { port: this.port, error: messageOf(error) });
     });
   }
 

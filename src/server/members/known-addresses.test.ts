@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
+import { FailureLog } from '../../common/failure-log.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { SimDisk } from '../../verification/sim/disk.ts';
@@ -14,11 +16,19 @@ const none: ReadonlySet<number> = new Set();
 function server() {
   const vfs = new SimDisk({ prng: createPrng(1), schedule: () => undefined }).mount();
   vfs.makeDirectory(DIRECTORY);
+  const logger = FailureLog.of(silentLogger, nodeClock);
   return {
     vfs,
+    logger,
     start: (...hosts: string[]): KnownAddresses => {
       const configured = new Map(hosts.map((host, id) => [id, at(host)]));
-      return new KnownAddresses({ vfs, directory: DIRECTORY, serverId: 0, configured, logger: silentLogger });
+      return new KnownAddresses({
+        vfs,
+        directory: DIRECTORY,
+        serverId: 0,
+        configured,
+        logger,
+      });
     },
   };
 }
@@ -44,6 +54,17 @@ test('reverting an edit that the cluster never recorded restores the previous ad
   start('typo', 'b').update({ own: undefined, isReplicated: true, unsettled: new Set([0]) });
   assert.equal(start('typo', 'b').own.host, 'typo');
   assert.equal(start('a', 'b').own.host, 'a');
+});
+
+test('a failed write is reported until a retry succeeds', (t) => {
+  const { start, vfs, logger } = server();
+  const known = start('a');
+  const open = t.mock.method(vfs, 'open', () => assert.fail('ENOSPC'));
+  known.update({ own: undefined, isReplicated: true, unsettled: none });
+  assert.match(logger.current[0]?.cause ?? '', /places.json: ENOSPC/);
+  open.mock.restore();
+  known.save();
+  assert.deepEqual([logger.current, [...start('b').changed]], [[], [0]]);
 });
 
 test('nothing is stored until addresses are replicated, and a corrupt file is ignored', () => {

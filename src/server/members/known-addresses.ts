@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { messageOf } from '../../common/errors.ts';
-import type { Logger } from '../../base/logger.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
 import { isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { ConfiguredAddresses, AddressBook } from '../../replication/replica/members/address-book.ts';
 import type { Vfs } from '../../replication/wal/vfs.ts';
@@ -21,7 +21,7 @@ export interface KnownAddressesOptions {
   readonly serverId: number;
   /** The endpoints in the current configuration, which must include this server. */
   readonly configured: ReadonlyMap<number, ServerEndpoints>;
-  readonly logger: Logger;
+  readonly logger: FailureLog;
 }
 
 /**
@@ -34,6 +34,7 @@ export class KnownAddresses {
   readonly #options: KnownAddressesOptions;
   readonly #path: string;
   #known: Known | null;
+  #isSaved = true;
   /** The endpoints at which this server must listen. */
   readonly own: ServerEndpoints;
 
@@ -75,11 +76,21 @@ export class KnownAddresses {
     const known: Known = { own: { host, logPort, clients }, configured: Object.fromEntries(configured) };
     if (JSON.stringify(known) === JSON.stringify(this.#known)) return;
     this.#known = known;
+    this.#isSaved = false;
+    this.save();
+  }
+
+  /** Writes the file if it is outdated. Call this regularly, to repeat a write that has failed. */
+  save(): void {
+    if (this.#isSaved || this.#known === null) return;
+    const { vfs, logger } = this.#options;
     try {
-      writeKnown(this.#options.vfs, this.#path, known);
+      writeKnown(vfs, this.#path, this.#known);
+      this.#isSaved = true;
+      logger.succeeded('address-file');
     } catch (error) {
       // The disk may be full, which is no reason to stop the server.
-      this.#options.logger.warn({ error: messageOf(error) }, `cannot write ${this.#path}`);
+      logger.failed('address-file', `cannot write ${this.#path}`, { error: messageOf(error) });
     }
   }
 }

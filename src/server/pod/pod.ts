@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -70,7 +71,7 @@ export interface PodSetup extends Pick<ServerSetup, 'serverId' | 'logger' | 'onF
 
 export class Pod {
   readonly memory: RunningServer['memory'];
-  readonly #setup: PodSetup;
+  readonly #setup: PodSetup & { readonly logger: FailureLog };
   readonly #own: ServerConfig;
   readonly #directory: string;
   readonly #isPod: IsPod;
@@ -95,7 +96,7 @@ export class Pod {
   constructor(setup: PodSetup) {
     const { config, serverId } = setup;
     const alone = config.with([serverId]);
-    this.#setup = setup;
+    this.#setup = { ...setup, logger: FailureLog.of(setup.logger, nodeClock) };
     this.memory = alone.memory;
     this.#own = alone.servers[0] as ServerConfig;
     this.#directory = serverDirectory(alone, serverId);
@@ -286,7 +287,8 @@ export class Pod {
       (server) => void (this.#server = server),
       (error: unknown) => {
         // The rebuild found no quorum and changed nothing. The next check starts the server as it was.
-        if (error instanceof KvraftError && error.code === 'UNREACHABLE') logger.warn({}, error.message);
+        if (error instanceof KvraftError && error.code === 'UNREACHABLE')
+          logger.failed('pod', error.message, { step: 'rebuild' });
         else onFatal(error instanceof Error ? error : new Error(messageOf(error)));
       },
     );
@@ -356,16 +358,15 @@ export class Pod {
     await askServers(change, this.#addressesOf(ids));
   }
 
-  /** Runs a step that the next check repeats. Returns whether it succeeded, and logs each new reason for a failure. */
+  /** Runs a step that the next check repeats. Returns whether it succeeded, and reports a failure. */
   async #attempt(what: string, step: () => Promise<void> | void): Promise<boolean> {
     try {
       await step();
-      this.#reasons.settle(what);
+      this.#setup.logger.succeeded('pod', { step: what });
       return true;
     } catch (error) {
-      const reason = messageOf(error);
-      if (!this.#isStopped && this.#reasons.shouldLog(what, reason))
-        this.#setup.logger.warn({}, `cannot ${what}: ${reason}`);
+      if (!this.#isStopped)
+        this.#setup.logger.failed('pod', `cannot ${what}: ${messageOf(error)}`, { step: what });
       return false;
     }
   }

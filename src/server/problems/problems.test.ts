@@ -69,6 +69,10 @@ const certificate = (leftMs: number, lifetimeMs: number, file: 'cert' | 'ca' = '
   },
 });
 
+const failing = (task: string, peer = 1): Pick<ServerStatus, 'failures'> => ({
+  failures: [{ task, peer, cause: 'EIO', count: 3 }],
+});
+
 const schedule = (ageMs: number, everyMs: number): Change => ({
   lastBackupAt: NOW - ageMs,
   backupSchedule: { takenAtMs: NOW - ageMs, everyMs },
@@ -283,6 +287,12 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^warning \[0,2\] servers 0, 2 last refused a request 4 s ago .* rateQuota => `kvraft top`.*`kvraft quota set --requests`; this message stays/,
     ],
   ],
+  'task-failing': [
+    [cluster(failing('audit-log')), /server 0 has a failing audit log: EIO/],
+    [cluster(failing('peer-handshake'), 'down', {}), /server 0 cannot connect to a peer/, 'server-down'],
+    [cluster(failing('from-a-later-version')), /has a failing task, from-a-later-version: EIO/],
+    [primaryBackup([{}, {}], failing('tls-files')), /monitor 0 cannot reload its TLS files/],
+  ],
   'logins-failing': [
     [
       cluster({ failedLogins: [{ user: 'app', address: '::1', count: 9 }] }),
@@ -440,6 +450,7 @@ test('a user sees only the quotas and imports of keys that the user can read, an
     ...(integrity({ damage: 'the key secret/1' }) as object),
     nearlyUsedQuotas: ['own/', 'secret/'].map((prefix) => ({ prefix, unit: 'keys', used: 1, limit: 1 })),
     importedDatabases: [1, 7],
+    failures: [{ task: 'users', cause: 'secret', count: 1 }],
     failedLogins: [{ user: 'secret', address: '::1', count: 9 }],
   });
   const enforcedPermissions = new Permissions([{ read: ['own/', 'redis/1/'], write: [], manage: [] }]);
@@ -451,4 +462,12 @@ test('a user sees only the quotas and imports of keys that the user can read, an
     .join('\n');
   assert.match(text, /is damaged[^]*"own\/"[^]*database 1 read-only/);
   assert.doesNotMatch(text, /secret/);
+});
+
+test('a failing task is not reported if another problem explains it', () => {
+  const codesOf = (...changes: Change[]): string[] =>
+    findProblems(cluster(...changes)).map(({ code }) => code);
+  assert.deepEqual(codesOf(failing('snapshot-send'), 'down', {}), ['server-down']);
+  assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: '' }, {}), ['server-without-data']);
+  assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: 'd' }, {}), ['different-clusters']);
 });

@@ -8,6 +8,7 @@ import * as limits from './limits.ts';
 import * as maintenance from './maintenance.ts';
 import * as progress from './progress.ts';
 import { resourceLow } from './resources.ts';
+import { taskFailing } from './tasks.ts';
 
 /** The rules by problem code, causes before their effects. Programs depend on the codes, so never change one. */
 export const RULES = {
@@ -22,6 +23,7 @@ export const RULES = {
   'data-damaged': data.dataDamaged,
   'states-differ': data.statesDiffer,
   'restore-incomplete': data.restoreIncomplete,
+  'task-failing': taskFailing,
   'server-closed': availability.serverClosed,
   'server-down': availability.serverDown,
   'monitor-down': availability.monitorDown,

@@ -30,6 +30,7 @@ export const dataSetup = ({
     openLmdbStore(path, {
       clock: nodeClock,
       prng: randomPrng(),
+      logger,
       checkpointBytes: config.memory.checkpointBytes,
       prefetchThreadsMax: config.memory.prefetchThreadsMax,
     }),

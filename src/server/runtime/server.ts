@@ -1,6 +1,8 @@
 import { KvraftError } from '../../common/errors.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
 import { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { Timer } from '../../base/clock.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { supports } from '../../common/releases.ts';
 import { DEFAULT_SETTINGS } from '../../api/settings.ts';
@@ -38,6 +40,7 @@ import { memoryWarnings, requestMemoryWarnings, type MemoryBudget } from '../hos
 import { metricsOf, type MeasuredParts } from '../metrics/metrics.ts';
 import { Admin } from '../admin/admin.ts';
 import { statusesOf } from '../peers/admin-client.ts';
+import { startSelfChecks } from './self-checks.ts';
 import { dataSetup } from './data-setup.ts';
 import { successorCheck } from '../recovery/superseded.ts';
 import { describeSurvivor } from '../recovery/survivor.ts';
@@ -85,6 +88,7 @@ export interface ServerSetup {
 
 /** The setup with the TLS files and secret loaded. A server can be opened with it more than once. */
 export interface OpenSetup extends ServerSetup, IntegritySetup {
+  readonly logger: FailureLog;
   /** With `rebuild`: the description of the damage that this rebuild repairs. */
   readonly repairs?: string;
   /** Make this server the only member of a new cluster before it starts. */
@@ -170,7 +174,7 @@ export async function openServer(
 
 /** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
 function knownAddresses(
-  { config, serverId, logger }: ServerSetup,
+  { config, serverId, logger }: OpenSetup,
   dataDirectory: string,
 ): KnownAddresses | null {
   if (config.engine !== 'raft') return null;
@@ -256,7 +260,8 @@ class Server implements OpenServer {
   readonly #integrity: Integrity;
   readonly #exceptions: ExceptionLog;
   readonly #audit: AuditLog | null;
-  readonly #passwords = new PasswordThread(nodeClock);
+  readonly #passwords: PasswordThread;
+  readonly #selfChecks: Timer;
   readonly #rpc: RpcService;
   readonly #redis: Service['redis'];
   readonly #activity: Service['activity'];
@@ -308,6 +313,7 @@ class Server implements OpenServer {
       onException,
     });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
+    this.#passwords = new PasswordThread(nodeClock, logger);
     const keepsAuthentication = config.initialUsersFile !== null;
     const whyClosed = (): string =>
       keepsAuthentication && !machine.access.isOn
@@ -390,6 +396,7 @@ class Server implements OpenServer {
       tls,
     });
     this.#followAddresses(parts.known);
+    this.#selfChecks = startSelfChecks(nodeClock, logger, setup, () => parts.known?.save());
   }
 
   get #measured(): MeasuredParts {
@@ -555,6 +562,7 @@ class Server implements OpenServer {
       arePlacesReplicated: this.#directory.isReplicated,
       differences: this.#directory.differences,
       ...(tls && { tls: { mode: tls.mode, certificates: tls.validities, ...(clients && { clients }) } }),
+      failures: this.#setup.logger.current,
       ...(this.#setup.isDraining?.() === true && { isDraining: true }),
     };
   }
@@ -611,6 +619,7 @@ class Server implements OpenServer {
   }
 
   async stop(): Promise<void> {
+    this.#selfChecks.cancel();
     this.#addressProbe?.stop();
     this.#integrity.stop();
     this.#clockCheck.stop();
@@ -625,5 +634,7 @@ class Server implements OpenServer {
     this.#integrity.close();
     await this.#passwords.stop();
     await this.#audit?.close();
+    // The server can be opened again with the same logger, but these tasks no longer retry.
+    this.#setup.logger.forget();
   }
 }

@@ -1,4 +1,6 @@
+import { nodeClock } from '../../base/node-clock.ts';
 import { messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { REBUILD_OPTION } from '../../common/rebuild-option.ts';
 import { openClusterKeys } from '../security/cluster-secret.ts';
 import { checkConfigWarnings } from '../config/warnings.ts';
@@ -13,9 +15,10 @@ import { openServer, type OpenServer, type RunningServer, type ServerSetup } fro
  * leader asks the others about itself: a new one then joins them, and a removed one reports that.
  */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
-  const { config, logger, onFatal } = given;
+  const { config, onFatal } = given;
+  const logger = FailureLog.of(given.logger, nodeClock);
   checkConfigWarnings(config, serverDirectory(config, given.serverId), logger);
-  const setup = { ...given, ...(await openClusterKeys(config, logger)), onRecover, onRepairable };
+  const setup = { ...given, logger, ...(await openClusterKeys(config, logger)), onRecover, onRepairable };
   /** Settles when the server has been opened again. Null while it is running. */
   let reopening: Promise<void> | null = null;
   let isRunning = false;

@@ -1,4 +1,5 @@
 import { KvraftError } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -26,6 +27,7 @@ import { adminRequests } from '../admin/requests.ts';
 import { openClusterKeys } from '../security/cluster-secret.ts';
 import { peersOf } from '../peers/directory.ts';
 import { closeMember, listen } from './lifecycle.ts';
+import { startSelfChecks } from './self-checks.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { serverPortWarnings } from '../security/reach.ts';
 import { moveAside, prepareRebuild } from '../members/rebuild.ts';
@@ -51,7 +53,8 @@ export interface RunningViewServer {
 
 /** Starts one server of the view service, which users call a monitor, in this thread. Resolves once it listens. */
 export async function startViewServer(setup: ViewServerSetup): Promise<RunningViewServer> {
-  const { config, logger } = setup;
+  const { config } = setup;
+  const logger = FailureLog.of(setup.logger, nodeClock);
   const own = ownViewServer(setup);
   const directory = monitorDirectory(config, own.id);
   checkConfigWarnings(config, directory, logger);
@@ -82,7 +85,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   });
   try {
     await listen(transport);
-    const data = monitorSetup(setup, own);
+    const data = monitorSetup({ ...setup, logger }, own);
     if (setup.rebuild) await rebuild(config, keys, data);
     if (Identity.peek(nodeVfs, directory)?.isRecovering === true)
       throw new KvraftError(
@@ -90,8 +93,8 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
         'the rebuild of this monitor was interrupted: start it with --rebuild again',
       );
     open = openViewServer({ ...data, transport, timings: config.timings });
-    viewServer = running(own, open, transport, lock, keys);
     open.viewServer.start();
+    viewServer = running(own, open, transport, lock, keys, logger);
     logger.info(viewServer.status(), 'listening');
     return viewServer;
   } catch (error) {
@@ -171,8 +174,11 @@ function running(
   { viewServer, replica, store, wal }: OpenViewServer,
   transport: TcpTransport,
   lock: DirectoryLock,
-  { tls }: ClusterKeys,
+  keys: ClusterKeys,
+  failures: FailureLog,
 ): RunningViewServer {
+  const { tls } = keys;
+  const selfChecks = startSelfChecks(nodeClock, failures, keys);
   const startedMs = nodeClock.monotonicMs();
   return {
     status: () => {
@@ -199,8 +205,12 @@ function running(
         release,
         upgrade,
         ...(tls && { tls: { mode: tls.mode, certificates: tls.validities } }),
+        failures: failures.current,
       };
     },
-    stop: () => closeMember({ replica: viewServer, transport, wal, store, lock }),
+    stop() {
+      selfChecks.cancel();
+      return closeMember({ replica: viewServer, transport, wal, store, lock });
+    },
   };
 }

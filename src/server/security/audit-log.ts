@@ -2,9 +2,9 @@ import { open, stat, type FileHandle } from 'node:fs/promises';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { ReasonLog } from '../../base/reason-log.ts';
 import type { Audit, AuditEntry } from '../service/access/audit.ts';
 import type { AuditConfig } from '../config/security.ts';
 
@@ -22,8 +22,7 @@ const UNAUTHENTICATED_MAX = 100;
 export class AuditLog implements Audit {
   readonly #config: Omit<AuditConfig, 'fileAsNamed'>;
   readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #reasons: ReasonLog;
+  readonly #logger: FailureLog;
   #waiting: string[] = [];
   #waitingChars = 0;
   /** The number of dropped entries not yet reported in the file. */
@@ -40,8 +39,7 @@ export class AuditLog implements Audit {
   constructor(config: Omit<AuditConfig, 'fileAsNamed'>, clock: Clock, logger: Logger) {
     this.#config = config;
     this.#clock = clock;
-    this.#logger = logger;
-    this.#reasons = new ReasonLog(clock);
+    this.#logger = FailureLog.of(logger, clock);
   }
 
   /** The number of entries dropped since the server started. */
@@ -101,11 +99,12 @@ export class AuditLog implements Audit {
         if (file !== previous) offset = bytes.subarray(0, offset).lastIndexOf(NEWLINE) + 1;
         offset += (await file.write(bytes, offset)).bytesWritten;
         if (offset === bytes.length) [bytes, offset] = [this.#take(), 0];
-        this.#reasons.settle('file');
+        this.#logger.succeeded('audit-log');
       } catch (error) {
-        const reason = messageOf(error);
-        if (this.#reasons.shouldLog('file', reason))
-          this.#logger.error({}, `cannot write the audit log; buffering entries: ${reason}`);
+        this.#logger.failed(
+          'audit-log',
+          `cannot write the audit log; buffering entries: ${messageOf(error)}`,
+        );
         if (isLastAttempt) break;
         if (!this.#isClosing) await this.#waitForRetry();
       }
@@ -161,7 +160,10 @@ export class AuditLog implements Audit {
     const file = this.#file;
     this.#file = null;
     await file?.close().catch((error: unknown) => {
-      this.#logger.error({}, `cannot close the audit log, so entries may be lost: ${messageOf(error)}`);
+      this.#logger.failed(
+        'audit-close',
+        `cannot close the audit log, so entries may be lost: ${messageOf(error)}`,
+      );
     });
   }
 }

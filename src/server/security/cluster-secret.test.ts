@@ -28,7 +28,7 @@ const parsed = (fields: object, file = '/etc/kvraft/config.json', environment = 
 function memoryLogger(): { logger: Logger; lines: string[] } {
   const lines: string[] = [];
   const write = (_: object, text: string): void => void lines.push(text);
-  return { logger: { debug: write, info: write, warn: write, error: write }, lines };
+  return { logger: { debug: () => undefined, info: write, warn: write, error: write }, lines };
 }
 
 test('the cluster secret can come from a file, the configuration or the environment', () => {

@@ -1,10 +1,10 @@
 import { readFileSync, statSync } from 'node:fs';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { decodeText, splitLines } from '../../common/input/text.ts';
 import { silentLogger, type Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import { ReasonLog } from '../../base/reason-log.ts';
 import { secretKey, type ClusterSecret, type SecretKey } from '../../replication/net/cluster-secret.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
@@ -37,8 +37,7 @@ class SecretFile implements ClusterSecret {
   readonly #file: string;
   readonly #source: string;
   readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #reasons: ReasonLog;
+  readonly #logger: FailureLog;
   #bytes: Buffer;
   #keys: readonly SecretKey[];
   #readMs: number;
@@ -48,8 +47,7 @@ class SecretFile implements ClusterSecret {
     this.#file = file;
     this.#source = source;
     this.#clock = clock;
-    this.#logger = logger;
-    this.#reasons = new ReasonLog(clock);
+    this.#logger = FailureLog.of(logger, clock);
     this.#bytes = read(file, source);
     this.#keys = parseFile(this.#bytes, source, logger);
     this.#readMs = clock.monotonicMs();
@@ -74,11 +72,12 @@ class SecretFile implements ClusterSecret {
         this.#bytes = bytes;
         this.#logger.info({}, 'reloaded the cluster secret file; new connections use the new secret');
       }
-      this.#reasons.settle('file');
+      this.#logger.succeeded('secret-file');
     } catch (error) {
-      const reason = messageOf(error);
-      if (!this.#reasons.shouldLog('file', reason)) return;
-      this.#logger.warn({}, `keeping the previous cluster secret because its file is invalid: ${reason}`);
+      this.#logger.failed(
+        'secret-file',
+        `keeping the previous cluster secret because its file is invalid: ${messageOf(error)}`,
+      );
     }
   }
 }

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { createHook } from 'node:async_hooks';
 import { test, type TestContext } from 'node:test';
+import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { hashPassword, type PasswordHash } from '../../common/password-hash.ts';
 import { PasswordThread } from './password-thread.ts';
 
 function start(t: TestContext) {
-  const thread = new PasswordThread(nodeClock);
+  const thread = new PasswordThread(nodeClock, silentLogger);
   t.after(() => thread.stop());
   const hash = (password: string): Promise<PasswordHash> =>
     new Promise((resolve) => thread.hash(password, (hash) => resolve(hash ?? assert.fail('no hash'))));

@@ -1,6 +1,9 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { Worker } from 'node:worker_threads';
 import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import { FailureLog } from '../../common/failure-log.ts';
+import { messageOf } from '../../common/errors.ts';
 import {
   COST,
   HASH_BYTES,
@@ -37,12 +40,14 @@ type Derived = (key: Uint8Array | null) => void;
  */
 export class PasswordThread implements PasswordHasher {
   readonly #clock: Clock;
+  readonly #failures: FailureLog;
   #worker: Worker | null = null;
   #isStopped = false;
   /** The callbacks of the jobs in flight, oldest first. */
   readonly #pending: Derived[] = [];
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, logger: Logger) {
+    this.#failures = FailureLog.of(logger, clock);
     this.#clock = clock;
   }
 
@@ -78,8 +83,9 @@ export class PasswordThread implements PasswordHasher {
     if (this.#isStopped) return;
     try {
       this.#worker ??= this.#start();
-    } catch {
+    } catch (error) {
       // The system is out of threads or memory; the next job tries again.
+      this.#failures.failed('password-thread', `cannot start the password thread: ${messageOf(error)}`);
       return this.#clock.defer(() => done(null));
     }
     this.#pending.push(done);
@@ -94,8 +100,12 @@ export class PasswordThread implements PasswordHasher {
 
   #start(): Worker {
     const worker = new Worker(PROGRAM, { eval: true, execArgv: [], name: 'kvraft-passwords' });
-    worker.on('message', (key: Uint8Array) => this.#pending.shift()?.(key));
-    worker.on('error', () => {
+    worker.on('message', (key: Uint8Array) => {
+      this.#failures.succeeded('password-thread');
+      this.#pending.shift()?.(key);
+    });
+    worker.on('error', (error) => {
+      this.#failures.failed('password-thread', `the password thread exited: ${messageOf(error)}`);
       this.#worker = null;
       for (const done of this.#pending.splice(0)) done(null);
     });

@@ -7,6 +7,7 @@ import type { KvStateMachine } from '../../state/machine.ts';
 import type { FailedLogin } from '../service/access/failed-logins.ts';
 import type { Principal } from '../service/access/principal.ts';
 import type { RecentRefusal } from '../service/refusals.ts';
+import type { Failure } from '../../common/failure-log.ts';
 import type { SpaceLevel } from '../../common/state-machine.ts';
 import type { Validity } from '../../common/tls/key-files.ts';
 import type { BackupSchedule } from '../../state/backup/restore.ts';
@@ -113,6 +114,8 @@ export interface ServerStatus {
   readonly integrity?: IntegrityStatus;
   /** Absent before version 0.5.0. */
   readonly health?: HealthStatus;
+  /** The listeners and background tasks that keep failing. Absent before version 0.5.0. */
+  readonly failures?: readonly Failure[];
   /** The clients that keep failing to log in. Absent before version 0.5.0. */
   readonly failedLogins?: readonly FailedLogin[];
   /** Absent before version 0.4.0. */
@@ -218,6 +221,7 @@ export const visibleStatus = <S extends ServerStatus>(
     : {
         ...status,
         stateHash: '',
+        ...withoutCauses(status),
         ...(status.failedLogins && { failedLogins: [] }),
         ...(status.tls && { tls: withoutClients(status.tls) }),
         ...(status.nearlyUsedQuotas && {
@@ -230,6 +234,10 @@ export const visibleStatus = <S extends ServerStatus>(
         }),
         ...(status.integrity && { integrity: withoutDetails(status.integrity) }),
       };
+
+/** The cause of a failure can name files, users and the addresses of clients. */
+export const withoutCauses = ({ failures }: Pick<ServerStatus, 'failures'>): Pick<ServerStatus, 'failures'> =>
+  failures === undefined ? {} : { failures: failures.map((failure) => ({ ...failure, cause: '' })) };
 
 const withoutClients = ({ mode, certificates = [] }: TlsStatus): TlsStatus => ({ mode, certificates });
 
@@ -269,5 +277,6 @@ export interface MonitorStatus {
   readonly program?: string;
   readonly release?: number;
   readonly upgrade?: string;
+  readonly failures?: readonly Failure[];
   readonly tls?: TlsStatus;
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Scrub } from '../../../common/damage.ts';
 import { silentLogger } from '../../../base/logger.ts';
+import { FailureLog } from '../../../common/failure-log.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
 import { createPrng } from '../../../base/prng.ts';
 import { Scrubber } from './scrubber.ts';
@@ -20,6 +21,7 @@ function scrubbed({ stepBytes = 1, stepMs = 0, log, entries }: Files) {
   let nowMs = 0;
   const timers: { delayMs: number; callback: () => void }[] = [];
   const events: string[] = [];
+  const logger = FailureLog.of({ ...silentLogger, warn: () => events.push('warned') }, nodeClock);
   function* scrub(code?: string): Scrub {
     if (code !== undefined) throw Object.assign(new Error(code), { code });
     for (let step = 0; step < 100; step++, nowMs += stepMs) yield stepBytes;
@@ -29,7 +31,7 @@ function scrubbed({ stepBytes = 1, stepMs = 0, log, entries }: Files) {
     wal: { scrub: () => scrub(log) },
     store: { scrubEntries: () => scrub(entries), scrubFiles: scrub, fail: () => events.push('failed') },
     damage: { report: () => events.push('reported') },
-    logger: { ...silentLogger, warn: () => events.push('warned') },
+    logger,
     clock: {
       ...nodeClock,
       monotonicMs: () => nowMs,
@@ -44,11 +46,23 @@ function scrubbed({ stepBytes = 1, stepMs = 0, log, entries }: Files) {
   scrubber.start();
   timers.shift()?.callback();
   for (const { delayMs, callback } of timers) {
-    if (delayMs >= intervalMs / 2) break;
+    if (delayMs >= 10_000) break;
     nowMs += delayMs;
     callback();
   }
-  return { tookMs: nowMs, events, bytes: scrubber.bytes, isComplete: scrubber.completedAtMs !== null };
+  const retry = (): void => {
+    entries = undefined;
+    assert.ok(timers.at(-1)!.delayMs <= 20_000);
+    timers.at(-1)!.callback();
+  };
+  return {
+    logger,
+    retry,
+    tookMs: nowMs,
+    events,
+    bytes: scrubber.bytes,
+    isComplete: scrubber.completedAtMs !== null,
+  };
 }
 
 test('a scrub reads about 8 MB per second, and takes at most 2% of the time on a slow disk', () => {
@@ -66,4 +80,11 @@ test('an unreadable file is damage, but a lack of file descriptors is not', () =
     const { events, isComplete } = scrubbed(files);
     assert.deepEqual([events, isComplete], [[event], false]);
   }
+});
+
+test('a scrub that cannot read is reported, and is repeated soon', () => {
+  const { logger, retry } = scrubbed({ entries: 'EACCES' });
+  assert.deepEqual(logger.current, [{ task: 'scrub', cause: 'cannot scrub the data: EACCES', count: 1 }]);
+  retry();
+  assert.deepEqual(logger.current, []);
 });

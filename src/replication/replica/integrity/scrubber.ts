@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { damageOfRead, type Scrub } from '../../../common/damage.ts';
 import { messageOf, type KvraftError } from '../../../common/errors.ts';
+import { FailureLog } from '../../../common/failure-log.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Prng } from '../../../base/prng.ts';
 import type { Store } from '../../store/store.ts';
@@ -19,6 +20,8 @@ const PAUSE_PER_WORK = 49;
 const PAUSE_MS_MAX = 5_000;
 /** The first pass starts early, so that a server that restarts often is scrubbed too. */
 const FIRST_DELAY_MS_MAX = 10 * 60_000;
+/** The longest pause after a pass that could not read a file. */
+const RETRY_MS_MAX = 20_000;
 
 /** A `Scrub` that returns whether it has verified everything. */
 type Pass = Generator<number, boolean>;
@@ -44,11 +47,15 @@ export class Scrubber {
   /** Called at the end of such a pass. */
   onComplete: () => void = () => undefined;
   readonly #parts: ScrubberParts;
+  readonly #failures: FailureLog;
+  /** Whether the current pass has failed for a reason other than damage. */
+  #hasFailed = false;
   #pass: Pass | null = null;
   #timer: Timer | null = null;
 
   constructor(parts: ScrubberParts) {
     this.#parts = parts;
+    this.#failures = FailureLog.of(parts.logger, parts.clock);
   }
 
   start(): void {
@@ -75,7 +82,8 @@ export class Scrubber {
     let tookMs = 0;
     while (bytes < SLICE_BYTES && tookMs < SLICE_MS) {
       const step = pass.next();
-      if (step.done === true) return this.#rest(intervalMs);
+      if (step.done === true)
+        return this.#rest(Math.min(intervalMs, this.#hasFailed ? RETRY_MS_MAX : Infinity));
       bytes += step.value;
       this.bytes += step.value;
       tookMs = clock.monotonicMs() - startMs;
@@ -87,9 +95,11 @@ export class Scrubber {
   /** One pass, at the caller's pace. It reports damage instead of throwing. */
   *verifyAll(): Pass {
     const { store, damage, clock } = this.#parts;
+    this.#hasFailed = false;
     // Damage among the entries can hide a key from reads, so the state must not be used any more.
     const hasEntries = yield* this.#attempt(store.scrubEntries(), (error) => store.fail(error));
     const hasFiles = yield* this.#attempt(this.#verifyFiles(), (error) => damage.report(error));
+    if (!this.#hasFailed) this.#failures.succeeded('scrub');
     if (!hasEntries || !hasFiles) return false;
     this.completedAtMs = clock.wallMs();
     this.onComplete();
@@ -109,7 +119,8 @@ export class Scrubber {
       return true;
     } catch (error) {
       const damage = damageOfRead(error);
-      if (damage === null) this.#parts.logger.warn({}, `cannot scrub the data: ${messageOf(error)}`);
+      this.#hasFailed ||= damage === null;
+      if (damage === null) this.#failures.failed('scrub', `cannot scrub the data: ${messageOf(error)}`);
       else onDamage(damage);
       return false;
     }

@@ -4,7 +4,9 @@
  * The name alone is the verdict, so a disk without free blocks can record it, and a torn write cannot undo it. The content
  * is the reason, as text. The directory id ends the verdict with a rebuild, even by a release that ignores these files.
  */
+import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
+import { FailureLog } from '../../../common/failure-log.ts';
 import type { Vfs } from '../../wal/vfs.ts';
 
 export const VERDICT_PREFIX = 'distrusted-';
@@ -28,17 +30,20 @@ interface VerdictsParts {
   readonly vfs: Vfs;
   readonly directory: string;
   readonly logger: Logger;
+  readonly clock: Clock;
 }
 
 /** The verdicts on one data directory, at most one of each kind. */
 export class Verdicts {
   readonly #parts: VerdictsParts;
+  readonly #failures: FailureLog;
   readonly #directoryId: string;
   readonly #known = new Map<VerdictKind, Verdict>();
   readonly #unsaved = new Set<Verdict>();
 
   constructor(parts: VerdictsParts, directoryId: string) {
     this.#parts = parts;
+    this.#failures = FailureLog.of(parts.logger, parts.clock);
     this.#directoryId = directoryId;
     for (const kind of KINDS) {
       const path = this.pathOf(kind);
@@ -71,12 +76,13 @@ export class Verdicts {
     if (failure === null) return;
     this.#unsaved.add(verdict);
     const message = `cannot create ${this.pathOf(verdict.kind)}, so a restart would trust this data again: ${failure.message}`;
-    this.#parts.logger.error({}, message);
+    this.#failures.failed('verdict-file', message);
   }
 
   retry(): void {
     for (const verdict of this.#unsaved)
       if (failureOf(() => this.#save(verdict)) === null) this.#unsaved.delete(verdict);
+    if (this.#unsaved.size === 0) this.#failures.succeeded('verdict-file');
   }
 
   /** Disregards a stored verdict until the next start. */

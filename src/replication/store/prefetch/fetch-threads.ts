@@ -1,6 +1,9 @@
 import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../../../base/clock.ts';
+import { silentLogger } from '../../../base/logger.ts';
+import { FailureLog } from '../../../common/failure-log.ts';
+import { messageOf } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { RingQueue } from '../../../base/ring-queue.ts';
 import type { Fetch, Fetcher } from './fetch.ts';
@@ -32,6 +35,7 @@ interface Job {
  */
 export class FetchThreads implements Fetcher {
   readonly #clock: Clock;
+  readonly #failures: FailureLog;
   readonly #startThread: () => FetchThread;
   readonly #threadsMax: number;
   readonly #queue = new RingQueue<Job>();
@@ -45,7 +49,13 @@ export class FetchThreads implements Fetcher {
   #failedMs = -Infinity;
   #isStopped = false;
 
-  constructor(clock: Clock, startThread: () => FetchThread, threadsMax: number = limits.prefetchThreadsMax) {
+  constructor(
+    clock: Clock,
+    startThread: () => FetchThread,
+    threadsMax: number = limits.prefetchThreadsMax,
+    logger = silentLogger,
+  ) {
+    this.#failures = FailureLog.of(logger, clock);
     this.#threadsMax = threadsMax;
     this.#clock = clock;
     this.#startThread = startThread;
@@ -95,12 +105,17 @@ export class FetchThreads implements Fetcher {
     try {
       const thread = this.#startThread();
       thread.on('message', (waitsMs: number[]) => this.#answered(thread, waitsMs));
-      thread.on('error', () => this.#failed(thread));
+      thread.on('error', (error) => this.#failed(thread, error));
       thread.unref();
       this.#starting = thread;
-    } catch {
-      this.#failedMs = this.#clock.monotonicMs();
+    } catch (error) {
+      this.#pauseStarts(error);
     }
+  }
+
+  #pauseStarts(error: unknown): void {
+    this.#failedMs = this.#clock.monotonicMs();
+    this.#failures.failed('prefetch-thread', `a prefetch thread failed: ${messageOf(error)}`);
   }
 
   /** A thread's first message says that it has started. */
@@ -114,11 +129,11 @@ export class FetchThreads implements Fetcher {
     for (const [at, { done }] of jobs.entries()) done(waitsMs[at] ?? 0);
   }
 
-  #failed(thread: FetchThread): void {
+  #failed(thread: FetchThread, error: unknown): void {
     if (thread === this.#starting) this.#starting = null;
     const jobs = this.#threads.get(thread) ?? [];
     this.#threads.delete(thread);
-    this.#failedMs = this.#clock.monotonicMs();
+    this.#pauseStarts(error);
     this.#dispatchSoon();
     for (const { done } of jobs) done(0);
   }

@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
+import { FailureLog } from '../../../common/failure-log.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Accept, ClientPort, ClientPortOptions } from '../client-port.ts';
 import { SocketPort } from '../socket-port.ts';
@@ -29,6 +30,7 @@ export interface ClientThreadsOptions {
 
 /** The delay before a thread that could not listen retries or is restarted. */
 const RETRY_MS = 1_000;
+const RETRY_MS_MAX = 16_000;
 
 interface RunningThread {
   /** Zero-based. */
@@ -47,6 +49,7 @@ interface RunningThread {
  */
 export class ClientThreads {
   readonly #options: ClientThreadsOptions;
+  readonly #failures: FailureLog;
   readonly #threads = new Set<RunningThread>();
   /** The open ports, by the id that identifies them in records. */
   readonly #ports = new Map<number, { readonly listen: Listen; readonly accept: Accept }>();
@@ -58,6 +61,7 @@ export class ClientThreads {
 
   constructor(options: ClientThreadsOptions) {
     this.#options = options;
+    this.#failures = FailureLog.of(options.logger, options.clock);
     this.#slots = createSocketSlots(options.count, options.socketsMax);
     for (let number = 0; number < options.count; number++) this.#start(number);
   }
@@ -145,15 +149,24 @@ export class ClientThreads {
       } catch (error) {
         if (this.#descriptorsOf(number) === undefined) throw error;
         if (this.#isStopping || !this.#threads.has(thread)) return;
-        logger.warn(
-          {},
+        this.#failed(
+          thread.number,
           `port ${listen.port} is served without client thread ${thread.number}, which will retry in ${retryMs} ms: ${messageOf(error)}`,
         );
         thread.retry?.cancel();
-        thread.retry = clock.setTimer(retryMs, () => void this.#join(thread, 2 * retryMs));
+        thread.retry = clock.setTimer(
+          retryMs,
+          () => void this.#join(thread, Math.min(2 * retryMs, RETRY_MS_MAX)),
+        );
       }
     };
     await Promise.all(lacking.map(([number, { listen }]) => listenAt(number, listen)));
+    if ([...this.#ports.keys()].every((number) => link.descriptorsOf(number) !== undefined))
+      this.#failures.succeeded('client-thread', { step: `thread ${thread.number}` });
+  }
+
+  #failed(thread: number, message: string): void {
+    this.#failures.failed('client-thread', message, { step: `thread ${thread}` });
   }
 
   /** Returns the descriptors of any thread that listens on the port, or undefined if none does. */
@@ -191,14 +204,14 @@ export class ClientThreads {
   }
 
   #start(number: number): RunningThread {
-    const { clock, logger, acceptor, setup, startThread = startWorker } = this.#options;
+    const { clock, acceptor, setup, startThread = startWorker } = this.#options;
     const [up, down] = [ringMemory(), ringMemory()];
     const worker = startThread(
       { ...setup, slots: this.#slots, thread: number, memory: { incoming: down, outgoing: up } },
       { woken: () => link.woken(), ended: (reason) => this.#ended(thread, reason) },
     );
     const link = new ThreadLink({
-      ...{ clock, logger, acceptor, memory: { incoming: up, outgoing: down } },
+      ...{ clock, logger: this.#failures, acceptor, memory: { incoming: up, outgoing: down } },
       wake: () => worker.wake(),
       accept: (port, stream) => {
         const open = this.#ports.get(port);
@@ -217,17 +230,17 @@ export class ClientThreads {
     thread.link.lost();
     new SocketSlots(this.#slots, thread.number).leaveAll();
     if (this.#isStopping) return;
-    this.#options.logger.error({}, `a client thread exited and its connections were closed: ${reason}`);
+    this.#failures.failed('thread-exit', `a client thread exited and its connections were closed: ${reason}`);
     this.#replace(thread.number, thread.hasServed ? 0 : RETRY_MS);
   }
 
   #replace(number: number, delayMs: number): void {
-    const { clock, logger } = this.#options;
+    const { clock } = this.#options;
     const restart = (): void => {
       try {
         void this.#join(this.#start(number));
       } catch (error) {
-        logger.error({}, `cannot start a client thread: ${messageOf(error)}`);
+        this.#failed(number, `cannot start a client thread: ${messageOf(error)}`);
         this.#replace(number, RETRY_MS);
       }
     };
@@ -244,7 +257,7 @@ export class ClientThreads {
       // `#ended` has already reported the thread's exit, or the server is stopping.
       if (this.#isStopping || !this.#threads.has(thread)) return;
       // Terminate the thread, so that it is replaced.
-      this.#options.logger.error({}, `a client thread cannot listen: ${messageOf(error)}`);
+      this.#failed(thread.number, `a client thread cannot listen: ${messageOf(error)}`);
       thread.worker.end();
     }
   }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import type { Logger } from '../../../base/logger.ts';
+import type { FailureLog, Task } from '../../../common/failure-log.ts';
 import type { ClientStream } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
 import type { TlsAcceptor } from '../tls-acceptor.ts';
@@ -19,7 +19,7 @@ import { ThreadStream } from './thread-stream.ts';
 
 export interface ThreadLinkOptions {
   readonly clock: Clock;
-  readonly logger: Logger;
+  readonly logger: FailureLog;
   readonly memory: PipeMemory;
   /** Wakes the other thread. */
   readonly wake: () => void;
@@ -121,7 +121,11 @@ export class ThreadLink {
         return void this.#closing.delete(number);
       case fromClients.log: {
         const { level, fields, message } = decode(payload) as LogLine;
-        return this.#options.logger[level](fields, message);
+        const { logger } = this.#options;
+        // The thread's own `FailureLog` logs every failure with its task, but is not part of the status.
+        return 'task' in fields
+          ? logger.failed(fields.task as Task, message, fields)
+          : logger[level](fields, message);
       }
     }
   }

@@ -6,6 +6,7 @@ import type { Clock, Timer } from '#dist/base/clock.js';
 import type { KvraftError } from '#dist/common/errors.js';
 import { silentLogger, type Logger } from '#dist/base/logger.js';
 import { createPrng } from '#dist/base/prng.js';
+import { FailureLog } from '#dist/common/failure-log.js';
 import { ReasonLog } from '#dist/base/reason-log.js';
 import { memberId, serverOf, type MemberId } from '#dist/replication/raft/types.js';
 import { FrameDecoder } from '#dist/common/frame.js';
@@ -369,7 +370,7 @@ export const contextOf = (
 ): TcpContext => ({
   clock,
   prng: createPrng(1),
-  logger: silentLogger,
+  logger: FailureLog.of(silentLogger, clock),
   reasons: new ReasonLog(clock),
   counters: newCounters(),
   handler: {
