@@ -45,6 +45,7 @@ const TASKS = {
   'view-service': { ...REPEATING, level: 'error' },
   'snapshot-receive': TRANSFER,
   'snapshot-send': TRANSFER,
+  'log-read': REPEATING,
   scrub: LASTING,
   'verdict-file': { ...LASTING, level: 'error' },
   'address-file': LASTING,

@@ -71,8 +71,8 @@ class World {
       readLog: async (after) => {
         this.mayFail();
         if (clusterId !== this.clusterId) throw new KvraftError('WRONG_CLUSTER', 'injected');
-        const entries = (from: number, to: number) => this.log.slice(from - 1, to - 1);
-        const page = exportLog({ firstIndex: this.firstIndex, termAt: () => 1, entries }, end(), after);
+        const entriesWithin = (from: number, count: number) => this.log.slice(from - 1, from - 1 + count);
+        const page = exportLog({ firstIndex: this.firstIndex, termAt: () => 1, entriesWithin }, end(), after);
         if (page instanceof KvraftError) throw page;
         return { ...end(), entries: page.entries, state: { version: this.version, hash: '' } };
       },

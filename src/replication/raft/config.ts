@@ -1,5 +1,6 @@
 import { limits } from '../../common/limits.ts';
 import type { Prng } from '../../base/prng.ts';
+import type { LogStorage } from './raft-log.ts';
 import { NO_MEMBER, type ConfState, type Entry, type HardState, type MemberId } from './types.ts';
 
 /** The durable state from which a Raft node starts. */
@@ -22,6 +23,8 @@ export interface InitialLog {
    * record of the time; without it, a new leader's timestamps would restart at 0.
    */
   readonly appliedStampMs?: number;
+  /** Where the entries from an earlier base up to `baseIndex`, and those that are evicted later, can be read. */
+  readonly stored?: { readonly storage: LogStorage; readonly baseIndex: number; readonly baseTerm: number };
 }
 
 /** The configuration without members. */

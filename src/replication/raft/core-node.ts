@@ -94,7 +94,7 @@ export abstract class CoreNode<M = unknown> {
   get lastStampMs(): number {
     return this.#state.log.lastStampMs;
   }
-  /** The memory used by the log entries since the last compaction, in bytes. */
+  /** The size of the log entries in memory, in bytes. */
   get logBytes(): number {
     return this.#state.log.bytes;
   }
@@ -113,6 +113,11 @@ export abstract class CoreNode<M = unknown> {
   /** Returns the entries in the index range [from, to). */
   entries(from: number, to: number): readonly Entry[] {
     return this.#state.log.slice(from, to);
+  }
+
+  /** Returns entries from `from` on within the limits, but at least one if any exists and can be read. */
+  entriesWithin(from: number, countMax: number, bytesMax: number): readonly Entry[] {
+    return this.#state.log.sliceWithin(from, countMax, bytesMax);
   }
 
   /** Returns the first index of the longest log suffix that fits in `bytes` of memory. */
@@ -290,6 +295,12 @@ export abstract class CoreNode<M = unknown> {
     const { log, appliedIndex } = this.#state;
     assert(index <= appliedIndex, 'only applied entries are compacted');
     if (index >= log.firstIndex) log.compact(index);
+  }
+
+  /** Frees entries that are applied and durable, until the rest fit in `bytesMax` of memory. Requires `InitialLog.stored`. */
+  evict(bytesMax: number): void {
+    const { log, appliedIndex, persistedIndex } = this.#state;
+    log.evict(Math.min(appliedIndex, persistedIndex), bytesMax);
   }
 
   #takeCommitted(): Entry[] {

@@ -45,8 +45,9 @@ export abstract class CoreState<M = unknown> {
   snapshotsWanted: MemberId[] = [];
 
   constructor(initial: InitialLog) {
-    const { hardState, baseIndex, baseTerm, entries, appliedIndex, appliedStampMs } = initial;
+    const { hardState, baseIndex, baseTerm, entries, appliedIndex, appliedStampMs, stored } = initial;
     this.log = new RaftLog(baseIndex, baseTerm, entries, appliedStampMs);
+    if (stored !== undefined) this.log.attach(stored.storage, stored.baseIndex, stored.baseTerm);
     this.term = hardState.term;
     this.votedFor = hardState.votedFor;
     this.durableVote = hardState;

@@ -2,8 +2,8 @@ import { assert } from '../../base/assert.ts';
 import type { Entry } from './types.ts';
 
 /**
- * How many compacted slots may remain in the array before it is copied. This amortizes the cost of
- * compaction.
+ * How many evicted slots may remain in the array before it is copied. This amortizes the cost of
+ * eviction.
  */
 const SLACK_ENTRIES = 4_096;
 
@@ -13,48 +13,69 @@ export const ENTRY_BYTES = 200;
 const bytesOf = (entry: Entry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.data.length;
 
-/** A placeholder for compacted entries, so that their data can be garbage collected at once. */
-const COMPACTED: Entry = { index: 0, term: 0, type: 'normal', stampMs: 0, data: new Uint8Array(0) };
+/** A placeholder for evicted entries, so that their data can be garbage collected at once. */
+const EVICTED: Entry = { index: 0, term: 0, type: 'normal', stampMs: 0, data: new Uint8Array(0) };
+
+/** Reads the entries that have been evicted from memory. They are committed and durable. */
+export interface LogStorage {
+  termAt(index: number): number | undefined;
+  /** Returns the first entries of the range [from, to): at least one unless the read fails, and no more than fit in `bytesMax`. */
+  read(from: number, to: number, bytesMax: number): Entry[];
+}
 
 /**
- * The in-memory log since the last compaction. It starts after a base: the index and term of the last
- * compacted entry. Indexes are contiguous, and terms and timestamps never decrease.
+ * The log since the last compaction. It starts after a base: the index and term of the last compacted entry. Indexes are
+ * contiguous, and terms and timestamps never decrease. With a `LogStorage`, only its end has to be in memory.
  */
 export class RaftLog {
   #entries: Entry[];
-  /** The number of compacted slots at the start of the array. */
+  /** The number of evicted slots at the start of the array. */
   #skipped = 0;
-  #baseIndex: number;
-  #baseTerm: number;
-  #baseStampMs: number;
+  #base: { readonly index: number; readonly term: number };
+  #storage: LogStorage | null = null;
+  /** The last entry that is not in memory, or else the base. */
+  #evictedIndex: number;
+  #evictedTerm: number;
+  #evictedStampMs: number;
   #bytes = 0;
 
   /** `baseStampMs` is used only while the log is empty; after that, the last entry provides the timestamp. */
   constructor(baseIndex: number, baseTerm: number, entries: readonly Entry[], baseStampMs = 0) {
-    this.#baseStampMs = baseStampMs;
-    this.#baseIndex = baseIndex;
-    this.#baseTerm = baseTerm;
+    this.#base = { index: baseIndex, term: baseTerm };
+    this.#evictedStampMs = baseStampMs;
+    this.#evictedIndex = baseIndex;
+    this.#evictedTerm = baseTerm;
     this.#entries = [];
     for (const entry of entries) this.append(entry);
   }
 
+  /** Extends the log backwards to an earlier base, with the entries in `storage`. */
+  attach(storage: LogStorage, baseIndex: number, baseTerm: number): void {
+    this.#storage = storage;
+    this.#base = { index: baseIndex, term: baseTerm };
+  }
+
   get firstIndex(): number {
-    return this.#baseIndex + 1;
+    return this.#base.index + 1;
+  }
+
+  get evictedIndex(): number {
+    return this.#evictedIndex;
   }
 
   get lastIndex(): number {
-    return this.#baseIndex + this.#entries.length - this.#skipped;
+    return this.#evictedIndex + this.#entries.length - this.#skipped;
   }
 
   get lastTerm(): number {
-    return this.#last()?.term ?? this.#baseTerm;
+    return this.#last()?.term ?? this.#evictedTerm;
   }
 
   get lastStampMs(): number {
-    return this.#last()?.stampMs ?? this.#baseStampMs;
+    return this.#last()?.stampMs ?? this.#evictedStampMs;
   }
 
-  /** The memory used by all entries, in bytes. */
+  /** The size of the entries in memory, in bytes. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -64,19 +85,27 @@ export class RaftLog {
    * log.
    */
   termAt(index: number): number | undefined {
-    return index === this.#baseIndex ? this.#baseTerm : this.#at(index)?.term;
+    if (index > this.#evictedIndex) return this.#at(index)?.term;
+    if (index === this.#evictedIndex) return this.#evictedTerm;
+    if (index > this.#base.index) return this.#storage?.termAt(index);
+    return index === this.#base.index ? this.#base.term : undefined;
   }
 
-  /** Returns the entries in the index range [from, to), which must be within the log. */
+  /** Returns the entries in the index range [from, to), which must be within the log. A failed read returns fewer. */
   slice(from: number, to: number): Entry[] {
-    if (from <= this.#baseIndex || to > this.lastIndex + 1 || from > to) {
+    if (from < this.firstIndex || to > this.lastIndex + 1 || from > to) {
       assert(false, `entries ${from} to ${to} are in the log`);
     }
-    return this.#entries.slice(this.#position(from), this.#position(to));
+    if (from > this.#evictedIndex) return this.#entries.slice(this.#position(from), this.#position(to));
+    const stored = this.sliceWithin(from, to - from, Infinity);
+    const next = from + stored.length;
+    return next > this.#evictedIndex ? stored.concat(this.slice(next, to)) : stored;
   }
 
-  /** Returns as many entries from `from` on as fit the limits, but at least one if any exists. */
+  /** Returns entries from `from` on within the limits, but at least one if any exists and can be read. */
   sliceWithin(from: number, countMax: number, bytesMax: number): Entry[] {
+    if (from <= this.#evictedIndex)
+      return this.#storage?.read(from, Math.min(from + countMax, this.#evictedIndex + 1), bytesMax) ?? [];
     const start = this.#position(from);
     const end = Math.min(this.#entries.length, start + countMax);
     let at = start;
@@ -109,7 +138,7 @@ export class RaftLog {
 
   /** Removes the entries at `index` and later. */
   truncateFrom(index: number): void {
-    assert(index > this.#baseIndex, 'compacted entries are never truncated');
+    assert(index > this.#evictedIndex, 'evicted entries are never truncated');
     const position = this.#position(index);
     for (let at = position; at < this.#entries.length; at++) this.#bytes -= bytesOf(this.#entries[at]);
     this.#entries.length = position;
@@ -117,17 +146,23 @@ export class RaftLog {
 
   /** Removes all entries up to and including `index`. */
   compact(index: number): void {
-    const last = this.#at(index);
-    if (last === undefined) assert(false, `entry ${index} is in the log`);
-    const end = this.#position(index) + 1;
-    for (let at = this.#skipped; at < end; at++) {
-      this.#bytes -= bytesOf(this.#entries[at]);
-      this.#entries[at] = COMPACTED;
+    const term = this.termAt(index);
+    if (term === undefined) assert(false, `entry ${index} is in the log`);
+    this.#base = { index, term };
+    this.evict(index, 0);
+  }
+
+  /** Frees the oldest entries, but none above `indexMax`, until the rest fit in `bytesMax` of memory. */
+  evict(indexMax: number, bytesMax: number): void {
+    while (this.#evictedIndex < indexMax && this.#bytes > bytesMax) {
+      const entry = this.#entries[this.#skipped] as Entry;
+      this.#entries[this.#skipped++] = EVICTED;
+      this.#bytes -= bytesOf(entry);
+      this.#evictedIndex = entry.index;
+      this.#evictedTerm = entry.term;
+      this.#evictedStampMs = entry.stampMs;
     }
-    this.#skipped = end;
-    this.#baseIndex = index;
-    this.#baseTerm = last.term;
-    this.#baseStampMs = last.stampMs;
+    assert(this.#storage !== null || this.#evictedIndex === this.#base.index, 'evicted entries are stored');
     if (this.#skipped > SLACK_ENTRIES && this.#skipped * 2 > this.#entries.length) this.#cut();
   }
 
@@ -136,9 +171,10 @@ export class RaftLog {
     this.#entries = [];
     this.#skipped = 0;
     this.#bytes = 0;
-    this.#baseIndex = index;
-    this.#baseTerm = term;
-    this.#baseStampMs = stampMs;
+    this.#base = { index, term };
+    this.#evictedIndex = index;
+    this.#evictedTerm = term;
+    this.#evictedStampMs = stampMs;
   }
 
   /**
@@ -147,13 +183,13 @@ export class RaftLog {
    * §5.3, end). If no entry qualifies, returns the base, or `index` with term 0 if `index` is below the base.
    */
   lastWithTermAtMost(index: number, term: number): { index: number; term: number } {
-    if (index < this.#baseIndex) return { index, term: 0 };
+    if (index < this.#base.index) return { index, term: 0 };
     // Terms never decrease along the log, so a binary search works.
-    let low = this.#baseIndex;
+    let low = this.#base.index;
     let high = Math.min(index, this.lastIndex);
     while (low < high) {
       const middle = low + ((high - low + 1) >> 1);
-      if ((this.#at(middle)?.term ?? 0) <= term) low = middle;
+      if ((this.termAt(middle) ?? 0) <= term) low = middle;
       else high = middle - 1;
     }
     return { index: low, term: this.termAt(low) ?? 0 };
@@ -162,15 +198,15 @@ export class RaftLog {
   /** Returns the first index of the longest log suffix that fits in `bytes` of memory. */
   indexFromEnd(bytes: number): number {
     let rest = bytes;
-    for (let index = this.lastIndex; index > this.#baseIndex; index--) {
+    for (let index = this.lastIndex; index > this.#evictedIndex; index--) {
       rest -= bytesOf(this.#at(index));
       if (rest < 0) return index + 1;
     }
-    return this.firstIndex;
+    return this.#evictedIndex + 1;
   }
 
   #at(index: number): Entry | undefined {
-    return index <= this.#baseIndex ? undefined : this.#entries[this.#position(index)];
+    return index <= this.#evictedIndex ? undefined : this.#entries[this.#position(index)];
   }
 
   #last(): Entry | undefined {
@@ -178,7 +214,7 @@ export class RaftLog {
   }
 
   #position(index: number): number {
-    return index - this.#baseIndex - 1 + this.#skipped;
+    return index - this.#evictedIndex - 1 + this.#skipped;
   }
 
   #cut(): void {

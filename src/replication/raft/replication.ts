@@ -7,6 +7,12 @@ import type { CoreState } from './core-state.ts';
 import type { Progress } from './tracker/progress.ts';
 import type { Entry, InstallSnapshot, MemberId } from './types.ts';
 
+/**
+ * How many appends one Ready reads from the disk for a follower. Reads block the caller, so they are few. With two for each
+ * response, the number in flight still grows.
+ */
+const STORED_APPENDS_MAX = 2;
+
 // The leader.
 
 /** True if some follower lacks entries and is not paused by flow control. */
@@ -26,6 +32,7 @@ export function sendAppends(state: CoreState): void {
 
 function sendAppendsTo(state: CoreState, peer: Progress): void {
   const { log, commitIndex, config } = state;
+  let reads = 0;
   while (!peer.paused && peer.nextIndex <= log.lastIndex) {
     const prevIndex = peer.nextIndex - 1;
     const prevTerm = log.termAt(prevIndex);
@@ -36,7 +43,10 @@ function sendAppendsTo(state: CoreState, peer: Progress): void {
       state.snapshotsWanted.push(peer.member);
       return;
     }
+    if (prevIndex < log.evictedIndex && ++reads > STORED_APPENDS_MAX) return;
     const entries = log.sliceWithin(peer.nextIndex, config.appendEntriesMax, config.appendBytesMax);
+    // The read has failed. The follower's next response causes another attempt.
+    if (entries.length === 0) return;
     let bytes = 0;
     for (const entry of entries) bytes += entry.data.length;
     // Send in parallel with the local write. The leader counts its own copy only once it is durable (thesis

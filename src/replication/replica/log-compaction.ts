@@ -4,30 +4,37 @@ import type { StateMachine } from '../../common/state-machine.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
-import { planCompaction } from './compaction.ts';
 import type { ReplicaOptions } from './options.ts';
+import type { SnapshotTraffic } from './snapshot-traffic.ts';
 
 /** The part of a replication core that log compaction uses. */
-export type LogNode = Pick<
-  CoreNode,
-  'id' | 'logBytes' | 'firstIndex' | 'commitIndex' | 'indexFromEnd' | 'termAt' | 'compact' | 'progress'
->;
+export type LogNode = Pick<CoreNode, 'id' | 'firstIndex' | 'evict' | 'termAt' | 'compact' | 'progress'>;
 
 interface CompactionParts {
   readonly node: LogNode;
   readonly store: Store;
   readonly machine: Pick<StateMachine, 'replayMs' | 'archived'>;
   readonly wal: Wal;
+  readonly snapshots: Pick<SnapshotTraffic, 'sentTo'>;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
 }
+
+/** The applied entries that stay in memory, as a share of `logBytesMax` and at most. Older ones are read from the disk. */
+const CACHED_SHARE = 1 / 8;
+const CACHED_BYTES_MAX = 4 * 1024 * 1024;
+/**
+ * The log that is kept for a follower grows by this much per byte of its snapshot. A link that is faster than the writes carries
+ * more snapshot than log in the same time. The rest allows for small entries, which count for more than their size on the link.
+ */
+const KEPT_PER_SNAPSHOT_BYTE = 4;
 
 /** The compaction threshold is a random share of `logBytesMax`, between this value and 1. */
 const CUT_SHARE_MIN = 0.75;
 /** The share of `logBytesMax` that compaction keeps, up to half of the threshold. */
 const KEPT_SHARE = 0.125;
 /**
- * An idle server, whose durable state is nearly up to date, frees memory rather than keep a log that would
+ * An idle server, whose durable state is nearly up to date, frees space rather than keep a log that would
  * save little over a snapshot. Its threshold is a share of the state's size, capped at a share of
  * `logBytesMax`. The minimum keeps a few minutes of log for servers that restart.
  */
@@ -43,7 +50,10 @@ const IDLE_SHARE_MAX = 1 / 256;
 /** Scripts can do much work and change little. A restart should not have to repeat more of it than this. */
 const REPLAY_MS_MAX = 5_000;
 
-/** Checkpoints the store when it has too many dirty bytes or too much to replay, and compacts the log when it is too large. */
+/**
+ * Decides how much log is kept in memory and on disk (docs/adr/0065-catch-up-from-disk.md). Checkpoints the store when it has too
+ * many dirty bytes or too much to replay.
+ */
 export class LogCompaction {
   readonly #parts: CompactionParts;
   /** A log of up to this size is never compacted. */
@@ -55,8 +65,8 @@ export class LogCompaction {
   #cutShare: number;
   /** The cached size of the state on disk and the durable index at which it was read. Only checkpoints change it. */
   #state = { index: -1, bytes: 0 };
-  /** The durable index of the last checkpoint that `#isIdle` has examined. */
-  #seenIndex = -1;
+  /** The log up to this index is damaged, so it is compacted even if a follower needs it. */
+  #damagedIndex = 0;
 
   constructor(parts: CompactionParts) {
     this.#parts = parts;
@@ -64,81 +74,90 @@ export class LogCompaction {
     this.#cutShare = drawCutShare(parts.prng);
   }
 
-  /** False if `run` would do nothing. */
-  get isDue(): boolean {
+  /** The size of all entries since the last compaction. */
+  get logBytes(): number {
     const { node, wal } = this.#parts;
-    return node.logBytes > this.#bytesMin || this.#needsCheckpoint || wal.wantedCut !== null;
+    return wal.entries.bytesAfter(node.firstIndex - 1);
   }
 
-  /** The store's own checkpoint threshold may be above the limit at which the replica stops applying entries. */
-  get #needsCheckpoint(): boolean {
-    const { store, machine, options } = this.#parts;
-    return store.dirtyBytes > options.dirtyBytesMax || (machine.replayMs ?? 0) > REPLAY_MS_MAX;
+  /** Frees the memory of old entries, which stay on disk. */
+  evict(): void {
+    const { node, options } = this.#parts;
+    node.evict(Math.min(CACHED_SHARE * options.logBytesMax, CACHED_BYTES_MAX));
   }
 
-  /** Checkpoints and compacts as needed. `heldIndex` is the lowest index of a snapshot in transfer. */
-  run(heldIndex: number): void {
-    const { node, store, machine, wal, prng, options } = this.#parts;
-    if (this.#needsCheckpoint) store.checkpoint();
-    if (wal.wantedCut !== null) this.#freeSegments(wal.wantedCut);
-    const cutAboveBytes = this.#isIdle() ? this.#idleCutAboveBytes : this.#cutShare * options.logBytesMax;
-    if (node.logBytes <= cutAboveBytes) return;
-    const unarchivedIndex = (machine.archived?.index ?? Infinity) + 1;
-    if (unarchivedIndex === node.firstIndex && node.logBytes <= options.logBytesMax) return;
-    let neededIndex = unarchivedIndex > node.firstIndex ? unarchivedIndex : Infinity;
-    for (const peer of node.progress()) {
-      if (peer.member !== node.id && peer.recentActive && peer.state === 'replicate') {
-        neededIndex = Math.min(neededIndex, peer.matchIndex + 1);
-      }
-    }
-    const plan = planCompaction(
-      {
-        logBytes: node.logBytes,
-        logBytesMax: options.logBytesMax,
-        cutAboveBytes,
-        keptBytes: Math.min(KEPT_SHARE * options.logBytesMax, cutAboveBytes / 2),
-        firstIndex: node.firstIndex,
-        durableIndex: store.durablePosition.index,
-        neededIndex,
-        heldIndex,
-      },
-      (bytes) => node.indexFromEnd(bytes),
-    );
-    if (plan.step === 'checkpoint') store.checkpoint();
-    if (plan.step !== 'cut') return;
-    const term = node.termAt(plan.index);
-    assert(term !== undefined, 'the log contains the entry up to which it is compacted');
-    node.compact(plan.index);
-    wal.compact(plan.index, term);
+  /** Checkpoints and compacts as needed. */
+  run(): void {
+    const { store, machine, wal, options } = this.#parts;
+    // The store's own checkpoint threshold may be above the limit at which the replica stops applying entries.
+    if (store.dirtyBytes > options.dirtyBytesMax || (machine.replayMs ?? 0) > REPLAY_MS_MAX)
+      store.checkpoint();
+    this.#compact(this.#damagedIndex);
+    const { wantedCut } = wal;
+    // Half a segment takes no more space, because the log needs two segments anyway.
+    if (wantedCut !== null) this.#compact(Math.min(wantedCut, this.#neededAfter(wal.segmentBytes / 2)));
+    if (this.logBytes > this.#bytesMin) this.#limitSize();
+  }
+
+  /** Compacts all that the durable state covers, except what a follower or a continuous backup needs. */
+  trim(): void {
+    this.#compact(Math.min(this.#parts.store.durablePosition.index, this.#neededAfter()));
+  }
+
+  /** Gives up the entries up to `index`, so that a follower that needs them gets a snapshot instead. */
+  discardDamaged(index: number): void {
+    this.#damagedIndex = Math.max(this.#damagedIndex, index);
+  }
+
+  /** Compacts to well below the limit, so that compactions and the checkpoints that they need are rare. */
+  #limitSize(): void {
+    const { node, store, wal, prng, options } = this.#parts;
+    const durableIndex = store.durablePosition.index;
+    const replayBytes = wal.entries.bytesAfter(durableIndex);
+    const isIdle =
+      durableIndex === store.position.index || replayBytes <= IDLE_SHARE_MAX * options.logBytesMax;
+    const cutAboveBytes = isIdle ? this.#idleCutAboveBytes : this.#cutShare * options.logBytesMax;
+    if (this.logBytes <= cutAboveBytes) return;
+    if (replayBytes > cutAboveBytes) store.checkpoint();
+    const wanted = wal.entries.indexBefore(Math.min(KEPT_SHARE * options.logBytesMax, cutAboveBytes / 2));
+    const index = Math.min(wanted, durableIndex, this.#neededAfter());
+    if (index < node.firstIndex) return;
+    this.#compact(index);
     this.#cutShare = drawCutShare(prng);
   }
 
-  /** Frees the segments that the durable state covers, except those that a continuous backup would need after a restart. */
-  trim(): void {
-    const { node, store, machine } = this.#parts;
-    const archivedIndex = machine.archived?.index ?? -1;
-    const neededAfter = archivedIndex + 1 >= node.firstIndex ? archivedIndex : Infinity;
-    this.#freeSegments(Math.min(store.durablePosition.index, neededAfter));
+  /**
+   * Returns the lowest index from which a follower or a continuous backup will continue, or Infinity. One that lags by more than
+   * its allowance, or by more than `lagBytesMax`, does not count.
+   */
+  #neededAfter(lagBytesMax = Infinity): number {
+    const { node, wal, machine, snapshots, options } = this.#parts;
+    const within = (index: number, allowedBytes: number): number =>
+      index + 1 >= node.firstIndex && wal.entries.bytesAfter(index) <= Math.min(allowedBytes, lagBytesMax)
+        ? index
+        : Infinity;
+    let lowest = within(machine.archived?.index ?? -1, options.logBytesMax);
+    for (const { member, matchIndex, recentActive } of node.progress()) {
+      if (member === node.id) continue;
+      const sent = snapshots.sentTo(member);
+      const allowedBytes =
+        sent === undefined
+          ? (recentActive ? 2 : 1) * options.logBytesMax
+          : 3 * options.logBytesMax + KEPT_PER_SNAPSHOT_BYTE * sent.bytes;
+      lowest = Math.min(lowest, within(Math.max(matchIndex, sent?.index ?? 0), allowedBytes));
+    }
+    return lowest;
   }
 
-  /** Compacts only the log on disk. The entries stay in memory, because a snapshot for a lagging follower would need far more space. */
-  #freeSegments(index: number): void {
+  /** Compacts the log up to `index`, or starts the checkpoint that must come first. */
+  #compact(index: number): void {
     const { node, store, wal } = this.#parts;
-    if (store.position.index < index) return;
+    if (index < node.firstIndex || store.position.index < index) return;
     if (store.durablePosition.index < index) return store.checkpoint();
     const term = node.termAt(index);
-    // Otherwise a snapshot has replaced the log, which the disk is about to follow.
-    if (term !== undefined) wal.compact(index, term);
-  }
-
-  #isIdle(): boolean {
-    const { node, store, options } = this.#parts;
-    const { index } = store.durablePosition;
-    if (index === store.position.index) return true;
-    // Check only once per checkpoint, because the check scans log entries.
-    if (index === this.#seenIndex) return false;
-    this.#seenIndex = index;
-    return node.indexFromEnd(IDLE_SHARE_MAX * options.logBytesMax) <= index + 1;
+    assert(term !== undefined, 'the log contains the entry up to which it is compacted');
+    node.compact(index);
+    wal.compact(index, term);
   }
 
   get #idleCutAboveBytes(): number {

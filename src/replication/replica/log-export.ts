@@ -36,7 +36,7 @@ export interface LogPage {
  * error if the log does not contain `after`.
  */
 export function exportLog(
-  node: Pick<CoreNode, 'termAt' | 'entries' | 'firstIndex'>,
+  node: Pick<CoreNode, 'termAt' | 'entriesWithin' | 'firstIndex'>,
   applied: Position,
   after: EntryId | null,
 ): LogPage | KvraftError {
@@ -45,19 +45,18 @@ export function exportLog(
     return new KvraftError('COMPACTED', `the log after entry ${index} has been compacted`);
   if (index > applied.index || node.termAt(index) !== term)
     return new KvraftError('COMPACTED', `the log does not contain entry ${index} of term ${term}`);
-  const entries: Entry[] = [];
-  let bytes = 0;
-  for (const entry of node.entries(index + 1, Math.min(applied.index, index + PAGE_ENTRIES_MAX) + 1)) {
-    if (bytes > 0 && bytes + entry.data.length > PAGE_BYTES) break;
-    entries.push(entry);
-    bytes += HEADER_BYTES + entry.data.length;
-  }
+  const count = Math.min(applied.index - index, PAGE_ENTRIES_MAX);
+  const entries = node.entriesWithin(index + 1, count, PAGE_BYTES);
+  if (count > 0 && entries.length === 0)
+    return new KvraftError('OVERLOADED', `log entry ${index + 1} cannot be read from the disk`, {
+      retryable: true,
+    });
   const last = entries.at(-1) ?? applied;
-  return { entries: encodePage(entries, bytes), last, isLast: last.index === applied.index };
+  return { entries: encodePage(entries), last, isLast: last.index === applied.index };
 }
 
-function encodePage(entries: readonly Entry[], bytes: number): Buffer {
-  const page = Buffer.allocUnsafe(bytes);
+function encodePage(entries: readonly Entry[]): Buffer {
+  const page = Buffer.allocUnsafe(entries.reduce((sum, { data }) => sum + HEADER_BYTES + data.length, 0));
   let at = 0;
   for (const { term, stampMs, type, data } of entries) {
     page.writeDoubleLE(term, at);

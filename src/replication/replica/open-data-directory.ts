@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { Transport } from '../net/transport.ts';
@@ -14,6 +15,7 @@ import { DiskSpace } from './disk-space.ts';
 import { Verdicts } from './integrity/verdicts.ts';
 import { Identity, type EngineName } from './members/identity.ts';
 import { assertOptions, type ReplicaOptions } from './options.ts';
+import { StoredLog } from './stored-log.ts';
 import type { ConfiguredAddresses } from './members/address-book.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 
@@ -56,6 +58,7 @@ export interface OpenDataDirectory<Machine extends StateMachine> {
   readonly verdicts: Verdicts;
   readonly store: Store;
   readonly wal: Wal;
+  readonly storedLog: StoredLog;
   readonly machine: Machine & StateMachine<ResultOf<Machine>>;
   readonly space: DiskSpace;
 }
@@ -92,12 +95,19 @@ export function openDataDirectory<Machine extends StateMachine>(
   machine.load();
   store.beforeFreeze = (bytesMax) => machine.save(bytesMax);
   store.onFatal = onFatal;
-  const initial = fitTogether(recovered, store, wal, logger);
+  const { hardState, baseIndex, baseTerm, lastIndex } = fitTogether(recovered, store, wal, logger);
+  const { index, term, stampMs } = store.position;
+  const storedLog = new StoredLog(wal, FailureLog.of(logger, clock));
+  const initial = {
+    ...{ hardState, baseIndex: index, baseTerm: term, appliedIndex: index, appliedStampMs: stampMs },
+    entries: [...wal.entries.read(index + 1, lastIndex + 1)],
+    stored: { storage: storedLog, baseIndex, baseTerm },
+  };
   // A conflict may have truncated the entry that raised the required release.
   identity.need(releaseNeeded(store, initial.entries));
-  store.setLogDurable(initial.entries.at(-1)?.index ?? initial.baseIndex);
+  store.setLogDurable(lastIndex);
   const verdicts = new Verdicts(setup, identity.incarnation);
-  return { identity, verdicts, store, wal, machine, space, initial };
+  return { identity, verdicts, store, wal, storedLog, machine, space, initial };
 }
 
 const REMEDY = 'restore it from a backup, or rebuild this server from the others';
@@ -108,28 +118,20 @@ const REMEDY = 'restore it from a backup, or rebuild this server from the others
  * only exception is a crash during a snapshot installation, after the state was switched and before the log
  * was reset.
  */
-function fitTogether(recovered: RecoveredLog, store: Store, wal: Wal, logger: Logger): Required<InitialLog> {
-  const { index, term, stampMs } = store.position;
-  const { baseIndex, baseTerm, entries } = recovered;
-  const lastIndex = entries.at(-1)?.index ?? baseIndex;
+function fitTogether(recovered: RecoveredLog, store: Store, wal: Wal, logger: Logger): RecoveredLog {
+  const { index, term } = store.position;
+  const { baseIndex, baseTerm, lastIndex } = recovered;
   if (index < baseIndex) {
     throw new KvraftError(
       'STORE_DAMAGED',
       `the state is at index ${index}, but the log starts at ${baseIndex + 1}: the entries in between are lost; ${REMEDY}`,
     );
   }
-  const termInLog = index === baseIndex ? baseTerm : entries[index - baseIndex - 1]?.term;
+  const termInLog = index === baseIndex ? baseTerm : wal.entries.termAt(index);
   const commitIndex = Math.max(recovered.hardState.commitIndex, index);
   if (termInLog === term) {
     const hardState = { ...recovered.hardState, commitIndex: Math.min(commitIndex, lastIndex) };
-    return {
-      hardState,
-      baseIndex,
-      baseTerm,
-      entries,
-      appliedIndex: index,
-      appliedStampMs: stampMs,
-    };
+    return { ...recovered, hardState };
   }
   if (store.installedIndex !== index) {
     throw new KvraftError(
@@ -143,12 +145,5 @@ function fitTogether(recovered: RecoveredLog, store: Store, wal: Wal, logger: Lo
   const known = recovered.hardState.term >= term ? recovered.hardState : { term, votedFor: NO_MEMBER };
   const hardState = { ...known, commitIndex: index };
   wal.reset(index, term, hardState, () => undefined);
-  return {
-    hardState,
-    baseIndex: index,
-    baseTerm: term,
-    entries: [],
-    appliedIndex: index,
-    appliedStampMs: stampMs,
-  };
+  return { hardState, baseIndex: index, baseTerm: term, lastIndex: index };
 }

@@ -20,7 +20,7 @@ export interface ReplicaOptions {
   readonly restTicks?: number;
   /** A leader hands over if its disk, a long entry or its replication has made no progress for longer than this. */
   readonly diskStallMsMax: number;
-  /** The size limit of the log that is kept in memory and on disk for lagging followers. */
+  /** The size limit of the log that is kept on disk for a follower that is down. One that is catching up gets more. */
   readonly logBytesMax: number;
   /**
    * The limit of changes not yet flushed to the store. Above it, no entries are applied until the store has caught up.

@@ -120,7 +120,9 @@ export class PrimaryBackupEngine implements ReplicaEngine {
   get #isBlank(): boolean {
     const { firstIndex, lastIndex } = this.node;
     if (firstIndex > 1 || lastIndex > BEGINNINGS_MAX) return false;
-    return this.node.entries(1, lastIndex + 1).every(({ data }) => data.length === 0);
+    for (let index = 1; index <= lastIndex; index++)
+      if (this.node.entries(index, index + 1)[0]?.data.length !== 0) return false;
+    return true;
   }
 
   status(): ReturnType<ReplicaEngine['status']> {

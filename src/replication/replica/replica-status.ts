@@ -17,6 +17,7 @@ export interface ReplicaStatus {
   readonly learners: readonly number[];
   /** All incarnations that the log knows, including removed members and servers that have asked to join. */
   readonly members: readonly MemberId[];
+  /** The size of the entries since the last compaction, which `logBytesMax` limits. */
   readonly logBytes: number;
   readonly dirtyBytes: number;
   /** Why the disk is not accepting writes, or empty if it is. */

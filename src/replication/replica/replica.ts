@@ -30,6 +30,7 @@ import { SnapshotTraffic } from './snapshot-traffic.ts';
 import { SpaceReserve } from './space-reserve.ts';
 import { Stalls } from './stalls.ts';
 import { StateHolds } from './state-holds.ts';
+import type { StoredLog } from './stored-log.ts';
 import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';
 import { Traces } from './traces/traces.ts';
@@ -45,6 +46,7 @@ const SLOW_APPLY_MS = 2;
 export interface ReplicaParts<Result> extends EngineParts {
   readonly node: Core;
   readonly verdicts: Verdicts;
+  readonly storedLog: StoredLog;
   readonly machine: StateMachine<Result>;
 }
 
@@ -126,7 +128,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     });
     this.#node = node;
     this.#writer = new LogWriter(parts);
-    this.#compaction = new LogCompaction(parts);
     const logTime = new LogTime(clock, node.lastStampMs);
     this.#logTime = logTime;
     this.#timeBroadcaster = new TimeBroadcaster({ ...parts, logTime, intervalMs: options.electionTimeoutMs });
@@ -169,6 +170,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#release = release;
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
+    this.#compaction = new LogCompaction({ ...parts, snapshots: this.#snapshots });
+    parts.storedLog.onDamage = (error, lastIndex) => {
+      damage.report(error);
+      this.#compaction.discardDamaged(lastIndex);
+    };
     const diskStalledMs = (): number => this.#longWork.diskStalledMs;
     const fitness = new Fitness(parts, {
       release,
@@ -337,7 +343,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       lastIndex: node.lastIndex,
       logTimeMs: this.logTimeMs,
       stateHash: machine.stateHash(),
-      logBytes: node.logBytes,
+      logBytes: this.#compaction.logBytes,
       dirtyBytes: store.dirtyBytes,
       refusal: space.refusal,
       release: this.#release.current,
@@ -403,6 +409,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   #servingTurn(): void {
     const { node } = this.#parts;
+    this.#compaction.evict();
     this.#watchLeadership();
     this.engine.beginTurn();
     this.#requests.send(this.#parts.space.refusal);
@@ -416,7 +423,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.runLong(this.#answerReads);
     this.#notifyApplied();
     if (this.#holds.waiting.length > 0) this.#holds.turn();
-    if (this.#compaction.isDue) this.#compaction.run(this.#snapshots.heldIndex);
+    this.#compaction.run();
     this.#requests.next();
   }
 

@@ -54,7 +54,9 @@ export class SnapshotReceiver {
     }
     const transfer = this.#transfer;
     assert(transfer !== null, 'a transfer is in progress');
-    if (transfer.staged || chunk.seq < transfer.next) return this.#ack(transfer);
+    // Also answer a repeat of the chunk that is being written, or the sender would give up on a slow disk.
+    const isRepeat = chunk.seq < transfer.next + (transfer.busy ? 1 : 0);
+    if (transfer.staged || isRepeat) return this.#ack(transfer);
     if (chunk.seq < transfer.next + EARLY_CHUNKS_MAX) transfer.early.set(chunk.seq, chunk);
     this.#takeNext(transfer);
   }

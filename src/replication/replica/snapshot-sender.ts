@@ -56,6 +56,11 @@ export class SnapshotSender {
     return this.#options.snapshot.position.index;
   }
 
+  /** The bytes sent so far, without retransmissions. */
+  get bytes(): number {
+    return this.#sentBytes;
+  }
+
   onAck(ack: SnapshotAck, nowMs: number): void {
     if (ack.transfer !== this.#options.transfer || this.#ended) return;
     if (ack.failed) return this.stop('the follower aborted the snapshot');
@@ -75,7 +80,10 @@ export class SnapshotSender {
     if (nowMs - this.#heardMs > GIVE_UP_AFTER_MS) return this.stop('the follower is not responding');
     if (nowMs - this.#sentMs < this.#resendAfterMs) return;
     this.#sentMs = nowMs;
-    for (const chunk of this.#unacked) this.#send(chunk);
+    // Until the first acknowledgement, the speed of the link is unknown, and repeating the window could fill it for minutes.
+    const isStarting = this.#unacked[0]?.seq === 0;
+    if (isStarting) this.#resendAfterMs *= 2;
+    for (const chunk of isStarting ? this.#unacked.slice(0, 1) : this.#unacked) this.#options.send(chunk);
   }
 
   stop(error: string | null): void {
@@ -83,11 +91,6 @@ export class SnapshotSender {
     this.#ended = true;
     this.#options.snapshot.close();
     this.#options.onEnd(error, this.#sentBytes);
-  }
-
-  #send(chunk: SnapshotChunk): void {
-    this.#sentBytes += chunk.data.length;
-    this.#options.send(chunk);
   }
 
   #fill(): void {
@@ -114,7 +117,8 @@ export class SnapshotSender {
         last: data === null,
       };
       this.#unacked.push(chunk);
-      this.#send(chunk);
+      this.#sentBytes += chunk.data.length;
+      this.#options.send(chunk);
     }
   }
 }

@@ -7,6 +7,7 @@ import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { ProgressState } from '../raft/tracker/progress.ts';
 import type { Store } from '../store/store.ts';
 import { encodeConf } from './members/membership.ts';
+import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTraffic, type SnapshotNode } from './snapshot-traffic.ts';
 
 const FOLLOWER = 2;
@@ -170,4 +171,28 @@ test('a new transfer does not abort a snapshot that the core has accepted', () =
   traffic.onLeaderChange();
   traffic.onChunk(3, { ...chunk, term: 2, index: 12 });
   assert.equal(traffic.take(9), install);
+});
+
+test('a follower that was slow to stage a snapshot gets more time to install it', () => {
+  const leader = new Leader();
+  leader.traffic.sendTo(FOLLOWER);
+  leader.startsWithin(20_000, 'busy');
+  assert.equal(leader.startsWithin(45_000, 'taken'), 0);
+  assert.equal(leader.startsWithin(10_000, 'taken'), 1);
+});
+
+test('a follower answers a repeated chunk while its disk is still writing that chunk', () => {
+  const acks: unknown[] = [];
+  const receiver = new SnapshotReceiver({
+    store: { beginInstall: () => ({ finish: () => undefined }) } as unknown as Store,
+    logger: FailureLog.of(silentLogger, new ManualClock()),
+    release: { need: () => undefined },
+    ack: (_to, { next, failed }) => acks.push({ next, failed }),
+    onStaged: () => undefined,
+  });
+  const leader = new Leader();
+  leader.traffic.sendTo(FOLLOWER);
+  receiver.onChunk(1, leader.chunks[0]!);
+  receiver.onChunk(1, leader.chunks[0]!);
+  assert.deepEqual(acks, [{ next: 0, failed: false }]);
 });

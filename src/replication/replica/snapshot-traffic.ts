@@ -11,7 +11,9 @@ import { encodeConf } from './members/membership.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 
-const SETTLE_MS_MAX = 10_000;
+/** The bounds of the time that a follower gets to install a snapshot. It grows with that of the transfer, because both wait for its disk. */
+const SETTLE_MS_MIN = 10_000;
+const SETTLE_MS_MAX = 120_000;
 /**
  * The initial delay before another snapshot is sent to a follower that failed to take one, perhaps for lack
  * of disk space.
@@ -60,15 +62,23 @@ export interface SnapshotTrafficOptions {
   readonly onChange: () => void;
 }
 
+/** The index of a snapshot, and how many of its bytes have been sent. */
+type SentSnapshot = Pick<SnapshotSender, 'index' | 'bytes'>;
+
+interface ReceivedSnapshot extends SentSnapshot {
+  /** The last index that the follower has, and when that last rose. */
+  index: number;
+  progressMs: number;
+  /** How long the follower may make no progress. */
+  readonly settleMs: number;
+}
+
 /** Manages incoming and outgoing snapshot transfers, and reports their results to the core. */
 export class SnapshotTraffic {
   readonly #options: SnapshotTrafficOptions;
   readonly #senders = new Map<MemberId, SnapshotSender>();
-  /**
-   * Snapshots that a follower has staged but not yet resumed replication from. Until it does, the log after
-   * them must be kept.
-   */
-  readonly #settling = new Map<MemberId, { readonly index: number; readonly untilMs: number }>();
+  /** The snapshots that followers have received, until those have also caught up with the log. */
+  readonly #received = new Map<MemberId, ReceivedSnapshot>();
   /**
    * For each follower whose last transfer failed, when to report that to the core, which may then request
    * another snapshot.
@@ -99,19 +109,16 @@ export class SnapshotTraffic {
     });
   }
 
-  /** The log after this index must be kept for followers that are receiving a snapshot. Infinity if there are none. */
-  get heldIndex(): number {
-    let held = Infinity;
-    for (const { index } of this.#senders.values()) held = Math.min(held, index);
-    for (const { index } of this.#settling.values()) held = Math.min(held, index);
-    return held;
+  /** Returns the snapshot from which a follower is catching up. The log after it must be kept. */
+  sentTo(member: MemberId): SentSnapshot | undefined {
+    return this.#senders.get(member) ?? this.#received.get(member);
   }
 
   sendTo(member: MemberId): void {
     const { node, store, transport, clock, logger, release } = this.#options;
     if (this.#failed.has(member)) return;
     this.#senders.get(member)?.stop(REPLACED);
-    this.#settling.delete(member);
+    this.#received.delete(member);
     const peer = serverOf(member);
     let snapshot;
     try {
@@ -128,6 +135,7 @@ export class SnapshotTraffic {
     const { index } = snapshot.position;
     logger.info({ member, index }, 'sending a snapshot');
     node.snapshotStarted(member, index);
+    const startMs = clock.monotonicMs();
     let ended = false;
     const sender = new SnapshotSender({
       to: member,
@@ -135,14 +143,16 @@ export class SnapshotTraffic {
       term: node.term,
       snapshot,
       conf: encodeConf(node.confStateAt(index), release.needs),
-      nowMs: clock.monotonicMs(),
+      nowMs: startMs,
       send: (chunk) => transport.send(member, chunk),
       onEnd: (error, sentBytes) => {
         ended = true;
         this.#senders.delete(member);
         if (error === null) {
           this.#failures.succeeded('snapshot-send', { peer });
-          this.#settling.set(member, { index, untilMs: clock.monotonicMs() + SETTLE_MS_MAX });
+          const nowMs = clock.monotonicMs();
+          const settleMs = Math.min(SETTLE_MS_MIN + 2 * (nowMs - startMs), SETTLE_MS_MAX);
+          this.#received.set(member, { index, bytes: sentBytes, settleMs, progressMs: nowMs });
           return;
         }
         if (error === REPLACED) return logger.info({ member, index }, error);
@@ -184,15 +194,21 @@ export class SnapshotTraffic {
       this.#options.node.snapshotFailed(member);
       this.#options.onChange();
     }
-    for (const [member, { untilMs }] of this.#settling) {
-      const peers = this.#options.node.progress();
-      const waits = peers.some((peer) => peer.member === member && peer.state === 'snapshot');
-      if (waits && nowMs <= untilMs) continue;
-      this.#settling.delete(member);
-      // The follower must have lost the staged snapshot. An idle leader has no other way to notice that.
-      if (waits) this.#pause(member);
-      else this.#pausesMs.delete(member);
+    for (const [member, received] of this.#received) this.#followCatchUp(member, received, nowMs);
+  }
+
+  #followCatchUp(member: MemberId, received: ReceivedSnapshot, nowMs: number): void {
+    const { node } = this.#options;
+    const { state, matchIndex = Infinity } = node.progress().find((peer) => peer.member === member) ?? {};
+    if (matchIndex > received.index) {
+      received.index = matchIndex;
+      received.progressMs = nowMs;
     }
+    if (matchIndex < node.commitIndex && nowMs - received.progressMs <= received.settleMs) return;
+    this.#received.delete(member);
+    // The follower must have lost the staged snapshot. An idle leader has no other way to notice that.
+    if (state === 'snapshot') this.#pause(member);
+    else this.#pausesMs.delete(member);
   }
 
   /** Resets the retry delay, because a member that reconnects may have been restarted with the cause fixed. */
@@ -203,7 +219,7 @@ export class SnapshotTraffic {
 
   onLeaderChange(): void {
     for (const sender of this.#senders.values()) sender.stop('the leader changed');
-    this.#settling.clear();
+    this.#received.clear();
     this.#failed.clear();
     this.#pausesMs.clear();
     this.#failures.forget('snapshot-send');

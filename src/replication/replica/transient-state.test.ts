@@ -8,7 +8,8 @@ function open() {
   const proposed: unknown[] = [];
   const parts = {
     machine: Object.assign(state, { discardCommands: (...limits: number[]) => [limits] }),
-    store: Object.assign(state, { files: { freeBytes: () => 400 } }),
+    store: Object.assign(state, { files: { freeBytes: () => 400 }, durablePosition: { index: 0 } }),
+    wal: { entries: { bytesAfter: () => 0 } },
     logTime: { nowMs: () => 50_000 + state.nowMs },
     logger: { warn: () => undefined },
     propose: (command: unknown) => proposed.push(command),

@@ -5,6 +5,7 @@ import { isFull, mustWaitForStore } from './unapplied.ts';
 const parts = (logBytes: number, dirtyBytes: number, durableIndex: number): Parameters<typeof isFull>[0] =>
   ({
     node: { logBytes, commitIndex: 10 },
+    wal: { entries: { bytesAfter: (index: number) => 100 * (10 - index) } },
     store: { dirtyBytes, durablePosition: { index: durableIndex } },
     options: { logBytesMax: 100, dirtyBytesMax: 100 },
   }) as unknown as Parameters<typeof isFull>[0];
@@ -13,6 +14,7 @@ test('a server is full while its log or its unflushed state is far over the limi
   assert.ok(!isFull(parts(400, 100, 10)));
   assert.ok(isFull(parts(401, 0, 10)));
   assert.ok(isFull(parts(0, 101, 10)));
+  assert.ok(isFull(parts(0, 0, 5)), 'entries that a restart would load count too');
 });
 
 test('a long uncommitted tail does not block the entry that commits it', () => {

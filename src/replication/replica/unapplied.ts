@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Entry } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
+import type { Wal } from '../wal/wal-types.ts';
 import type { LongWork } from './long-work.ts';
 import type { ReplicaOptions } from './options.ts';
 
@@ -57,13 +58,16 @@ export class Unapplied {
 
 export interface StoreParts {
   readonly node: Pick<CoreNode, 'logBytes' | 'commitIndex'>;
+  readonly wal: Pick<Wal, 'entries'>;
   readonly store: Store;
   readonly options: ReplicaOptions;
 }
 
 /** Whether the store is so far behind that no proposals are accepted until it catches up, or has come this `share` of the way. */
-export function isFull({ node, store, options }: StoreParts, share = 1): boolean {
-  return store.dirtyBytes > share * options.dirtyBytesMax || node.logBytes > share * 4 * options.logBytesMax;
+export function isFull({ node, wal, store, options }: StoreParts, share = 1): boolean {
+  // A restart loads all entries after the durable state.
+  const logBytes = Math.max(node.logBytes, wal.entries.bytesAfter(store.durablePosition.index));
+  return store.dirtyBytes > share * options.dirtyBytesMax || logBytes > share * 4 * options.logBytesMax;
 }
 
 /**

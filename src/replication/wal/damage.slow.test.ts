@@ -7,6 +7,7 @@ import { readLog } from './recovery.ts';
 import {
   DIRECTORY,
   WalBench,
+  withEntries,
   entries,
   entry,
   hardState,
@@ -39,7 +40,7 @@ const usedOf = (file: Uint8Array): number => file.findLastIndex((byte) => byte !
 /** Recovers the image, and returns the log or the error message. */
 function open(image: Image): ReturnType<typeof summary> | string {
   try {
-    return summary(readLog(imageVfs(image), DIRECTORY).recovered);
+    return summary(withEntries(readLog(imageVfs(image), DIRECTORY)));
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     assert.equal(error.code, 'LOG_DAMAGED');

@@ -5,6 +5,7 @@ import { Durations } from '../../base/durations.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { HardState } from '../raft/types.ts';
+import type { EntryIndex } from './entry-index.ts';
 import {
   BASE_RECORD_BYTES,
   RecordEncoder,
@@ -61,6 +62,7 @@ export interface DiskWalParts {
   /** Files of `segmentBytes` that can be reused as segments. */
   readonly spares: readonly string[];
   readonly state: LogState;
+  readonly entries: EntryIndex;
   /** The end of the log, all of which is durable. */
   readonly durable: LogPosition;
 }
@@ -95,6 +97,7 @@ export class DiskWal implements Wal {
   #removing = false;
   /** The state after the last encoded record. */
   readonly #state: LogState;
+  readonly entries: EntryIndex;
   readonly #queue = new WriteQueue();
   /** The last index after everything that is queued. */
   #queuedIndex: number;
@@ -125,6 +128,7 @@ export class DiskWal implements Wal {
     this.#segments = parts.segments;
     this.#current = parts.current;
     this.#state = parts.state;
+    this.entries = parts.entries;
     this.#queuedIndex = parts.state.lastIndex;
     this.#durable = parts.durable;
     this.#synced = { hardState: parts.state.hardState, lastIndex: parts.state.lastIndex };
@@ -285,7 +289,7 @@ export class DiskWal implements Wal {
     const add = (record: LogRecord, limit: number): boolean => {
       const bytes = encoder.bytes + recordBytes(record);
       if (segment.end + bytes > limit || (encoder.bytes > 0 && bytes > WRITE_BYTES_MAX)) return false;
-      this.#apply(segment, record);
+      this.#apply(segment, record, segment.end + encoder.bytes);
       encoder.add(record);
       return true;
     };
@@ -312,14 +316,19 @@ export class DiskWal implements Wal {
     return written && frees;
   }
 
-  #apply(segment: Segment, record: LogRecord): void {
+  #apply(segment: OpenSegment, record: LogRecord, offset: number): void {
     const contradiction = this.#state.contradiction(record);
     assert(contradiction === null, contradiction ?? '');
-    if (record.type === 'reset') dropEntriesFrom(this.#segments, 1);
-    if (record.type === 'entry') {
+    if (record.type === 'base') {
+      this.entries.compact(record.index);
+    } else if (record.type === 'reset') {
+      dropEntriesFrom(this.#segments, 1);
+      this.entries.truncateFrom(1);
+    } else if (record.type === 'entry') {
       const { index } = record.entry;
       if (index <= this.#state.lastIndex) dropEntriesFrom(this.#segments, index);
       segment.lastIndex = index;
+      this.entries.add(record.entry, segment, offset, offset + recordBytes(record));
     }
     this.#state.apply(record);
   }

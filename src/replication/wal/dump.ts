@@ -67,11 +67,10 @@ function* dumpFile(bytes: SegmentBytes, name: string): Generator<string> {
 function verdict(vfs: Vfs, directory: string): string {
   try {
     const { recovered, segments } = readLog(vfs, directory);
-    const { hardState, baseIndex, baseTerm, entries } = recovered;
-    const last = entries.at(-1)?.index ?? baseIndex;
+    const { hardState, baseIndex, baseTerm, lastIndex } = recovered;
     const torn = segments.filter(({ end, tailEnd }) => tailEnd > end).map(({ path }) => path);
     const tail = torn.length === 0 ? '' : `; the torn tail in ${torn.join(', ')} will be cut off`;
-    return `${SOUND}: base ${baseIndex} of term ${baseTerm}, last entry ${last}, ${hardStateText(hardState)}${tail}`;
+    return `${SOUND}: base ${baseIndex} of term ${baseTerm}, last entry ${lastIndex}, ${hardStateText(hardState)}${tail}`;
   } catch (error) {
     return `${NOT_USABLE}: ${messageOf(error)}`;
   }

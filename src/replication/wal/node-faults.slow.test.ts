@@ -4,7 +4,7 @@ import { createPrng } from '../../base/prng.ts';
 import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { SEGMENT_OVERHEAD_BYTES } from './disk-wal.ts';
 import { nodeVfs } from './node-vfs.ts';
-import { batch, entry, hardState } from '#test/support/replication/wal/wal-bench.js';
+import { batch, entry, hardState, withEntries } from '#test/support/replication/wal/wal-bench.js';
 import { openWal } from './wal.ts';
 
 const LAST_INDEX = 7;
@@ -70,7 +70,7 @@ test('the log on real files survives a fault at every step', () =>
         assert.equal(fatalErrors.length, 1);
       if (fatalErrors.length === 0 && trial.interruption === null) assert.equal(acknowledged, LAST_INDEX);
       const reopened = open();
-      const { baseIndex, entries } = reopened.recovered;
+      const { baseIndex, entries } = withEntries({ ...reopened, entries: reopened.wal.entries });
       assert.ok(
         [0, 3].includes(baseIndex) && baseIndex + entries.length >= acknowledged,
         'no acknowledged entry is lost',

@@ -20,7 +20,14 @@ import { createPrng } from '../../base/prng.ts';
 import { remainder } from '../../base/remainder.ts';
 import { nodeVfs } from './node-vfs.ts';
 import type { VfsFile } from './vfs.ts';
-import { batch, entries, entry, hardState, summary } from '#test/support/replication/wal/wal-bench.js';
+import {
+  batch,
+  entries,
+  entry,
+  hardState,
+  summary,
+  withEntries,
+} from '#test/support/replication/wal/wal-bench.js';
 import { openWal } from './wal.ts';
 
 const clock: Clock = {
@@ -224,7 +231,7 @@ test('the log works on the real file system', async (context) => {
   wal.compact(1_000, 1);
   assert.equal(await new Promise((resolve) => wal.close(resolve)), null);
   const next = openWal(nodeVfs, directory, options, events);
-  const found = summary(next.recovered);
+  const found = summary(withEntries({ ...next, entries: next.wal.entries }));
   assert.equal(found.base, '1000/1');
   assert.equal(found.entries.length, 999);
   assert.equal(found.entries.at(-1), '1999/2');

@@ -1,7 +1,7 @@
-import { assert } from '../../base/assert.ts';
 import type { KvraftError } from '../../common/errors.ts';
-import { NO_MEMBER, type HardState, type Entry } from '../raft/types.ts';
+import { NO_MEMBER, type HardState } from '../raft/types.ts';
 import { damaged } from './damage.ts';
+import { EntryIndex } from './entry-index.ts';
 import {
   NOWHERE,
   RECORD_HEADER_BYTES,
@@ -13,14 +13,7 @@ import {
 } from './format.ts';
 import { SLOTS_FILE, readSlots, type Slot } from './hard-state-slots.ts';
 import { LogState, NO_HARD_STATE } from './log-state.ts';
-import {
-  durableClaims,
-  endsOf,
-  scanSegment,
-  type ScannedRecord,
-  type SegmentScan,
-  type FoundEntry,
-} from './scan.ts';
+import { durableClaims, endsOf, scanSegment, type ScannedRecord, type SegmentScan } from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 import { dropEntriesFrom, segmentName, sequenceOf } from './segment.ts';
 import type { Vfs } from './vfs.ts';
@@ -44,6 +37,7 @@ export interface FoundSegment {
 /** The contents of a log directory before any repair. */
 export interface FoundLog {
   readonly recovered: RecoveredLog;
+  readonly entries: EntryIndex;
   /** The state after the last record, with the recovered hard state. */
   readonly state: LogState;
   readonly segments: readonly FoundSegment[];
@@ -69,7 +63,7 @@ export function readLog(vfs: Vfs, directory: string): FoundLog {
     throw damaged(`${directory}/${SLOTS_FILE}`, 0, 'the file is missing, but the directory contains a log');
   }
   checkSequence(directory, names);
-  const replay = new Replay(directory);
+  const replay = new Replay(vfs, directory);
   const scans = names.map((name) => {
     const segment = scan(vfs, directory, name);
     replay.add(segment);
@@ -78,7 +72,7 @@ export function readLog(vfs: Vfs, directory: string): FoundLog {
   });
   const knownDurable = checkDurable(directory, scans, newestSlot);
   scans.forEach((segment, at) => checkSuccession(scans[at - 1], segment));
-  return { ...replay.finish(vfs, newestSlot), newestSlot, knownDurable };
+  return { ...replay.finish(newestSlot), newestSlot, knownDurable };
 }
 
 function checkSequence(directory: string, names: readonly string[]): void {
@@ -189,12 +183,13 @@ class Replay {
   readonly #directory: string;
   readonly #state = new LogState();
   readonly #segments: FoundSegment[] = [];
-  #entries: LocatedEntry[] = [];
+  readonly #entries: EntryIndex;
   /** The index before the first of `#entries`. Entries up to it were in segments that have been removed. */
   #goneIndex = 0;
   #contradiction: KvraftError | null = null;
 
-  constructor(directory: string) {
+  constructor(vfs: Vfs, directory: string) {
+    this.#entries = new EntryIndex(vfs);
     this.#directory = directory;
   }
 
@@ -217,7 +212,7 @@ class Replay {
     for (const record of records) this.#record(segment, record);
   }
 
-  finish(vfs: Vfs, newestSlot: Slot | null): Omit<FoundLog, 'newestSlot' | 'knownDurable'> {
+  finish(newestSlot: Slot | null): Omit<FoundLog, 'newestSlot' | 'knownDurable'> {
     if (this.#contradiction !== null) throw this.#contradiction;
     const state = this.#state;
     const { baseIndex, baseTerm, lastIndex } = state;
@@ -230,35 +225,34 @@ class Replay {
         `the file is missing: entries ${range} were in this or an earlier segment`,
       );
     }
-    const entries = loadEntries(vfs, this.#entries.slice(baseIndex - this.#goneIndex));
-    assert(baseIndex + entries.length === lastIndex, 'entries reach from the base to the last index');
+    this.#entries.compact(baseIndex);
     this.#checkSlot(newestSlot?.hardState ?? NO_HARD_STATE);
     const commitIndex = Math.max(baseIndex, Math.min(lastIndex, state.hardState.commitIndex));
     state.hardState = { ...state.hardState, commitIndex };
-    const recovered = { hardState: state.hardState, baseIndex, baseTerm, entries };
-    return { recovered, state, segments: this.#segments };
+    const recovered = { hardState: state.hardState, baseIndex, baseTerm, lastIndex };
+    return { recovered, entries: this.#entries, state, segments: this.#segments };
   }
 
-  #record(segment: FoundSegment, { record, offset }: ScannedRecord): void {
+  #record(segment: FoundSegment, { record, offset, end }: ScannedRecord): void {
     if (this.#contradiction !== null) return;
     const contradiction = this.#state.contradiction(record);
     if (contradiction !== null) {
       this.#contradiction = damaged(segment.path, offset, `inconsistent records: ${contradiction}`);
       return;
     }
+    const { lastIndex } = this.#state;
     this.#state.apply(record);
     if (record.type === 'reset') {
       dropEntriesFrom(this.#segments, 1);
-      this.#entries = [];
+      this.#entries.truncateFrom(1);
       this.#goneIndex = record.index;
     }
     if (record.type !== 'entry') return;
     const { index } = record.entry;
-    dropEntriesFrom(this.#segments, index);
+    if (index <= lastIndex) dropEntriesFrom(this.#segments, index);
     segment.lastIndex = index;
     this.#goneIndex = Math.min(this.#goneIndex, index - 1);
-    this.#entries.length = index - this.#goneIndex - 1;
-    this.#entries.push({ path: segment.path, entry: record.entry });
+    this.#entries.add(record.entry, { path: segment.path, id: segment.header.id }, offset, end);
   }
 
   /** A slot is written only after the log is synced, so it can never be ahead of the log. */
@@ -283,51 +277,4 @@ class Replay {
 export function endOfLog(segments: readonly FoundSegment[]): LogPosition {
   const last = segments.findLast(({ started }) => started);
   return last === undefined ? NOWHERE : { segment: last.header.sequence, offset: last.end };
-}
-
-/** An entry and the path of the segment that holds its data. */
-interface LocatedEntry {
-  readonly path: string;
-  readonly entry: FoundEntry;
-}
-
-/** A byte range in a file. */
-interface ByteRange {
-  readonly start: number;
-  end: number;
-}
-
-/**
- * Loads the data of entries, given in log order. Each segment takes one read, which includes the bytes between entries.
- */
-function loadEntries(vfs: Vfs, located: readonly LocatedEntry[]): Entry[] {
-  const ranges = new Map<string, ByteRange>();
-  for (const { path, entry } of located) {
-    const range = ranges.get(path);
-    if (range === undefined) ranges.set(path, { start: entry.dataStart, end: entry.dataEnd });
-    else range.end = entry.dataEnd;
-  }
-  const loaded = new Map(
-    Array.from(ranges, ([path, range]) => [path, { bytes: load(vfs, path, range), ...range }]),
-  );
-  return located.map(({ path, entry }) => {
-    const { index, term, type, stampMs, dataStart, dataEnd } = entry;
-    const from = loaded.get(path);
-    assert(from !== undefined, 'each segment that has entries was read');
-    const data = from.bytes.subarray(dataStart - from.start, dataEnd - from.start);
-    return { index, term, type, stampMs, data };
-  });
-}
-
-function load(vfs: Vfs, path: string, { start, end }: ByteRange): Uint8Array {
-  const bytes = Buffer.allocUnsafeSlow(end - start);
-  const reader = vfs.openReader(path);
-  try {
-    const count = reader.read(bytes, start);
-    if (count < bytes.length)
-      throw damaged(path, start + count, 'the file was truncated while it was being read');
-    return bytes;
-  } finally {
-    reader.close();
-  }
 }

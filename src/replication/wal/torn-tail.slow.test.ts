@@ -7,13 +7,13 @@ import { endOfLog, readLog } from './recovery.ts';
 import {
   DIRECTORY,
   WalBench,
+  type LoadedLog,
   batch,
   entry,
   hardState,
   imageVfs,
   summary,
 } from '#test/support/replication/wal/wal-bench.js';
-import type { RecoveredLog } from './wal-types.ts';
 
 const PATH = `${DIRECTORY}/0000000001.wal`;
 
@@ -90,7 +90,7 @@ function* outcomes(sectors: readonly { versions: number }[]): Generator<number[]
   }
 }
 
-function checkAndContinue({ bench, model }: Moment, recovered: RecoveredLog): void {
+function checkAndContinue({ bench, model }: Moment, recovered: LoadedLog): void {
   model.check(recovered, model.durable);
   // A discarded tail must stay discarded, however little of it the next entries overwrite.
   const next = (recovered.entries.at(-1)?.index ?? recovered.baseIndex) + 1;

@@ -1,6 +1,7 @@
 import type { Scrub } from '../../common/damage.ts';
 import type { Durations } from '../../base/durations.ts';
 import type { Entry, HardState } from '../raft/types.ts';
+import type { EntryIndex } from './entry-index.ts';
 import type { Done } from './vfs.ts';
 
 /** The log as recovery found it. */
@@ -10,8 +11,7 @@ export interface RecoveredLog {
   /** The position before the first entry: (0, 0), or the position of the last compaction or reset. */
   readonly baseIndex: number;
   readonly baseTerm: number;
-  /** Contiguous from `baseIndex + 1`. */
-  readonly entries: readonly Entry[];
+  readonly lastIndex: number;
 }
 
 export interface WalBatch {
@@ -36,6 +36,8 @@ export interface WalEvents {
 
 /** The write-ahead log as the replica uses it. */
 export interface Wal {
+  /** The entries whose writes have started. */
+  readonly entries: Pick<EntryIndex, 'read' | 'termAt' | 'bytesAfter' | 'indexBefore'>;
   /** The last index that is synced to the local disk. */
   readonly durableIndex: number;
   /** The state made durable by the last sync. It still includes entries that a queued write will replace. */

@@ -49,7 +49,7 @@ export function openWal(
   const segments = found.segments
     .filter(({ started }) => started)
     .map(({ header, path, end, lastIndex }) => ({ ...header, path, end, lastIndex }));
-  const { state, recovered } = found;
+  const { state, entries, recovered } = found;
   while (segments.length > 1 && (segments[0]?.lastIndex ?? 0) <= state.baseIndex) {
     // The previous process exited after recording a compaction but before removing the files.
     vfs.remove(segments.shift()?.path ?? '');
@@ -69,6 +69,7 @@ export function openWal(
     reserved,
     spares,
     state,
+    entries,
     durable,
   });
   return { wal, recovered };

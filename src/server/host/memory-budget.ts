@@ -8,8 +8,8 @@ import { limits } from '../../common/limits.ts';
 
 const MIB = 1024 * 1024;
 /**
- * With this much memory or more, everything has the size in `limits`. It exceeds their sum, because a leader keeps up to four
- * times `logBytesMax` for a slow follower, and holds several copies of each request.
+ * With this much memory or more, everything has the size in `limits`. It exceeds their sum, because a server whose store lags keeps
+ * up to four times `logBytesMax` in memory, and holds several copies of each request.
  */
 const FULL_BYTES = 3_072 * MIB;
 /** The least memory that sustains any load. Nothing shrinks any further below it. */

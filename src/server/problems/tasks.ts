@@ -45,6 +45,7 @@ const ADVICE: Readonly<Record<Task, Advice>> = {
     'keeps failing to send a snapshot',
     'check the disks of both servers, and the bandwidth and MTU of the network between them',
   ],
+  'log-read': ['cannot send its log to a follower or a backup', FIX_DIRECTORY],
   scrub: ['cannot check its files for damage', FIX_DIRECTORY],
   'verdict-file': ['cannot record that it distrusts its data', `do not restart it; ${FIX_DIRECTORY}`],
   'address-file': ["cannot save the servers' addresses", FIX_DIRECTORY],

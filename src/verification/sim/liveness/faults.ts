@@ -1,6 +1,6 @@
 import { cut, limitLinks, restartAll, restartLeader, slowDisks, throttle } from './injections.ts';
-import type { LastingFault } from './lasting-fault.ts';
-import { startOldCopy } from './stale-servers.ts';
+import type { LastingFault, Scene } from './lasting-fault.ts';
+import { catchUpOnSlowLink, startOldCopy } from './stale-servers.ts';
 
 type Service = Pick<LastingFault, 'recoveryMs' | 'latencyMs'>;
 
@@ -159,4 +159,11 @@ export const lastingFaults: readonly LastingFault[] = [
     excused: 'follower',
     ...NORMAL,
   },
+  ...[400, 80].map((kilobytes) => ({
+    name: `a server needs a snapshot over a link of twice the write rate, ${kilobytes} kB per second`,
+    replica: { logBytesMax: 262_144 },
+    inject: (scene: Scene) => catchUpOnSlowLink(scene, kilobytes * 1_000),
+    ...NORMAL,
+    latencyMs: 1_000,
+  })),
 ];

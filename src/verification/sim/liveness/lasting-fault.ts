@@ -1,4 +1,5 @@
 import type { EngineName } from '../../../replication/replica/members/identity.ts';
+import type { ReplicaOptions } from '../../../replication/replica/options.ts';
 import type { OpenParts, SimMachine } from '../machine.ts';
 import type { PrimaryBackupMachine } from '../primary-backup/machines.ts';
 import type { AnyStage, StageCluster } from '../scenarios/any-stage.ts';
@@ -26,6 +27,8 @@ export interface LastingFault {
   readonly name: string;
   /** Default: both. */
   readonly engines?: readonly EngineName[];
+  /** Overrides of the production limits. */
+  readonly replica?: Partial<ReplicaOptions>;
   readonly inject: (scene: Scene) => void;
   /** The server that is not expected to serve clients. */
   readonly excused?: 'leader' | 'follower' | 'third';

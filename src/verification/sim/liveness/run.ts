@@ -24,7 +24,7 @@ export function runLastingFault(
   const world = {
     servers: 3,
     mixesReleases: false,
-    replica: defaultReplicaOptions,
+    replica: { ...defaultReplicaOptions, ...fault.replica },
     kvLimits: {},
     // Starting a segment takes several syncs, so small segments would dominate the latency on slow disks.
     segmentBytes: 16_777_216,

@@ -1,5 +1,29 @@
 import { Stage } from '../scenarios/stage.ts';
+import { limitLinks } from './injections.ts';
 import type { Scene } from './lasting-fault.ts';
+import { Writer } from './writer.ts';
+
+/** Starts a server that needs a snapshot, behind a link of twice the write rate, and waits until it has caught up. */
+export function catchUpOnSlowLink(scene: Scene, bytesPerSecond: number): void {
+  const { stage, leader, third } = scene;
+  const valueBytes = 20_000;
+  const intervalMs = (2_000 * valueBytes) / bytesPerSecond;
+  const load = { name: 'load', servers: [leader], intervalMs, valueBytes, keys: 100 };
+  const fillMs = load.keys * load.intervalMs;
+  third.crash();
+  const writer = new Writer(stage, load);
+  stage.run(fillMs);
+  limitLinks(scene, stage.servers, [third], { bytesPerSecond });
+  const snapshots = new Set<number>();
+  stage.network.onDeparture = (_from, _to, message) => {
+    if (message.type === 'SnapshotChunk') snapshots.add(message.transfer);
+  };
+  third.start();
+  const isCurrent = (): boolean => third.open?.store.position.index === stage.cluster.commitIndex;
+  stage.until('the server has caught up', () => isCurrent() || snapshots.size > 1, 4 * fillMs);
+  stage.expect(snapshots.size === 1, 'the server catches up with one snapshot');
+  writer.stop();
+}
 
 /**
  * Starts the follower from an old copy of its disk, which lacks writes that the third server has missed too. Once the

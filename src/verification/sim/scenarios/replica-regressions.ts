@@ -12,10 +12,10 @@ const appliedOf = (server: SimServer): number => server.open?.store.position.ind
 function fallBehind(stage: Stage): SimServer {
   const work = stage.clients.append({ clients: 2, thinkMs: 10, padding: 200 });
   const away = stage.others(stage.leader())[0] as SimServer;
-  const appliedIndex = appliedOf(away);
+  const lastIndex = away.open?.replica.node.lastIndex ?? 0;
   away.crash();
   stage.until("the log is compacted past the follower's position", () => {
-    return (stage.cluster.leader()?.open?.replica.node.firstIndex ?? 0) > appliedIndex + 1;
+    return (stage.cluster.leader()?.open?.replica.node.firstIndex ?? 0) > lastIndex + 1;
   });
   work.stop();
   stage.until('the clients are idle', () => stage.clients.idle);

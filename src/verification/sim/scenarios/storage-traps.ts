@@ -23,10 +23,10 @@ function crashAtEveryStep(stage: Stage): void {
   const work = stage.clients.append({ clients: 2, thinkMs: 20, padding: 600 });
   for (let step = 1, crashed = true; crashed; step++) {
     const away = stage.others(stage.leader())[0] as SimServer;
-    const appliedIndex = away.open?.store.position.index ?? 0;
+    const lastIndex = away.open?.replica.node.lastIndex ?? 0;
     away.crash();
     stage.until("the log is compacted past the follower's position", () => {
-      return (stage.cluster.leader()?.open?.replica.node.firstIndex ?? 0) > appliedIndex + 1;
+      return (stage.cluster.leader()?.open?.replica.node.firstIndex ?? 0) > lastIndex + 1;
     });
     away.start();
     crashed = false;
@@ -45,6 +45,8 @@ function crashAtEveryStep(stage: Stage): void {
     away.disk.onBlockingChange = () => undefined;
     away.start();
     stage.until('the follower catches up', () => (away.open?.store.position.index ?? 0) >= target);
+    // The leader keeps a longer log until it has seen the follower catch up.
+    stage.run(200);
   }
   work.progress(5);
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Entry, HardState } from '#dist/replication/raft/types.js';
-import type { RecoveredLog } from '#dist/replication/wal/wal-types.js';
+import type { LoadedLog } from './wal-bench.ts';
 
 /** The state of the log after some prefix of its records. */
 interface State {
@@ -20,7 +20,7 @@ export class LogModel {
   /** The highest requested compaction index. The recovered base may be anywhere up to it. */
   compactedTo: number;
 
-  constructor(recovered: RecoveredLog) {
+  constructor(recovered: LoadedLog) {
     const { baseIndex, baseTerm, entries, hardState } = recovered;
     this.states = [{ baseIndex, baseTerm, entries, hardState }];
     this.compactedTo = baseIndex;
@@ -63,13 +63,13 @@ export class LogModel {
   }
 
   /** Asserts that the recovered log equals one of the states at or after `floor`. */
-  check(recovered: RecoveredLog, floor: number): void {
+  check(recovered: LoadedLog, floor: number): void {
     const found = this.states.findLastIndex((state) => this.#same(state, recovered));
     assert.ok(found >= floor, `recovered to state ${found}, but state ${floor} was durable`);
   }
 
   /** Compares two logs, ignoring a prefix that compaction may have removed. */
-  #same(state: State, recovered: RecoveredLog): boolean {
+  #same(state: State, recovered: LoadedLog): boolean {
     const { baseIndex, entries, hardState } = recovered;
     const cut = baseIndex - state.baseIndex;
     if (cut < 0 || cut > state.entries.length || (cut > 0 && baseIndex > this.compactedTo)) return false;

@@ -35,8 +35,24 @@ export const batch = (list: readonly Entry[], state: HardState | null = null, mu
   mustSync,
 });
 
+export interface LoadedLog extends RecoveredLog {
+  readonly entries: readonly Entry[];
+}
+
+/** Reads all entries of a recovered log. */
+export const withEntries = ({
+  recovered,
+  entries,
+}: {
+  recovered: RecoveredLog;
+  entries: Wal['entries'];
+}): LoadedLog => ({
+  ...recovered,
+  entries: [...entries.read(recovered.baseIndex + 1, recovered.lastIndex + 1)],
+});
+
 /** Summarizes a recovered log for comparison, with each entry as `index/term`. */
-export function summary({ baseIndex, baseTerm, entries, hardState }: RecoveredLog): {
+export function summary({ baseIndex, baseTerm, entries, hardState }: LoadedLog): {
   base: string;
   entries: string[];
   hardState: HardState;
@@ -77,7 +93,7 @@ export function imageVfs(image: ReadonlyMap<string, Uint8Array>): Vfs {
 export interface Incarnation {
   readonly vfs: Vfs;
   readonly wal: Wal;
-  readonly recovered: RecoveredLog;
+  readonly recovered: LoadedLog;
   /** Ends the incarnation, so that none of its timers fire. */
   readonly end: () => void;
   /** The errors reported through `onFatal`. */
@@ -153,19 +169,19 @@ export class WalBench {
   }
 
   /** Kills the process and starts the next one. */
-  killed(): RecoveredLog {
+  killed(): LoadedLog {
     this.incarnation.end();
     this.disk.crashProcess();
     return this.restart();
   }
 
-  powerLost(choices?: CrashChoices): RecoveredLog {
+  powerLost(choices?: CrashChoices): LoadedLog {
     this.incarnation.end();
     this.disk.losePower(choices);
     return this.restart();
   }
 
-  restart(): RecoveredLog {
+  restart(): LoadedLog {
     this.incarnation = this.start();
     return this.incarnation.recovered;
   }
@@ -201,6 +217,6 @@ export class WalBench {
         onSpace: (error: NodeJS.ErrnoException | null) => space.push(error?.code ?? null),
       },
     );
-    return { vfs, wal, recovered, end, fatal, space };
+    return { vfs, wal, recovered: withEntries({ recovered, entries: wal.entries }), end, fatal, space };
   }
 }
