@@ -29,7 +29,8 @@ interface PeerLoop<Result> {
   readonly stalls: Stalls;
   readonly traces: Traces;
   readonly damage: Damage;
-  readonly isStopped: () => boolean;
+  /** Whether the replica is stopped or excluded. */
+  readonly isHalted: () => boolean;
   /** Schedules a turn, without waking the ticks of an idle server. */
   readonly schedule: () => void;
   /** Continues in quarantine after an exception about damage, and rethrows any other. */
@@ -71,7 +72,7 @@ export class PeerHandler<Result> implements TransportHandler {
 
   onConnected(peer: MemberId): void {
     const loop = this.#loop;
-    if (loop.damage.isExcluded) return;
+    if (loop.isHalted()) return;
     loop.ticks.wake();
     loop.timeBroadcaster.onConnected(peer);
     loop.requests.clockKeeper.onConnected();
@@ -96,7 +97,7 @@ export class PeerHandler<Result> implements TransportHandler {
 
   onMessage(from: MemberId, message: PeerMessage): void {
     const { damage } = this.#loop;
-    if (this.#loop.isStopped() || damage.isExcluded) return;
+    if (this.#loop.isHalted()) return;
     if (damage.isQuarantined && NEEDS_STATE.has(message.type)) return;
     try {
       this.#receive(from, message);

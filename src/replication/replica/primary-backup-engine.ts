@@ -228,6 +228,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
 class Pinger {
   readonly #parts: PrimaryBackupParts;
   readonly #loop: Loop;
+  /** Null unless the engine is running. */
   #timer: Timer | null = null;
   /** The member id with which each monitor last connected. It changes when a monitor is rebuilt. */
   readonly #viewServers: Map<number, MemberId>;
@@ -266,6 +267,7 @@ class Pinger {
 
   stop(): void {
     this.#timer?.cancel();
+    this.#timer = null;
   }
 
   onNotice({ waiting, question }: ViewNotice): void {
@@ -298,9 +300,9 @@ class Pinger {
   }
 
   ping(send = (to: MemberId, ping: Ping): void => void this.#parts.transport.send(to, ping)): void {
+    if (this.#timer === null) return;
     // A server with a hung disk stops pinging, so that it counts as dead and is replaced.
     if (this.#loop.fitness.vitals.isDiskHung) return;
-    if (this.#loop.damage.isExcluded) return;
     const ping: Ping = { type: 'Ping', ...this.#state, leaving: this.#leaves, answer: this.#answer };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) send(viewServer, ping);

@@ -42,7 +42,7 @@ export interface Loop {
   readonly requests: Pick<Requests<unknown>, 'readBarrier' | 'readIndex'>;
   readonly logTime: LogTime;
   readonly release: ClusterRelease;
-  readonly damage: Readonly<Pick<Damage, 'error' | 'isQuarantined' | 'isExcluded'>>;
+  readonly damage: Readonly<Pick<Damage, 'error' | 'isQuarantined'>>;
   readonly fitness: Fitness;
   /**
    * Schedules a turn after the core was given input. The loop already does this after each of its own calls

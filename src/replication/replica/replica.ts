@@ -83,7 +83,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #traces: Traces;
   #leadership = { term: 0, leaderId: NO_MEMBER };
   #turnIsDue = false;
-  readonly #ticks: Ticks;
+  #ticks: Ticks;
+  /** True once the replica is stopped or excluded. The core then gets no ticks or messages, and its output is not used. */
+  #isHalted = false;
   #stopped = false;
   /** Whether the quarantine has ended the requests and snapshots that were in flight. */
   #hasWithdrawn = false;
@@ -109,7 +111,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     };
     this.#parts = parts;
     this.formerClusterIds = formerClusterIds(store);
-    const damage = new Damage(parts, () => this.#schedule());
+    const damage = new Damage(parts, { schedule: () => this.#schedule(), exclude: () => this.#exclude() });
     this.damage = damage;
     this.hashes = new StateHashes(parts.machine);
     // A quarantined server learns of no changes, so its clients' streams must end as they do without a leader.
@@ -121,7 +123,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.leaderContact = new LeaderContact(contact, options);
     this.#ticks = new Ticks(clock, options.tickMs, {
       pass: (ticks) => {
-        if (!damage.isExcluded) this.engine.pass(ticks);
+        this.engine.pass(ticks);
         this.leaderContact.pass(ticks);
       },
       poll: () => this.#poll(),
@@ -215,7 +217,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       traces: this.#traces,
       stalls: this.stalls,
       damage: this.damage,
-      isStopped: () => this.#stopped,
+      isHalted: () => this.#isHalted,
       schedule: () => this.#schedule(),
       contain: (error) => this.#contain(error),
       onProgress: () => this.onProgress(),
@@ -226,8 +228,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.damage.start();
     this.#withdraw();
     this.#parts.transport.start(this.peers);
+    if (this.#isHalted) return;
     this.#ticks.start();
-    if (!this.damage.isExcluded) this.engine.start();
+    this.engine.start();
     this.#schedule();
   }
 
@@ -261,7 +264,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   leaderServer(): number | null {
-    return this.#node.hearsLeader && !this.damage.isExcluded ? serverOf(this.#node.leaderId) : null;
+    return this.#node.hearsLeader && !this.#isHalted ? serverOf(this.#node.leaderId) : null;
   }
 
   get isLeader(): boolean {
@@ -329,9 +332,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   status(): ReplicaStatus {
     const { identity, machine, store, space } = this.#parts;
     const node = this.#node;
+    const engine = this.engine.status();
     return {
-      ...this.engine.status(),
-      ...(this.damage.isExcluded && { waiting: this.damage.waiting }),
+      ...engine,
+      waiting: this.damage.waiting || engine.waiting,
       serverId: serverOf(identity.member),
       member: identity.member,
       // A server that starts in quarantine may never apply the bootstrap record.
@@ -380,26 +384,49 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (this.#stopped) return;
     this.#stopped = true;
     this.#parts.verdicts.retry();
-    this.#ticks.stop();
-    this.engine.stop?.();
+    this.#halt();
     this.#snapshots.stop();
     this.#requests.stop();
     this.#holds.stop(stoppedError());
   }
 
+  #halt(): void {
+    this.#isHalted = true;
+    this.#ticks.stop();
+    this.engine.stop?.();
+  }
+
+  /** Ends all replication. Time still passes for the status, for the streams of clients, and for an unsaved verdict. */
+  #exclude(): void {
+    if (this.#isHalted) return;
+    const { clock, options, verdicts } = this.#parts;
+    this.#halt();
+    this.#node.forgetLeader();
+    this.#withdraw();
+    this.#watchLeadership();
+    this.#ticks = new Ticks(clock, options.tickMs, {
+      pass: (ticks) => this.leaderContact.pass(ticks),
+      poll: () => {
+        this.#measure();
+        verdicts.retry();
+        return 1;
+      },
+    });
+    this.#ticks.start();
+  }
+
   // One turn of the loop.
 
   #schedule(): void {
-    if (this.#turnIsDue || this.#stopped) return;
+    if (this.#turnIsDue || this.#isHalted) return;
     this.#turnIsDue = true;
     this.#parts.clock.defer(this.#turn);
   }
 
   readonly #turn = (): void => {
     this.#turnIsDue = false;
-    if (this.#stopped) return;
+    if (this.#isHalted || !this.damage.checkLog()) return;
     try {
-      this.damage.checkLog();
       if (this.damage.isQuarantined) this.#quarantinedTurn();
       else this.#servingTurn();
     } catch (error) {
@@ -433,7 +460,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    */
   #quarantinedTurn(): void {
     this.#withdraw();
-    if (this.damage.isExcluded) return this.#watchLeadership();
     this.engine.beginTurn();
     while (this.#node.hasReady()) this.#process(this.#node.ready());
     this.#watchLeadership();
@@ -481,8 +507,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    * happens in between.
    */
   #poll(): number {
-    this.fitness.tick(this.#parts.clock.monotonicMs(), this.#ticks.granted);
-    this.health.tick(this.#parts.clock.monotonicMs());
+    this.#measure();
     if (!this.damage.isQuarantined) {
       try {
         return this.#servingPoll();
@@ -491,9 +516,15 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       }
     }
     this.#parts.verdicts.retry();
-    if (!this.damage.isExcluded) this.engine.poll?.(this.#parts.clock.monotonicMs());
+    this.engine.poll?.(this.#parts.clock.monotonicMs());
     this.#schedule();
     return 1;
+  }
+
+  #measure(): void {
+    const nowMs = this.#parts.clock.monotonicMs();
+    this.fitness.tick(nowMs, this.#ticks.granted);
+    this.health.tick(nowMs);
   }
 
   #servingPoll(): number {
@@ -555,7 +586,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     if (needs !== null) this.#release.need(needs);
     this.engine.appended?.(entries);
     this.#writer.write(ready, messages.length > 0, () => {
-      if (this.#stopped || this.damage.isExcluded) return;
+      if (this.#isHalted) return;
       this.#node.persisted(seq);
       const nowMs = clock.monotonicMs();
       const syncMs = nowMs - sinceMs;

@@ -194,9 +194,9 @@ export class Integrity {
 
   /** Starts a scrub at full speed, or reports on the latest one. With `restart`, a finished one is repeated. */
   verify(restart: boolean): Verification {
-    const { error, isExcluded } = this.#parts.replica.damage;
+    const { replica, verdicts } = this.#parts;
     // The files of an excluded server can be intact, and it may be the best survivor.
-    const damage = isExcluded ? this.#parts.verdicts.get('damaged')?.reason : error?.message;
+    const damage = verdicts.exclusion ? verdicts.get('damaged')?.reason : replica.damage.error?.message;
     if (damage !== undefined) return { state: 'failed', damage };
     if (this.#verification === null || (restart && this.#verification !== 'running')) {
       this.#verification = 'running';

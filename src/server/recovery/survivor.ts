@@ -41,7 +41,7 @@ export function describeSurvivor(
   const awaitsMonitors = conf.voters.length === 0 && identity.recovery?.term === term;
   return {
     ...{ member, clusterId, lastIndex, lastTerm, commitIndex, conf },
-    ...(verdicts.all.some(({ kind }) => kind !== 'damaged') && { isExcluded: true }),
+    ...(verdicts.exclusion && { isExcluded: true }),
     lastEntryAt: epochMs === null ? null : Math.round(epochMs + lastStampMs),
     firstView: awaitsMonitors ? { clusterId, release, number: term, server: member, folder } : null,
   };

@@ -1,3 +1,4 @@
+import { excludes } from '../../replication/replica/integrity/verdicts.ts';
 import type { ServerStatus, StatusRow } from './status.ts';
 
 type Up = Extract<StatusRow, { readonly up: true }>;
@@ -30,7 +31,7 @@ export function isEmptied(server: StatusRow, servers: readonly StatusRow[]): boo
 
 /** Whether a server takes no part in replication, because it distrusts its log. */
 export const isExcluded = ({ integrity }: Pick<ServerStatus, 'integrity'>): boolean =>
-  integrity?.verdict === 'stale' || integrity?.verdict === 'diverged';
+  excludes(integrity?.verdict);
 
 /** The voters that are up and have their data. */
 export function votersNow(servers: readonly StatusRow[]): readonly number[] {

@@ -3,6 +3,7 @@ import type { Alarm } from '../../api/access-change.ts';
 import type { ConnectionUsage } from '../listeners/tls-usage.ts';
 import type { ServerEntry } from '../../replication/replica/envelope.ts';
 import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
+import type { VerdictKind } from '../../replication/replica/integrity/verdicts.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { FailedLogin } from '../service/access/failed-logins.ts';
 import type { Principal } from '../service/access/principal.ts';
@@ -37,8 +38,8 @@ export interface IntegrityStatus {
   readonly damage: string;
   /** Whether the server refuses requests because of the damage. */
   readonly isQuarantined: boolean;
-  /** The reason for the quarantine. A `stale` or `diverged` server does not vote either. */
-  readonly verdict?: 'damaged' | 'stale' | 'diverged';
+  /** The reason for the quarantine. Only a `damaged` server still votes. */
+  readonly verdict?: VerdictKind;
   /** Why the server cannot repair itself yet, or empty. */
   readonly repairObstacle: string;
   readonly lastRepair: { readonly at: number; readonly damage: string } | null;

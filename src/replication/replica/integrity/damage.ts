@@ -3,13 +3,20 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { Store } from '../../store/store.ts';
-import type { Verdict, Verdicts } from './verdicts.ts';
+import { excludes, type Verdict, type Verdicts } from './verdicts.ts';
 
 interface DamageParts {
   readonly store: Pick<Store, 'fail' | 'onFatal'>;
-  readonly node: Pick<CoreNode, 'logFault' | 'forgetLeader'>;
+  readonly node: Pick<CoreNode, 'logFault'>;
   readonly verdicts: Verdicts;
   readonly logger: Logger;
+}
+
+interface DamageLoop {
+  /** Schedules a turn of the replica loop. */
+  readonly schedule: () => void;
+  /** Halts the replica loop for good. */
+  readonly exclude: () => void;
 }
 
 /**
@@ -22,7 +29,6 @@ export class Damage {
   /** The most serious damage so far, or null. */
   error: KvraftError | null = null;
   isQuarantined = false;
-  isExcluded = false;
   /** Whether fatal damage leaves a verdict too. The owner must then check for it before the next start. */
   recordsFatal = false;
   /** Whether a quarantine can end in a repair. Otherwise, damage to the state is fatal. */
@@ -30,13 +36,12 @@ export class Damage {
   /** Called when `error` has changed, possibly in the middle of a read. */
   onChange: () => void = () => undefined;
   readonly #parts: DamageParts;
-  readonly #schedule: () => void;
+  readonly #loop: DamageLoop;
   #isStateDamaged = false;
 
-  /** `schedule` schedules a turn of the replica loop. */
-  constructor(parts: DamageParts, schedule: () => void) {
+  constructor(parts: DamageParts, loop: DamageLoop) {
     this.#parts = parts;
-    this.#schedule = schedule;
+    this.#loop = loop;
     const { onFatal } = parts.store;
     parts.store.onFatal = (error) => {
       if (!this.contain(error)) onFatal(error);
@@ -52,23 +57,24 @@ export class Damage {
 
   /** What an excluded replica is waiting for, or an empty string. */
   get waiting(): string {
-    const [verdict] = this.#parts.verdicts.all;
-    if (verdict === undefined || verdict.kind === 'damaged') return '';
+    const verdict = this.#parts.verdicts.exclusion;
+    if (verdict === undefined) return '';
     return `to be rebuilt ${verdict.kind === 'stale' ? 'from the others' : 'or recovered'}: ${verdict.reason}`;
   }
 
   /** Enforces the verdicts of earlier runs. */
   start(): void {
     for (const verdict of this.#parts.verdicts.all) {
-      if (verdict.kind === 'damaged') this.#quarantine(new KvraftError('STORE_DAMAGED', verdict.reason));
-      else this.#exclude(verdict);
+      if (excludes(verdict.kind)) this.#exclude(verdict);
+      else this.#quarantine(new KvraftError('STORE_DAMAGED', verdict.reason));
     }
   }
 
-  /** Excludes the replica if its core has found a fault in the log. Call this before the core's output is used. */
-  checkLog(): void {
+  /** Excludes the replica and returns false if its core has found a fault in the log. Call this before the core's output is used. */
+  checkLog(): boolean {
     const { logFault } = this.#parts.node;
     if (logFault !== null) this.#exclude(logFault);
+    return logFault === null;
   }
 
   /** Records damage that cannot cause a wrong result, so that the replica continues to serve. */
@@ -104,11 +110,9 @@ export class Damage {
   }
 
   #exclude(verdict: Verdict): void {
-    if (this.isExcluded) return;
-    this.isExcluded = true;
     this.isQuarantined = true;
     this.#parts.verdicts.record(verdict);
-    this.#parts.node.forgetLeader();
+    this.#loop.exclude();
     this.#record(new KvraftError('LOG_DAMAGED', verdict.reason), `this server is waiting ${this.waiting}`);
   }
 
@@ -116,7 +120,7 @@ export class Damage {
     this.error = error;
     const { isQuarantined } = this;
     this.#parts.logger.error({ isQuarantined }, message);
-    this.#schedule();
+    this.#loop.schedule();
     this.onChange();
   }
 }

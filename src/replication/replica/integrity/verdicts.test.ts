@@ -97,7 +97,7 @@ test('a verdict that the disk refuses holds at once, is saved later, and applies
     throw Object.assign(new Error('no inode is left'), { code: 'ENOSPC' });
   });
   replica.peers.onMessage(1, BEYOND_LOG);
-  assert.ok(replica.damage.isExcluded);
+  assert.ok(replica.isRefusing);
   mock.restore();
   run();
   assert.deepEqual(kindsOf({ verdicts: new Verdicts(setup, identity.incarnation) }), ['stale']);

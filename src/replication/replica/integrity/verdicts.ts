@@ -21,6 +21,9 @@ export const VERDICT_PREFIX = 'distrusted-';
 const KINDS = ['diverged', 'stale', 'damaged'] as const;
 export type VerdictKind = (typeof KINDS)[number];
 
+/** Whether a verdict keeps its server from taking any part in replication. */
+export const excludes = (kind: VerdictKind | undefined): boolean => kind !== undefined && kind !== 'damaged';
+
 export interface Verdict {
   readonly kind: VerdictKind;
   readonly reason: string;
@@ -58,6 +61,11 @@ export class Verdicts {
   /** The most restrictive verdict comes first. */
   get all(): Verdict[] {
     return KINDS.flatMap((kind) => this.#known.get(kind) ?? []);
+  }
+
+  /** The most restrictive verdict, if it excludes the server. */
+  get exclusion(): Verdict | undefined {
+    return this.all.find(({ kind }) => excludes(kind));
   }
 
   get(kind: VerdictKind): Verdict | undefined {
