@@ -6,6 +6,7 @@ import { Primacy, type Sync } from './primary.ts';
 import { ServerState, type ServerConfig } from './server-state.ts';
 import {
   isSuccessor,
+  sameIncarnation,
   type Commit,
   type Ping,
   type ViewRole,
@@ -102,14 +103,22 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     if (this.#server.leads) this.#primacy?.tick();
   }
 
-  /** Adopts a view from the view service. Views that are not newer than the known one are ignored. */
-  onView(view: View): void {
+  /**
+   * Adopts a view from the view service. Views that are not newer than the known one are ignored. `wasProbed` is false until
+   * this process has answered a liveness probe, without which it cannot have been made the primary.
+   */
+  onView(view: View, wasProbed = true): void {
     const server = this.#server;
     if (view.number < server.term || view.number <= server.view.number) return;
     const own = server.config.incarnation;
-    if ([view.primary, view.backup].some((named) => named !== null && isSuccessor(named, own))) {
+    const repeatsStart = !wasProbed && sameIncarnation(view.primary, own);
+    if (
+      repeatsStart ||
+      [view.primary, view.backup].some((named) => named !== null && isSuccessor(named, own))
+    ) {
       const reason = `view ${view.number} names a later start of this server, so its data directory is an older copy`;
       server.logFault ??= { kind: 'stale', reason };
+      return;
     }
     const former = server.viewRole === 'primary' ? this.#primacy : null;
     server.view = view;

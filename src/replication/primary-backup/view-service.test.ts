@@ -51,7 +51,7 @@ class Scene {
       leaving: false,
       answer: this.service.question?.number ?? 0,
       durableView: view.number,
-      lastView: 0,
+      lastView: view.number,
       lastIndex: 0,
       ...this.says.get(server),
       ...more,
@@ -246,7 +246,7 @@ test('a restarted server that has lost data does not resume', () => {
   scene.stop(1);
   scene.stop(2);
   scene.intervals(DEAD_PINGS + 1);
-  scene.says.set(1, { durableView: 1 });
+  scene.says.set(1, { lastView: 1 });
   scene.start(1);
   scene.intervals(3);
   assert.equal(scene.view.number, 2);

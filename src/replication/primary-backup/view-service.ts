@@ -80,8 +80,9 @@ export class ViewService {
   ping(state: ViewState, server: MemberId, ping: Ping): ViewCommand | null {
     const incarnation: Incarnation = { server, folder: ping.folder, boot: ping.boot };
     const known = this.#heard.get(server);
-    // Ignore a delayed ping from an earlier incarnation.
-    if (known !== undefined && isSuccessor(known.incarnation, incarnation)) return null;
+    // Ignore a delayed ping from an earlier incarnation. One that outlasts its successor comes from an old copy, which can catch up.
+    if (known !== undefined && isSuccessor(known.incarnation, incarnation) && this.#isLive(known.incarnation))
+      return null;
     const { view } = state;
     const isPrimary = sameIncarnation(incarnation, view.primary) && ping.acknowledged === view.number;
     const shunnedUntil = known?.shunnedUntil ?? 0;
@@ -148,7 +149,7 @@ export class ViewService {
     if (primary === null) return this.#first();
     const stays = this.#isLive(primary) && !this.#leaves(primary);
     const canFollow = backup !== null && state.inSync && this.#isLive(backup) && !this.#leaves(backup);
-    if (!stays && canFollow) return backup;
+    if (!stays && canFollow && !this.#lacksView(backup, state)) return backup;
     // A primary that wants to leave stays until another server can take over.
     if (this.#isLive(primary)) return isAcknowledged(state) ? primary : null;
     return this.#restarted(primary, state) ?? (state.inSync ? this.#restarted(backup, state) : null);
@@ -198,7 +199,7 @@ export class ViewService {
   }
 
   /** Returns the successor of an incarnation, if it is alive and still has its predecessor's data. */
-  #restarted(incarnation: Incarnation | null, { acknowledged }: ViewState): Incarnation | null {
+  #restarted(incarnation: Incarnation | null, state: ViewState): Incarnation | null {
     if (incarnation === null) return null;
     const heard = this.#heard.get(incarnation.server);
     if (
@@ -207,7 +208,15 @@ export class ViewService {
       !this.#isLive(heard.incarnation)
     )
       return null;
-    return heard.ping.durableView >= acknowledged ? heard.incarnation : null;
+    return this.#lacksView(incarnation, state) ? null : heard.incarnation;
+  }
+
+  /**
+   * Whether a server lacks the entry that began the last acknowledged view, as an old copy does. Its view number proves
+   * nothing, because a server adopts that from any notice.
+   */
+  #lacksView({ server }: Incarnation, { acknowledged }: ViewState): boolean {
+    return (this.#heard.get(server)?.ping.lastView ?? acknowledged) < acknowledged;
   }
 
   /**

@@ -187,9 +187,10 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     const { identity, logger } = this.#parts;
     if (notice.clusterId !== '' && identity.clusterId === '') this.#joinCluster(notice.clusterId);
     if (notice.clusterId !== identity.clusterId) return this.#passOver(notice);
+    const { wasProbed } = this.#pinger;
     this.#pinger.onNotice(notice);
     const before = this.node.view.number;
-    this.node.onView(notice.view);
+    this.node.onView(notice.view, wasProbed);
     if (this.node.view.number === before) return;
     this.#pinger.isBackupCutOff = false;
     logger.info({ place: this.node.viewRole }, describeView(this.node.view));
@@ -247,6 +248,10 @@ class Pinger {
     this.#parts = parts;
     this.#loop = loop;
     this.#viewServers = new Map(parts.viewServers.map((viewServer) => [serverOf(viewServer), viewServer]));
+  }
+
+  get wasProbed(): boolean {
+    return this.#answer !== 0;
   }
 
   isViewServer(member: MemberId): boolean {
