@@ -89,6 +89,7 @@ const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
   'connection-refused',
   'server-down',
   'monitor-down',
+  'monitor-excluded',
   'single-copy',
   'server-closed',
   'server-waiting',

@@ -58,6 +58,7 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
       if (answer.kind === 'call-again') return end(CALL_AGAIN);
       if (answer.kind === 'refused') return refuse('UNREACHABLE', `handshake rejected: ${answer.reason}`);
       if (answer.kind === 'unfit') return refuse('PROTOCOL', answer.reason);
+      if (answer.kind !== 'welcome') return refuse('PROTOCOL', 'unexpected handshake response');
       asked = true;
       socket.frameBytesMax = netLimits.adminResponseBytesMax;
       socket.send(request);

@@ -1,10 +1,11 @@
 import { serverOf } from '../raft/types.ts';
 import { channels, type Channel, type PeerIdentity, type TransportHandler } from './transport.ts';
 import { PeerFields } from './peer-fields.ts';
-import { RELEASE_1 } from '../../common/releases.ts';
+import { RELEASE_1, supports } from '../../common/releases.ts';
 import { packFrame } from '../../common/frame.ts';
 import { unpack } from '../../common/msgpack.ts';
 import { KEY_NAME_CHARS, NONCE_BYTES, NO_OFFER, type SecretOffer } from './cluster-secret.ts';
+import type { PeerProcess, Rejection } from './clone-check.ts';
 import { netLimits } from './net-limits.ts';
 import { protocolError } from '../../common/errors.ts';
 import { isEndpoints, type OwnAddress } from './server-address.ts';
@@ -67,6 +68,14 @@ export type HelloResponse =
    * and serves as the proof.
    */
   | { readonly kind: 'challenge'; readonly key: string; readonly version: SpokenVersion }
+  /** Names the callee's process, and asks the caller for the same. */
+  | {
+      readonly kind: 'process';
+      readonly process: PeerProcess;
+      readonly isClone: boolean;
+      readonly version: SpokenVersion;
+    }
+  | { readonly kind: 'cloned'; readonly reason: string; readonly version: SpokenVersion }
   | { readonly kind: 'welcome'; readonly identity: PeerIdentity; readonly version: SpokenVersion }
   /** `version` is the newest version that the callee supports. */
   | { readonly kind: 'refused'; readonly reason: string; readonly version: number }
@@ -145,14 +154,26 @@ export function encodeChallenge(key: string, nonce: Buffer): Buffer {
   return packFrame([MAGIC, PROTOCOL_VERSION, 'challenge', key, nonce]);
 }
 
+/** Whether two builds name their processes. Different drafts do not, so that they get as far as refusing each other. */
+export const exchangeProcesses = (a: PeerIdentity, b: PeerIdentity): boolean =>
+  supports(Math.min(a.release, b.release), 'processIds') && (a.release !== b.release || a.draft === b.draft);
+
+export function encodeProcess({ id, pid }: PeerProcess, { isClone = false }: PeerIdentity): Buffer {
+  return packFrame([MAGIC, PROTOCOL_VERSION, 'process', id, pid, isClone]);
+}
+
 /** `version` is the version of the hello being answered. */
 export function encodeWelcome(identity: PeerIdentity, version: SpokenVersion = PROTOCOL_VERSION): Buffer {
   return packFrame([MAGIC, version, 'welcome', ...identityFields(identity, version)]);
 }
 
 /** `version` is the version of the hello being answered, or the newest one if that version is unsupported. */
-export function encodeRefusal(reason: string, version: SpokenVersion = PROTOCOL_VERSION): Buffer {
-  return packFrame([MAGIC, version, 'refused', reason.slice(0, netLimits.reasonCharsMax)]);
+export function encodeRefusal(
+  reason: string,
+  version: SpokenVersion = PROTOCOL_VERSION,
+  kind: Rejection['kind'] = 'refused',
+): Buffer {
+  return packFrame([MAGIC, version, kind, reason.slice(0, netLimits.reasonCharsMax)]);
 }
 
 /** Throws `PROTOCOL` if the payload is not a kvraft hello. */
@@ -182,6 +203,10 @@ export function decodeAnswer(payload: Buffer): HelloResponse {
     answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };
   } else if (!isSpoken(version)) return { kind: 'other-version', version };
   else if (kind === 'welcome') answer = { kind, identity: parseIdentity(fields, version), version };
+  else if (kind === 'process')
+    answer = { kind, process: { id: fields.hex(16), pid: fields.uint() }, isClone: fields.bool(), version };
+  else if (kind === 'cloned')
+    answer = { kind, reason: printable(fields.text(netLimits.reasonCharsMax)), version };
   else if (kind === 'challenge') {
     answer = { kind, key: fields.hex(KEY_NAME_CHARS), version };
     fields.bytesOf(NONCE_BYTES);
@@ -216,6 +241,7 @@ export function refusalOfHello(
       'check the addresses in both configurations'
     );
   }
+  if (judge.identity().isClone) return `the process at the address of server ${own} is a clone: see its log`;
   if (caller !== own && !knows(caller)) {
     return `server ${own} does not know server ${caller}: add it with kvraft member add, or in the configuration`;
   }

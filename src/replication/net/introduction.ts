@@ -13,9 +13,9 @@ import {
 } from './handshake.ts';
 import type { FramedSocket } from './tcp-framed-socket.ts';
 
-/** The result of a handshake. */
+/** The result of a handshake. Only a peer gets `process`, which it must answer, or `cloned`. */
 export type Outcome =
-  | Extract<HelloResponse, { readonly kind: 'welcome' | 'refused' }>
+  | Extract<HelloResponse, { readonly kind: 'welcome' | 'refused' | 'process' | 'cloned' }>
   /** The peer does not support this protocol version. Redial with the first version. */
   | { readonly kind: 'call-again' }
   /** This side rejects the peer. */
@@ -48,13 +48,15 @@ export class Introduction {
     socket.send(hello);
   }
 
-  /** Handles a frame from the callee. Returns null until the handshake is complete. Throws `PROTOCOL`. */
+  /** Handles a frame from the callee. Returns null if the caller has nothing to do yet. Throws `PROTOCOL`. */
   onFrame(payload: Buffer): Outcome | null {
     const answer = decodeAnswer(payload);
     switch (answer.kind) {
       case 'challenge':
         this.#prove(answer.key, payload);
         return null;
+      case 'process':
+      case 'cloned':
       case 'welcome':
         return this.#isRequired && !this.#socket.isSealed ? { kind: 'unfit', reason: unproven } : answer;
       case 'refused':

@@ -43,6 +43,9 @@ export const netLimits = {
   reconnectMsMax: 2_000,
   /** A connection that stayed up this long resets the backoff, so the next attempt is immediate. */
   stableMsMin: 1_000,
+  /** How long after its last attempt to connect a clone is still reported, and how many clones are. */
+  cloneShownMs: 5_000,
+  clonesShownMax: 16,
 } as const;
 
 assert(netLimits.controlFrameBytesMax <= netLimits.controlQueueBytesMax, 'a queue holds a control frame');

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
+import { CloneCheck } from './clone-check.ts';
 import { encodeHello } from './handshake.ts';
 import { Acceptor } from './tcp-acceptor.ts';
 import { contextOf, identityOf, ManualClock } from '#test/support/replication/net/transport.js';
@@ -17,6 +18,7 @@ function greet(error: Error): unknown[] {
         throw error;
       },
     ),
+    cloneCheck: new CloneCheck(new ManualClock(), () => null),
     onAdmin: null,
     onException: (exception) => caught.push(exception),
     secret: null,

@@ -2,13 +2,17 @@ import type { Socket } from 'node:net';
 import { KvraftError, decoded, protocolError } from '../../common/errors.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../raft/types.ts';
 import { startsTls } from '../../common/tls/tls-mode.ts';
-import { frameBytesMax, type Channel } from './transport.ts';
+import { frameBytesMax, isOtherCluster, type Channel } from './transport.ts';
+import type { Claimant, CloneCheck, Rejection } from './clone-check.ts';
 import { newNonce, sealsOf, type ClusterSecret } from './cluster-secret.ts';
 import {
+  decodeAnswer,
   decodeHello,
   encodeChallenge,
+  encodeProcess,
   encodeRefusal,
   encodeWelcome,
+  exchangeProcesses,
   otherVersionReason,
   PROTOCOL_VERSION,
   refusalOfHello,
@@ -27,6 +31,7 @@ import { StandbyConversation } from './tcp-standby.ts';
 
 export interface AcceptorOptions {
   readonly context: TcpContext;
+  readonly cloneCheck: CloneCheck;
   readonly onAdmin: OnAdmin | null;
   readonly onException: OnException;
   readonly secret: ClusterSecret | null;
@@ -46,6 +51,8 @@ interface IncomingConnection {
   name: string | null;
   /** The peer's member id, or `NO_MEMBER` if this is not an admitted peer. */
   member: MemberId;
+  /** Null unless the peer has named its process. */
+  processId: string | null;
   /** The protocol version to respond in. */
   version: SpokenVersion;
   ticks: number;
@@ -113,6 +120,7 @@ export class Acceptor {
       onFrame: (payload) => this.#onHello(incoming, payload),
       name: null,
       member: NO_MEMBER,
+      processId: null,
       version: PROTOCOL_VERSION,
       ticks: 0,
     };
@@ -159,6 +167,12 @@ export class Acceptor {
       if (serverOf(member) === serverId) socket.destroy(null);
   }
 
+  /** Closes the connections of a member's other processes, which were admitted while this one could not be reached. */
+  dismissRivalsOf({ identity, process }: Claimant): void {
+    for (const { socket, member, processId } of this.#peers.values())
+      if (member === identity.member && processId !== process.id) socket.destroy(null);
+  }
+
   close(): void {
     const connections = [...this.#pending, ...this.#admins.keys(), ...this.#peers.values()];
     for (const incoming of connections) incoming.socket.destroy(null);
@@ -203,19 +217,51 @@ export class Acceptor {
     const fault = hello.offer.keys.length === 0 ? noSecret : otherSecret;
     if (hello.kind === 'admin')
       return isStranger ? this.#refuse(incoming, adminClient, 'admin', fault) : this.#admitAdmin(incoming);
-    const serverId = serverOf(hello.identity.member);
-    const refusal = isStranger ? fault : refusalOfHello(hello, context.handler, context.knows);
-    if (refusal === null) return this.#admitPeer(incoming, hello, serverId);
-    const subject = context.knows(serverId) ? `from server ${serverId}` : 'strangers';
-    this.#refuse(incoming, `server ${serverId}`, subject, refusal);
+    if (isStranger) return this.#judgePeer(incoming, hello, { kind: 'refused', reason: fault });
+    const own = context.handler.identity();
+    if (isOtherCluster(hello.identity.clusterId, own.clusterId) || !exchangeProcesses(hello.identity, own))
+      return this.#judgePeer(incoming, hello, null);
+    incoming.onFrame = (payload) => this.#onProcess(incoming, hello, payload);
+    incoming.socket.send(encodeProcess(context.process, own));
   }
 
-  #refuse(incoming: IncomingConnection, name: string, subject: string, reason: string): void {
+  /** Checks for a clone before the handler sees the peer, because the handler adopts the address that a peer announces. */
+  #onProcess(incoming: IncomingConnection, hello: PeerHello, payload: Buffer): void {
+    const { socket, guard, remote } = incoming;
+    const answer = decoded(() => decodeAnswer(payload));
+    if (answer instanceof KvraftError || answer.kind !== 'process')
+      return socket.destroy(protocolError('expected the process of the peer'));
+    const { process, isClone } = answer;
+    incoming.processId = process.id;
+    incoming.onFrame = () => socket.destroy(protocolError('unexpected frame during the handshake'));
+    const caller = { identity: { ...hello.identity, isClone }, process, address: remote };
+    this.#options.cloneCheck.check(caller, (rejection) => {
+      if (!socket.isDestroyed) guard.run(() => this.#judgePeer(incoming, hello, rejection));
+    });
+  }
+
+  /** `rejection` is the result of the earlier checks. */
+  #judgePeer(incoming: IncomingConnection, hello: PeerHello, rejection: Rejection | null): void {
+    const { handler, knows } = this.#options.context;
+    const serverId = serverOf(hello.identity.member);
+    const reason = rejection?.reason ?? refusalOfHello(hello, handler, knows);
+    if (reason === null) return this.#admitPeer(incoming, hello, serverId);
+    const subject = knows(serverId) ? `from server ${serverId}` : 'strangers';
+    this.#refuse(incoming, `server ${serverId}`, subject, reason, rejection?.kind);
+  }
+
+  #refuse(
+    incoming: IncomingConnection,
+    name: string,
+    subject: string,
+    reason: string,
+    kind?: Rejection['kind'],
+  ): void {
     const { logger, reasons } = this.#options.context;
     incoming.name = name;
     const level = reasons.shouldLog(subject, reason) ? 'warn' : 'debug';
     logger[level]({ remote: incoming.remote }, `refused ${name} from ${incoming.remote}: ${reason}`);
-    incoming.socket.end(encodeRefusal(reason, incoming.version));
+    incoming.socket.end(encodeRefusal(reason, incoming.version, kind));
   }
 
   #admitPeer(incoming: IncomingConnection, hello: PeerHello, serverId: number): void {

@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { ReasonLog } from '../../base/reason-log.ts';
+import type { PeerProcess } from './clone-check.ts';
 import type { Address } from './tcp-sockets.ts';
 import type { TransportHandler } from './transport.ts';
 
@@ -40,6 +41,7 @@ export interface TcpContext {
   readonly logger: FailureLog;
   readonly reasons: ReasonLog;
   readonly counters: TransportCounters;
+  readonly process: PeerProcess;
   readonly handler: TransportHandler;
   /** Starts connecting and returns the socket. `isUnbuffered` prepares it for `FramedSocket.sendUnbuffered`. */
   readonly dial: (address: Address, isUnbuffered: boolean) => Socket;

@@ -36,6 +36,9 @@ export class FrameSender {
   #idleTicks = 0;
   /** Ticks since the connection last made progress. */
   #silentTicks = 0;
+  /** The callbacks of `confirm` that wait for the outstanding heartbeat, and for the next one. */
+  #awaitingReply: ((isAlive: boolean) => void)[] = [];
+  readonly #awaitingNext: ((isAlive: boolean) => void)[] = [];
 
   constructor(socket: SenderSocket, channel: Channel, counters: TransportCounters) {
     this.#socket = socket;
@@ -77,13 +80,29 @@ export class FrameSender {
     if (this.#askedAtByte === null) {
       const isIdle = this.#writtenBytes + this.#queue.bytes - this.#arrivedBytes <= IDLE_BYTES_MAX;
       if (isIdle && ++this.#idleTicks < IDLE_TICKS) return;
-      this.push([EMPTY_FRAME]);
-      this.#askedAtByte = this.#writtenBytes + this.#queue.bytes;
-      this.#silentTicks = 0;
-      this.send();
+      this.#sendHeartbeat();
     } else if (++this.#silentTicks > netLimits.silentTicksMax) {
       this.#socket.destroy(protocolError('heartbeat timed out'));
     }
+  }
+
+  /** See `Incumbent.confirm`. The reply to an earlier heartbeat proves nothing, because its sender may have exited since. */
+  confirm(done: (isAlive: boolean) => void): void {
+    this.#awaitingNext.push(done);
+    if (this.#askedAtByte === null) this.#sendHeartbeat();
+  }
+
+  /** Call this once the connection has closed. */
+  onClose(): void {
+    for (const done of [...this.#awaitingReply.splice(0), ...this.#awaitingNext.splice(0)]) done(false);
+  }
+
+  #sendHeartbeat(): void {
+    this.#awaitingReply = this.#awaitingNext.splice(0);
+    this.push([EMPTY_FRAME]);
+    this.#askedAtByte = this.#writtenBytes + this.#queue.bytes;
+    this.#silentTicks = 0;
+    this.send();
   }
 
   /** Restarts the timeout of the outstanding heartbeat, because the peer is known to be alive. */
@@ -98,6 +117,9 @@ export class FrameSender {
     this.#arrivedBytes = this.#askedAtByte;
     this.#idleTicks = 0;
     this.#askedAtByte = null;
+    const confirmed = this.#awaitingReply.splice(0);
+    if (this.#awaitingNext.length > 0) this.#sendHeartbeat();
+    for (const done of confirmed) done(true);
   }
 
   #onTaken(bytes: number): void {

@@ -3,8 +3,15 @@ import { KvraftError, decoded } from '../../common/errors.ts';
 import { NO_MEMBER, type MemberId } from '../raft/types.ts';
 import { tlsFault } from '../../common/tls/tls-faults.ts';
 import { reconnectDelayMs } from './backoff.ts';
+import type { Incumbent, PeerProcess } from './clone-check.ts';
 import type { Channel, PeerIdentity } from './transport.ts';
-import { FIRST_VERSION, PROTOCOL_VERSION, refusalOfWelcome, type SpokenVersion } from './handshake.ts';
+import {
+  encodeProcess,
+  FIRST_VERSION,
+  PROTOCOL_VERSION,
+  refusalOfWelcome,
+  type SpokenVersion,
+} from './handshake.ts';
 import { Introduction } from './introduction.ts';
 import { netLimits } from './net-limits.ts';
 import type { TcpContext } from './tcp-context.ts';
@@ -35,6 +42,8 @@ interface Calling {
   readonly socket: FramedSocket;
   /** Null until the TCP connection is established. */
   introduction: Introduction | null;
+  /** Null until the peer has named its process, which builds before release 5 never do. */
+  process: PeerProcess | null;
   ticks: number;
 }
 
@@ -43,6 +52,7 @@ interface Established {
   readonly socket: FramedSocket;
   readonly member: MemberId;
   readonly sender: FrameSender;
+  readonly incumbent: Incumbent | null;
   readonly sinceMs: number;
 }
 
@@ -86,6 +96,11 @@ export class OutgoingLink {
     return this.#state.kind === 'established' ? this.#state.socket : null;
   }
 
+  /** Null while disconnected, or if the peer has not named its process. */
+  get incumbent(): Incumbent | null {
+    return this.#state.kind === 'established' ? this.#state.incumbent : null;
+  }
+
   /** Skips the reconnect delay, because the peer has just been seen to be up. */
   hurry(): void {
     const state = this.#state;
@@ -116,6 +131,7 @@ export class OutgoingLink {
     this.#state = { kind: 'closed' };
     if (state.kind === 'waiting') state.retry.cancel();
     else if (state.kind !== 'closed') state.socket.destroy(null);
+    if (state.kind === 'established') this.#context.clock.defer(() => state.sender.onClose());
   }
 
   #call(): Calling {
@@ -124,7 +140,7 @@ export class OutgoingLink {
       onFrame: (payload) => this.#onFrame(socket, payload),
       onClose: (error) => this.#onClose(socket, error),
     });
-    const calling: Calling = { kind: 'calling', socket, introduction: null, ticks: 0 };
+    const calling: Calling = { kind: 'calling', socket, introduction: null, process: null, ticks: 0 };
     connection.once('connect', () => {
       calling.ticks = 0;
       const { channel, serverId, address } = this.#target;
@@ -142,13 +158,23 @@ export class OutgoingLink {
     const answer = decoded(() => state.introduction?.onFrame(payload) ?? null);
     if (answer === null) return;
     if (answer instanceof KvraftError) return socket.destroy(answer);
-    if (answer.kind === 'refused')
-      return this.#refuse(socket, `the peer rejected this server: ${answer.reason}`);
+    const { handler, process } = this.#context;
+    if (answer.kind === 'process') {
+      state.process = answer.process;
+      return socket.send(encodeProcess(process, handler.identity()));
+    }
+    if (answer.kind === 'refused' || answer.kind === 'cloned') {
+      this.#refuse(socket, `the peer rejected this server: ${answer.reason}`);
+      if (answer.kind === 'cloned') handler.onCloned?.(answer.reason);
+      return;
+    }
     if (answer.kind === 'call-again') return this.#callAgain(socket);
     if (answer.kind === 'unfit') return this.#refuse(socket, answer.reason);
-    const refusal = refusalOfWelcome(answer.identity, this.#target.serverId, this.#context.handler);
+    // Only an older build welcomes a clone, and it would close the original's connection at every attempt.
+    if (handler.identity().isClone && state.process === null) return this.close();
+    const refusal = refusalOfWelcome(answer.identity, this.#target.serverId, handler);
     if (refusal !== null) return this.#refuse(socket, refusal);
-    this.#establish(socket, answer.identity);
+    this.#establish(state, answer.identity);
   }
 
   /** Redials a release 1 server with the first protocol version. Later reconnects try the newest version again. */
@@ -158,11 +184,13 @@ export class OutgoingLink {
     socket.destroy(null);
   }
 
-  #establish(socket: FramedSocket, peer: PeerIdentity): void {
+  #establish({ socket, process }: Calling, peer: PeerIdentity): void {
     const { member } = peer;
     const { clock, counters, logger, reasons } = this.#context;
     const sender = new FrameSender(socket, this.#target.channel, counters);
-    this.#state = { kind: 'established', socket, member, sender, sinceMs: clock.monotonicMs() };
+    const address = addressText(this.#target.address);
+    const incumbent = process && { identity: peer, process, address, confirm: sender.confirm.bind(sender) };
+    this.#state = { kind: 'established', socket, member, sender, incumbent, sinceMs: clock.monotonicMs() };
     this.#lastMember = member;
     reasons.settle(this.#subject);
     logger.succeeded('peer-handshake', { peer: this.#target.serverId });
@@ -197,6 +225,7 @@ export class OutgoingLink {
       this.#wait();
       this.#log(this.#level, 'lost the connection to a server', faultText(error));
       this.#events.onLost();
+      state.sender.onClose();
     }
   }
 

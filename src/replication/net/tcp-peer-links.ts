@@ -1,11 +1,19 @@
 import { supports } from '../../common/releases.ts';
 import type { MemberId } from '../raft/types.ts';
+import type { Incumbent } from './clone-check.ts';
 import type { QueuedChannel } from './transport.ts';
 import type { TcpContext } from './tcp-context.ts';
 import type { FrameSender } from './tcp-frame-sender.ts';
 import { OutgoingLink } from './tcp-outgoing-link.ts';
 import type { Address } from './tcp-sockets.ts';
 import { StandbyLink } from './tcp-standby.ts';
+
+interface PeerLinksHooks {
+  /** Reports whether a member is connected through another address of its server. */
+  readonly hasOther?: (member: MemberId) => boolean;
+  /** Called when the control link has connected, before the handler is. */
+  readonly onReached?: (member: MemberId) => void;
+}
 
 /**
  * The control and bulk links to one address of a server. Only the control link reports connection changes to
@@ -19,12 +27,11 @@ export class PeerLinks {
   /** True from the loss of a connection until it is re-established or a refused reconnect has been reported. */
   #lost = false;
 
-  /** `hasOther` reports whether a member is connected through another address of its server. */
   constructor(
     context: TcpContext,
     serverId: number,
     address: Address,
-    hasOther: (member: MemberId) => boolean = () => false,
+    { hasOther = () => false, onReached }: PeerLinksHooks = {},
   ) {
     const { handler } = context;
     this.address = address;
@@ -36,6 +43,7 @@ export class PeerLinks {
           this.#lost = false;
           if (supports(release, 'standbyConnections'))
             this.standby = new StandbyLink(context, serverId, address);
+          onReached?.(member);
           handler.onConnected(member);
         },
         onLost: () => {
@@ -68,6 +76,10 @@ export class PeerLinks {
   /** The connected member, or `NO_MEMBER` while disconnected. */
   get member(): MemberId {
     return this.#links.control.member;
+  }
+
+  get incumbent(): Incumbent | null {
+    return this.#links.control.incumbent;
   }
 
   /** Returns the sender for a channel, or null unless that channel is connected to the member `to`. */

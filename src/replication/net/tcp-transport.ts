@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import type { Server, Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -16,6 +17,7 @@ import {
   type Transport,
   type TransportHandler,
 } from './transport.ts';
+import { CloneCheck, type Incumbent, type RefusedClone } from './clone-check.ts';
 import { netLimits } from './net-limits.ts';
 import { MessageEncoder } from './peer-codec.ts';
 import { Acceptor } from './tcp-acceptor.ts';
@@ -56,6 +58,7 @@ export class TcpTransport implements Transport {
   readonly #peers = new Map<number, PeerLinks[]>();
   /** The senders that queued frames in this event-loop iteration. */
   readonly #unsent = new Set<FrameSender>();
+  readonly #cloneCheck: CloneCheck;
   #configured: Peers;
   #context: TcpContext | null = null;
   #acceptor: Acceptor | null = null;
@@ -65,6 +68,7 @@ export class TcpTransport implements Transport {
   constructor(options: TcpTransportOptions) {
     this.#options = options;
     this.#configured = options.peers;
+    this.#cloneCheck = new CloneCheck(options.clock, (member) => this.#incumbentOf(member));
     this.#server = this.#openServer();
     this.#listening = new ListeningPort(this.#server, socketOptions);
   }
@@ -109,6 +113,10 @@ export class TcpTransport implements Transport {
     return this.#listening.port;
   }
 
+  get refusedClones(): readonly RefusedClone[] {
+    return this.#cloneCheck.refused;
+  }
+
   start(handler: TransportHandler): void {
     assert(this.#context === null && !this.#closed, 'a transport is started once');
     const { listen, clock, prng, logger, onAdmin } = this.#options;
@@ -118,6 +126,7 @@ export class TcpTransport implements Transport {
       logger: FailureLog.of(logger, clock),
       reasons: new ReasonLog(clock),
       counters: this.counters,
+      process: { id: randomBytes(8).toString('hex'), pid: process.pid },
       handler,
       dial,
       knows: (serverId) => this.#peers.has(serverId),
@@ -126,6 +135,7 @@ export class TcpTransport implements Transport {
     this.#acceptor = new Acceptor({
       onException: this.#options.onException ?? rethrow,
       context,
+      cloneCheck: this.#cloneCheck,
       onAdmin: onAdmin ?? null,
       secret: listen.secret ?? null,
       onPeer: (serverId) => this.#linksTo(serverId).forEach((links) => links.hurry()),
@@ -165,10 +175,20 @@ export class TcpTransport implements Transport {
   }
 
   #link(context: TcpContext, serverId: number, address: Address): PeerLinks {
-    const links: PeerLinks = new PeerLinks(context, serverId, address, (member) =>
-      this.#linksTo(serverId).some((other) => other !== links && other.member === member),
-    );
+    const links: PeerLinks = new PeerLinks(context, serverId, address, {
+      hasOther: (member) =>
+        this.#linksTo(serverId).some((other) => other !== links && other.member === member),
+      onReached: (member) => {
+        const incumbent = this.#incumbentOf(member);
+        if (incumbent !== null) this.#acceptor?.dismissRivalsOf(incumbent);
+      },
+    });
     return links;
+  }
+
+  /** If a member is connected at several addresses, the first one counts, as it does for sending. */
+  #incumbentOf(member: MemberId): Incumbent | null {
+    return this.#linksTo(serverOf(member)).find((links) => links.member === member)?.incumbent ?? null;
   }
 
   #senderTo(to: MemberId, message: PeerMessage): FrameSender | null {

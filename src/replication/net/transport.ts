@@ -153,7 +153,13 @@ export interface PeerIdentity {
   readonly needs: ReleaseNeed;
   /** The peer's advertised endpoints. Monitors and release 1 servers do not send them. */
   readonly place?: OwnAddress;
+  /** Whether the peer knows that its data directory is a copy of another server's. */
+  readonly isClone?: boolean;
 }
+
+/** Whether two cluster ids differ. An empty id, of a server that has not joined a cluster yet, matches any. */
+export const isOtherCluster = (one: string, other: string): boolean =>
+  one !== '' && other !== '' && one !== other;
 
 export interface TransportHandler {
   /** Returns this server's identity. Called for every handshake. */
@@ -168,6 +174,8 @@ export interface TransportHandler {
    * reconnect, which means that no process is listening.
    */
   onDisconnected(serverId: number, refused: boolean): void;
+  /** Called when a peer has found that this server runs on a copy of a running server's data directory. */
+  onCloned?(reason: string): void;
 }
 
 /** How often, and for how long, a peer repeats the heartbeat of a blocked server. */

@@ -1,11 +1,15 @@
 import { needFor, releaseDraftOf } from '../../common/releases.ts';
-import type { PeerIdentity, PeerMessage, TransportHandler } from '../net/transport.ts';
+import {
+  isOtherCluster,
+  type PeerIdentity,
+  type PeerMessage,
+  type TransportHandler,
+} from '../net/transport.ts';
 import type { PrepareOk } from '../primary-backup/types.ts';
 import { serverOf, type AppendEntriesResponse, type MemberId } from '../raft/types.ts';
 import type { Fitness } from './fitness/fitness.ts';
 import type { Damage } from './integrity/damage.ts';
 import type { LogTime, TimeBroadcaster } from './log-time.ts';
-import { isOtherCluster } from './members/membership.ts';
 import type { Core, EngineParts, ReplicaEngine } from './replica-engine.ts';
 import type { Requests } from './requests.ts';
 import type { SnapshotTraffic } from './snapshot-traffic.ts';
@@ -60,6 +64,7 @@ export class PeerHandler<Result> implements TransportHandler {
       incarnation,
       ...releaseDraftOf(needFor(release)),
       needs,
+      isClone: this.#loop.damage.isClone,
       ...(ownAddress !== undefined && { place: ownAddress }),
     };
   }
@@ -93,6 +98,10 @@ export class PeerHandler<Result> implements TransportHandler {
       if (serverOf(member) === serverId) node.reportUnreachable(member);
     }
     this.#loop.schedule();
+  }
+
+  onCloned(reason: string): void {
+    this.#loop.damage.excludeClone(reason);
   }
 
   onMessage(from: MemberId, message: PeerMessage): void {

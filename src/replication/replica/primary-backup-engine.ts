@@ -1,13 +1,13 @@
 import type { Timer } from '../../base/clock.ts';
 import { FailureLog } from '../../common/failure-log.ts';
-import { isServerMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
+import { isOtherCluster, isServerMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import { describeView } from '../primary-backup/describe.ts';
 import type { PrimaryBackup } from '../primary-backup/primary-backup.ts';
 import type { ViewNotice, Ping } from '../primary-backup/types.ts';
 import { NO_CONF } from '../raft/config.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Impairment } from './fitness/fitness.ts';
-import { isOtherCluster, refusalOf } from './members/membership.ts';
+import { refusalOf } from './members/membership.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import { mustWaitForStore } from './unapplied.ts';
 import type { Voters } from './voters.ts';

@@ -172,6 +172,7 @@ class ViewServerTransport implements Transport {
         if (isViewServer(from)) replica.onMessage(from, message);
         else this.onPing(from, message);
       },
+      onCloned: (reason) => replica.onCloned?.(reason),
       onConnected: (peer) => {
         if (isViewServer(peer)) replica.onConnected(peer);
       },

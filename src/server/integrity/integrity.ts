@@ -20,7 +20,7 @@ import type { Directory } from '../peers/directory.ts';
 import { lastEndpoints } from '../members/known-addresses.ts';
 import type { IntegrityStatus } from '../status/status.ts';
 import { readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
-import { repairObstacle, type DamagedServer } from './repair-rules.ts';
+import { repairObstacle, verdictObstacle, type DamagedServer } from './repair-rules.ts';
 import { reportsOf, reportsOfServing, type IntegrityReport } from './report.ts';
 import { resetStarts } from './start-check.ts';
 import { runningServers } from './uncaught.ts';
@@ -28,7 +28,6 @@ import { runningServers } from './uncaught.ts';
 /** How often a damaged server asks the others whether it can be repaired. */
 export const RETRY_MS = 500;
 const COMPARE_EVERY_MS = 60_000;
-const ONLY_COPY = 'a rebuild could discard the only copy of acknowledged writes';
 
 export interface FoundDamage {
   readonly error: KvraftError;
@@ -72,13 +71,9 @@ export async function findObstacle(
   if (others.length === 0) return 'its configuration has no other server';
   const directory = serverDirectory(config, serverId);
   const directoryId = Identity.peek(nodeVfs, directory)?.incarnation ?? '';
-  if (
-    new Verdicts({ vfs: nodeVfs, clock: nodeClock, directory, logger }, directoryId).get('diverged') !==
-    undefined
-  )
-    return ONLY_COPY;
   const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
   return (
+    verdictObstacle(new Verdicts({ vfs: nodeVfs, clock: nodeClock, directory, logger }, directoryId)) ||
     repairLimit(directory) ||
     repairObstacle({ serverId, address, identity }, await reportsOfServing(others)) ||
     spaceObstacle(directory)
@@ -224,8 +219,8 @@ export class Integrity {
     const { logger, onRepairable } = this.#setup;
     const { identity, verdicts, replica } = this.#parts;
     const found = await findObstacle(this.#setup, identity);
-    // This verdict may have been reached meanwhile, or be only in memory.
-    const obstacle = verdicts.get('diverged') === undefined ? found : ONLY_COPY;
+    // A verdict may have been reached meanwhile, or be only in memory.
+    const obstacle = verdictObstacle(verdicts) || found;
     const { error } = replica.damage;
     if (this.#isStopped || error === null) return;
     if (obstacle !== '' && obstacle !== this.#obstacle)

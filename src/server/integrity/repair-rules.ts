@@ -1,5 +1,6 @@
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
+import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
 import { isLaterIncarnation } from '../../replication/replica/members/membership.ts';
 import type { IntegrityReport } from './report.ts';
 
@@ -8,6 +9,14 @@ export interface DamagedServer {
   readonly address: Pick<ServerEndpoints, 'host' | 'logPort'>;
   /** Null if the identity file is what is damaged. */
   readonly identity: { readonly member: MemberId; readonly clusterId: string } | null;
+}
+
+export const IS_CLONE = 'it is a clone, and a rebuild would displace the original';
+
+/** Why only an operator can decide to rebuild a server with these verdicts, or an empty string. */
+export function verdictObstacle({ exclusion }: Verdicts): string {
+  if (exclusion?.kind === 'cloned') return IS_CLONE;
+  return exclusion?.kind === 'diverged' ? 'a rebuild could discard the only copy of acknowledged writes' : '';
 }
 
 /**

@@ -39,6 +39,7 @@ export class Guard {
           identity: () => replica.identity(),
           admit: (peer) => this.run(() => replica.admit(peer), 'the replica has failed'),
           onMessage: (from, message) => this.run(() => replica.onMessage(from, message), undefined),
+          onCloned: (reason) => this.run(() => replica.onCloned?.(reason), undefined),
           onConnected: (peer) => this.run(() => replica.onConnected(peer), undefined),
           onDisconnected: (serverId, refused) =>
             this.run(() => replica.onDisconnected(serverId, refused), undefined),

@@ -3,6 +3,7 @@ import { ageText } from '../../base/age-text.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import { isEmptied, isExcluded } from '../status/resilience.ts';
 import { backupDueAt, type ServerStatus } from '../status/status.ts';
+import { stepForClone } from './copies.ts';
 import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
 
 /** These three thresholds are those of the alerts in deploy/alerts.yaml. */
@@ -16,7 +17,9 @@ export const isRestoring = ({ waiting }: ServerStatus): boolean => waiting === h
 
 /** Whether a server's data directory is empty, an older copy, or that of a cluster which `kvraft recover` has replaced. */
 export const hasLostData = (server: ServerStatus, { servers }: Facts): boolean =>
-  isEmptied({ ...server, up: true }, servers) || server.waiting.startsWith('to be rebuilt');
+  isEmptied({ ...server, up: true }, servers) ||
+  isExcluded(server) ||
+  server.waiting.startsWith('to be rebuilt');
 
 export const serverWithoutData = perServer((server, facts) => {
   if (!hasLostData(server, facts)) return null;
@@ -38,7 +41,8 @@ export const serverWithoutData = perServer((server, facts) => {
   };
 });
 
-function stepForExcluded({ integrity }: ServerStatus, rebuild: string): string {
+function stepForExcluded({ id, integrity }: ServerStatus, rebuild: string): string {
+  if (integrity?.verdict === 'cloned') return stepForClone(`server ${id}`);
   if (integrity?.verdict === 'diverged')
     return `to keep its writes, see docs/recovery.md#a-server-has-diverged; to discard them, ${rebuild}`;
   const obstacle = integrity?.repairObstacle ?? '';

@@ -187,6 +187,27 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     // A member cannot be moved without a quorum.
     [cluster('down'), /and start it$/, 'no-quorum'],
   ],
+  'clone-running': [
+    [
+      cluster(
+        { clones: [{ id: 1, address: 'b', pid: 8, original: null }] },
+        {},
+        { clones: [{ id: 1, address: 'b', pid: 8, original: { address: 'a:9', pid: 7 } }] },
+      ),
+      /clone of server 1: process 8 at b; the original is process 7 at a:9/,
+    ],
+    [
+      primaryBackup([{}, {}], { clones: [{ id: 64_001, address: 'b', pid: 8, original: null }] }),
+      /clone of monitor 1: process 8 at b; the original is not connected/,
+    ],
+  ],
+  'monitor-excluded': [
+    [primaryBackup([{}, {}], {}, {}, { verdict: { kind: 'stale', reason: 'old' } }), /rebuilds itself/],
+    [
+      primaryBackup([{}, {}], {}, {}, { verdict: { kind: 'diverged', reason: 'other' } }),
+      /monitor 2 --rebuild/,
+    ],
+  ],
   'monitor-down': [
     [primaryBackup([{}, {}], {}, {}, 'down'), /^warning \[\] monitor 2 is not responding =>/],
     [primaryBackup([{}, {}], 'down'), /there is no failover/],

@@ -1,6 +1,7 @@
 /** Finds the problems of a cluster in the status of its members. The rules do no I/O, so they need no quorum. */
 import type { Problem, Severity } from '../../api/http/problems.ts';
 import * as availability from './availability.ts';
+import * as copies from './copies.ts';
 import * as data from './data.ts';
 import * as disks from './disks.ts';
 import { factsOf, type Observation, type Rule } from './facts.ts';
@@ -25,6 +26,8 @@ export const RULES = {
   'restore-incomplete': data.restoreIncomplete,
   'task-failing': taskFailing,
   'server-closed': availability.serverClosed,
+  'clone-running': copies.cloneRunning,
+  'monitor-excluded': copies.monitorExcluded,
   'server-down': availability.serverDown,
   'monitor-down': availability.monitorDown,
   'resource-low': resourceLow,

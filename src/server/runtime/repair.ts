@@ -4,7 +4,11 @@ import { KvraftError } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { serverAddress } from '../config/addresses.ts';
 import { serverDirectory } from '../config/config.ts';
+import { ownConfig } from '../config/configured-address.ts';
+import { IS_CLONE } from '../integrity/repair-rules.ts';
+import { statusesOf } from '../peers/admin-client.ts';
 import { openServer, type OpenServer, type OpenSetup } from './server.ts';
 import { findObstacle, RETRY_MS, type FoundDamage } from '../integrity/integrity.ts';
 
@@ -35,14 +39,23 @@ async function repairAtStart(setup: OpenSetup, damage: KvraftError): Promise<Ope
   const identity = Identity.peek(nodeVfs, serverDirectory(config, serverId));
   const endMs = nodeClock.monotonicMs() + WAIT_TIMEOUTS * config.replica.electionTimeoutMs;
   for (;;) {
-    const result = (await findObstacle(setup, identity)) || (await rebuild(setup, damage));
+    const isClone = await isOriginalRunning(setup);
+    const result = isClone
+      ? IS_CLONE
+      : (await findObstacle(setup, identity)) || (await rebuild(setup, damage));
     if (typeof result !== 'string') return result;
-    if (nodeClock.monotonicMs() >= endMs) {
+    if (isClone || nodeClock.monotonicMs() >= endMs) {
       const message = `${damage.message} (this server keeps its files and cannot repair itself: ${result})`;
       throw new KvraftError(damage.code, message, { cause: damage });
     }
     await new Promise<void>((resolve) => nodeClock.setTimer(RETRY_MS, resolve));
   }
+}
+
+/** A copy of a running server's files is often inconsistent. This process is not listening, so only the original can respond. */
+async function isOriginalRunning(setup: OpenSetup): Promise<boolean> {
+  const responses = await statusesOf([serverAddress(ownConfig(setup), setup)]);
+  return responses.length > 0;
 }
 
 /** Returns the reason if the rebuild was refused, which changes nothing. */

@@ -541,6 +541,7 @@ class Server implements OpenServer {
       refusesNewData: machine.isNearlyFull,
       alarms: machine.alarms.active,
       failedLogins: this.#refusals.logins.repeated,
+      clones: this.#transport.refusedClones,
       recentRefusals: this.#refusals.recent,
       integrity: this.#integrity.status(),
       health: replica.health.status(),

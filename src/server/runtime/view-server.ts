@@ -33,7 +33,7 @@ import { serverPortWarnings } from '../security/reach.ts';
 import { moveAside, prepareRebuild } from '../members/rebuild.ts';
 import { withStoppedMember } from '../recovery/stopped-member.ts';
 import { programVersion } from '../../common/program-version.ts';
-import type { MonitorStatus } from '../status/status.ts';
+import { withRepairs, type OpenMonitor, type RunningViewServer } from './monitor-repair.ts';
 
 export interface ViewServerSetup {
   readonly config: ClusterConfig;
@@ -46,24 +46,36 @@ export interface ViewServerSetup {
   readonly onFatal: (error: Error) => void;
 }
 
-export interface RunningViewServer {
-  readonly status: () => MonitorStatus;
-  stop(): Promise<void>;
-}
-
-/** Starts one server of the view service, which users call a monitor, in this thread. Resolves once it listens. */
+/**
+ * Starts one server of the view service, which users call a monitor, in this thread. Resolves once it listens. A stale
+ * monitor rebuilds itself.
+ */
 export async function startViewServer(setup: ViewServerSetup): Promise<RunningViewServer> {
   const { config } = setup;
   const logger = FailureLog.of(setup.logger, nodeClock);
   const own = ownViewServer(setup);
-  const directory = monitorDirectory(config, own.id);
-  checkConfigWarnings(config, directory, logger);
+  checkConfigWarnings(config, monitorDirectory(config, own.id), logger);
   const keys = await openClusterKeys(config, logger);
   for (const warning of serverPortWarnings({ ...config, ...own, logPort: own.port }))
     logger.warn({}, warning);
+  const others = config.monitors.filter((each) => each !== own).map((each) => monitorAddress(each, keys));
+  return withRepairs(await openMonitor({ ...setup, logger }, keys), {
+    others,
+    reopen: (rebuilds) => openMonitor({ ...setup, logger, rebuild: rebuilds }, keys),
+    onFatal: setup.onFatal,
+  });
+}
+
+async function openMonitor(
+  setup: ViewServerSetup & { readonly logger: FailureLog },
+  keys: ClusterKeys,
+): Promise<OpenMonitor> {
+  const { config, logger } = setup;
+  const own = ownViewServer(setup);
+  const directory = monitorDirectory(config, own.id);
   const lock = await lockDirectory(directory);
   let open: OpenViewServer | null = null;
-  let viewServer: RunningViewServer | null = null;
+  let viewServer: OpenMonitor | null = null;
   const transport = new TcpTransport({
     serverId: monitorNode(own.id),
     listen: { port: own.port, host: own.bind, ...keys },
@@ -98,7 +110,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
     logger.info(viewServer.status(), 'listening');
     return viewServer;
   } catch (error) {
-    transport.close(() => undefined);
+    await new Promise<void>((resolve) => transport.close(resolve));
     lock.release();
     throw error;
   }
@@ -171,16 +183,18 @@ function ownViewServer({ config, monitorId }: ViewServerSetup): MonitorConfig {
 
 function running(
   { id }: MonitorConfig,
-  { viewServer, replica, store, wal }: OpenViewServer,
+  { viewServer, replica, store, wal, verdicts }: OpenViewServer,
   transport: TcpTransport,
   lock: DirectoryLock,
   keys: ClusterKeys,
   failures: FailureLog,
-): RunningViewServer {
+): OpenMonitor {
   const { tls } = keys;
   const selfChecks = startSelfChecks(nodeClock, failures, keys);
   const startedMs = nodeClock.monotonicMs();
   return {
+    member: replica.node.id,
+    damage: replica.damage,
     status: () => {
       const { role, term, leaderId, commitIndex, clusterId, members, release, upgrade } = replica.status();
       const { state, waiting } = viewServer.status();
@@ -198,6 +212,8 @@ function running(
         backup: backup?.server ?? null,
         acknowledged: state.acknowledged === number,
         inSync: state.inSync,
+        ...(verdicts.exclusion && { verdict: verdicts.exclusion }),
+        clones: transport.refusedClones,
         waiting,
         pid: process.pid,
         uptimeMs: Math.round(nodeClock.monotonicMs() - startedMs),

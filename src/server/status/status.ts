@@ -1,9 +1,10 @@
 import { databasePrefix } from '../../api/redis/request.ts';
 import type { Alarm } from '../../api/access-change.ts';
 import type { ConnectionUsage } from '../listeners/tls-usage.ts';
+import type { RefusedClone } from '../../replication/net/clone-check.ts';
 import type { ServerEntry } from '../../replication/replica/envelope.ts';
 import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
-import type { VerdictKind } from '../../replication/replica/integrity/verdicts.ts';
+import type { Verdict, VerdictKind } from '../../replication/replica/integrity/verdicts.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { FailedLogin } from '../service/access/failed-logins.ts';
 import type { Principal } from '../service/access/principal.ts';
@@ -113,6 +114,8 @@ export interface ServerStatus {
   readonly recentRefusals?: readonly RecentRefusal[];
   /** Absent before version 0.4.0. */
   readonly integrity?: IntegrityStatus;
+  /** The clones of other members that this server refuses. Absent before version 0.5.0. */
+  readonly clones?: readonly RefusedClone[];
   /** Absent before version 0.5.0. */
   readonly health?: HealthStatus;
   /** The listeners and background tasks that keep failing. Absent before version 0.5.0. */
@@ -270,6 +273,10 @@ export interface MonitorStatus {
   readonly backup: number | null;
   readonly acknowledged: boolean;
   readonly inSync: boolean;
+  /** Why this monitor does not vote. Absent if it does. */
+  readonly verdict?: Verdict;
+  /** As in `ServerStatus`. */
+  readonly clones?: readonly RefusedClone[];
   /** Why the next view cannot start, as known to the leading monitor. Empty if nothing is blocking. */
   readonly waiting: string;
   readonly pid: number;

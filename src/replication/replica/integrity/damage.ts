@@ -51,14 +51,21 @@ export class Damage {
   /** The error for clients during a quarantine. It omits the details, which can name a key. */
   get refusal(): KvraftError | null {
     if (!this.isQuarantined) return null;
-    const message = 'the data of this server is damaged and awaits repair; try another server';
-    return new KvraftError('NOT_LEADER', message, { retryable: true });
+    const reason = this.isClone
+      ? 'this server is a clone'
+      : 'the data of this server is damaged and awaits repair';
+    return new KvraftError('NOT_LEADER', `${reason}; try another server`, { retryable: true });
+  }
+
+  get isClone(): boolean {
+    return this.#parts.verdicts.get('cloned') !== undefined;
   }
 
   /** What an excluded replica is waiting for, or an empty string. */
   get waiting(): string {
     const verdict = this.#parts.verdicts.exclusion;
     if (verdict === undefined) return '';
+    if (verdict.kind === 'cloned') return `to be stopped, because it is a clone: ${verdict.reason}`;
     return `to be rebuilt ${verdict.kind === 'stale' ? 'from the others' : 'or recovered'}: ${verdict.reason}`;
   }
 
@@ -75,6 +82,10 @@ export class Damage {
     const { logFault } = this.#parts.node;
     if (logFault !== null) this.#exclude(logFault);
     return logFault === null;
+  }
+
+  excludeClone(reason: string): void {
+    if (!this.isClone) this.#exclude({ kind: 'cloned', reason });
   }
 
   /** Records damage that cannot cause a wrong result, so that the replica continues to serve. */

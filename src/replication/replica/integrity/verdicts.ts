@@ -14,11 +14,12 @@ export const VERDICT_PREFIX = 'distrusted-';
 /**
  * The most restrictive kind comes first.
  *
+ * - `cloned`: this is a copy of a running server's directory, so it lacks what that server has promised since.
  * - `diverged`: the leader contradicts a committed entry, so this may be the only copy of acknowledged writes.
  * - `stale`: the server has lost entries that it acknowledged, and possibly its votes.
  * - `damaged`: the state can give wrong results, but the log and the votes are intact.
  */
-const KINDS = ['diverged', 'stale', 'damaged'] as const;
+const KINDS = ['cloned', 'diverged', 'stale', 'damaged'] as const;
 export type VerdictKind = (typeof KINDS)[number];
 
 /** Whether a verdict keeps its server from taking any part in replication. */

@@ -3,7 +3,7 @@ import type { ReleaseNeed } from '../../../common/releases.ts';
 import type { ConfState, MemberId } from '../../raft/types.ts';
 import { generationOf, memberId, serverOf } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
-import type { PeerIdentity } from '../../net/transport.ts';
+import { isOtherCluster, type PeerIdentity } from '../../net/transport.ts';
 import type { BindRecord, FoundRecord } from '../envelope.ts';
 
 const KEY_MEMBERSHIP = `${namespaces.replica}membership`;
@@ -154,10 +154,6 @@ export const isLaterIncarnation = (later: MemberId, member: MemberId): boolean =
 /** Whether no member of `conf` is a later incarnation of the same server. */
 export const isLatest = (member: MemberId, conf: ConfState): boolean =>
   !membersOf(conf).some((other) => isLaterIncarnation(other, member));
-
-/** Whether two cluster ids differ. An empty id, of a server that has not joined a cluster yet, matches any. */
-export const isOtherCluster = (one: string, other: string): boolean =>
-  one !== '' && other !== '' && one !== other;
 
 /**
  * Returns the reason to reject a peer's handshake, or null. `known.incarnation` is the peer's directory id as

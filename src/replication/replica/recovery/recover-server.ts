@@ -1,3 +1,4 @@
+import { excludes } from '../integrity/verdicts.ts';
 import { assert } from '../../../base/assert.ts';
 import type { Prng } from '../../../base/prng.ts';
 import { NO_CONF } from '../../raft/config.ts';
@@ -21,8 +22,7 @@ export function recoverServer(
   if (!identity.isRecovering)
     identity.beginRecovery(randomHex(prng, 4), lastPosition(member).index + 1, initial.hardState.term + 1);
   // These verdicts compare the log with that of the old cluster. In the new one, this log is the reference.
-  member.verdicts.remove('stale');
-  member.verdicts.remove('diverged');
+  for (const { kind } of member.verdicts.all) if (excludes(kind)) member.verdicts.remove(kind);
   return finishRecovery(member, (stampMs) => {
     assert(identity.recovery !== null, 'the recovery has begun');
     changeMachine(stampMs);

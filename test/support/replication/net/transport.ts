@@ -115,7 +115,7 @@ export class TestServer implements TransportHandler {
   readonly disconnections: [number, boolean][] = [];
   readonly log: { level: string; text: string }[] = [];
   refuses: (peer: PeerIdentity) => string | null = () => null;
-  readonly #identity: PeerIdentity;
+  #identity: PeerIdentity;
   readonly #shown: Pick<Address, 'tls' | 'secret'>;
 
   constructor(options: TestServerOptions) {
@@ -179,6 +179,10 @@ export class TestServer implements TransportHandler {
 
   onMessage(from: MemberId, message: PeerMessage): void {
     this.received.push({ from, message });
+  }
+
+  onCloned(): void {
+    this.#identity = { ...this.#identity, isClone: true };
   }
 
   onConnected(peer: MemberId): void {
@@ -373,6 +377,7 @@ export const contextOf = (
   logger: FailureLog.of(silentLogger, clock),
   reasons: new ReasonLog(clock),
   counters: newCounters(),
+  process: { id: '0'.repeat(16), pid: 1 },
   handler: {
     identity: () => identityOf(0),
     admit,
