@@ -27,8 +27,8 @@ import { RunningReplica } from './running-replica.ts';
  *
  * Rejects with a `KvraftError`: `INVALID_ARGUMENT`, `INVALID_CONFIG` (also if a port or directory is
  * unavailable; `retryable` if that may be temporary), `DATA_LOCKED` (another process is running this
- * replica), `LOG_DAMAGED`, `STORE_DAMAGED`, `UNREACHABLE` (no replicas to rebuild from) or `INTERNAL`
- * (`restore` threw).
+ * replica), `LOG_DAMAGED`, `STORE_DAMAGED`, `WRONG_INCARNATION` (the data directory is known to be a copy),
+ * `UNREACHABLE` (no replicas to rebuild from) or `INTERNAL` (`restore` threw).
  */
 export async function openReplica<Result>(options: OpenReplicaOptions<Result>): Promise<Replica<Result>> {
   checkGiven(options);

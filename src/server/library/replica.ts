@@ -34,8 +34,8 @@ export interface Replica<Result = unknown> extends EventEmitter<ReplicaEvents>, 
   readonly isLeader: boolean;
   /**
    * Resolves when `close` completes. Rejects with a `KvraftError` if the replica stops on its own after a
-   * disk failure, data corruption or a bug in the state machine. If the rejection is not handled, the program
-   * exits, so the loss of a replica cannot go unnoticed.
+   * disk failure, data corruption or a bug in the state machine, or because its data directory is a copy.
+   * If the rejection is not handled, the program exits, so the loss of a replica cannot go unnoticed.
    */
   readonly closed: Promise<void>;
 

@@ -5,6 +5,7 @@ import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { valueBytes } from '../../client/input.ts';
 import type { TcpTransport } from '../../replication/net/tcp-transport.ts';
+import type { Verdict } from '../../replication/replica/integrity/verdicts.ts';
 import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
 import { openReplica, type OpenReplica } from '../../replication/replica/open-replica.ts';
 import { closeMember, handOver, type MemberParts } from '../runtime/lifecycle.ts';
@@ -34,6 +35,16 @@ export interface ReplicaParts<Result> {
   readonly onOpened: (part: OpenPart) => void;
 }
 
+/** A replica cannot rebuild itself, because only the application can supply a state machine in its initial state. */
+function exclusionError({ kind, reason }: Verdict): KvraftError {
+  const rebuild = 'open it once with `rebuild: true` and a new state machine, while the other replicas run';
+  const advice =
+    kind === 'cloned'
+      ? `keep the original running; only if that is lost, ${rebuild}`
+      : `to discard its data, ${rebuild}`;
+  return new KvraftError('WRONG_INCARNATION', `this replica cannot run: ${reason}; ${advice}`);
+}
+
 /** Runs the application's state machine on the same replica implementation that a kvraft server uses. */
 export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implements Replica<Result> {
   readonly closed: Promise<void>;
@@ -58,7 +69,11 @@ export class RunningReplica<Result> extends EventEmitter<ReplicaEvents> implemen
       this.#onClosed = (error) => (error === null ? resolve() : reject(error));
     });
     const open = this.#opened(parts);
-    const { replica, identity, store, wal } = open;
+    const { replica, identity, store, wal, verdicts } = open;
+    if (verdicts.exclusion) throw exclusionError(verdicts.exclusion);
+    replica.damage.onChange = () => {
+      if (verdicts.exclusion) this.#fail(exclusionError(verdicts.exclusion));
+    };
     this.#open = open;
     this.#member = { ...open, lock, transport };
     const run = { member: identity.member, boot: wal.openings };

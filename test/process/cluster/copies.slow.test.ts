@@ -1,0 +1,267 @@
+/** Real servers, monitors and library replicas run on copies of their data directories. */
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { openReplica, type Replica } from 'kvraft/raft';
+import type { Problem } from '#dist/api/http/problems.js';
+import { commandIn, kvraft, type Program } from '../../support/command.ts';
+import { DamagedCluster } from '../../support/damaged-cluster.ts';
+import { freePorts } from '../../support/ports.ts';
+import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
+import { STEADY, until } from '../../support/processes.ts';
+
+function copy(from: string, to: string): void {
+  fs.cpSync(from, to, { recursive: true, filter: (path) => !fs.statSync(path).isSocket() });
+}
+
+/** Copies the directory of a stopped member. The returned function puts that copy in its place. */
+function snapshot(directory: string): () => void {
+  copy(directory, `${directory}.copy`);
+  return () => {
+    fs.rmSync(directory, { recursive: true });
+    fs.renameSync(`${directory}.copy`, directory);
+  };
+}
+
+async function problemOf(cluster: DamagedCluster, code: string): Promise<Problem | undefined> {
+  const { problems } = JSON.parse((await cluster.command('status', '--json')).stdout) as {
+    problems: Problem[];
+  };
+  return problems.find((problem) => problem.code === code);
+}
+
+/** Copies a server's directory. `start` runs the copy with the same configuration, on another loopback address. */
+async function prepareClone(cluster: DamagedCluster, id: number) {
+  const { servers } = cluster;
+  const env = { KVRAFT_BIND: '127.0.0.2', KVRAFT_PATH: join(servers.folder, 'clone') };
+  const directory = join(env.KVRAFT_PATH, `server-${id}`);
+  await servers.kill('SIGTERM', id);
+  copy(cluster.path(id), directory);
+  servers.start(id);
+  await cluster.whole();
+  const start = (): Program =>
+    servers.adopt(commandIn({ env }, 'server', String(id), '--config', servers.configFile));
+  return { directory, start };
+}
+
+for (const engine of ['raft', 'primary-backup']) {
+  test(`${engine}: a clone is refused and reported, even while its original is down`, async () => {
+    await using cluster = await DamagedCluster.create(engine, STEADY);
+    await cluster.start();
+    const { servers } = cluster;
+    const [, id] = await cluster.whole();
+    const { start } = await prepareClone(cluster, id);
+    const before = await servers.status(id);
+    servers.logs.clear();
+
+    let clone = start();
+    const found = await cluster.until('the clone is reported', () => problemOf(cluster, 'clone-running'));
+    assert.match(
+      found.summary,
+      new RegExp(`server ${id}: process ${clone.process.pid} at .* process ${servers.pid(id)} at `),
+    );
+    assert.match(found.nextStep, /^stop the clone/);
+    await until('the clone keeps its data', async () => clone.stderr.includes('would displace the original'));
+    await using db = await cluster.connect([id]);
+    await db.put('after', '1');
+    assert.equal((await servers.status(id))?.term, before?.term);
+    assert.doesNotMatch([...servers.logs.values()].join(), /lost the connection/);
+
+    await servers.kill('SIGKILL', id);
+    clone.process.kill('SIGKILL');
+    await clone.ended();
+    clone = start();
+    await cluster.until('the clone is still refused', async () =>
+      (await problemOf(cluster, 'clone-running'))?.summary.includes(`process ${clone.process.pid} `),
+    );
+    assert.match(clone.stderr, /to be stopped, because it is a clone/);
+
+    clone.process.kill('SIGTERM');
+    assert.equal((await clone.ended()).code, 0);
+    servers.startRebuild(id);
+    await cluster.whole();
+    await cluster.until('no server reports a clone', async () =>
+      (await Promise.all(servers.ids.map((each) => servers.status(each)))).every(
+        (row) => row?.clones?.length === 0,
+      ),
+    );
+    await cluster.until('the problem is gone', async () => !(await problemOf(cluster, 'clone-running')));
+  });
+}
+
+test('a damaged clone does not rebuild itself beside its original', async () => {
+  await using cluster = await DamagedCluster.create('raft', {});
+  await cluster.start();
+  const [, id] = await cluster.whole();
+  const { directory, start } = await prepareClone(cluster, id);
+  fs.rmSync(join(directory, 'log'), { recursive: true });
+  const { code, stderr } = await start().ended();
+  assert.equal(code, 3);
+  assert.match(stderr, /cannot repair itself: it is a clone/);
+});
+
+for (const remedy of ['rebuild', 'recovery']) {
+  test(`a diverged server keeps its writes until a ${remedy}`, async () => {
+    await using cluster = await DamagedCluster.create('raft', {});
+    await cluster.start();
+    const { servers } = cluster;
+    const [id, ...others] = await cluster.whole();
+    const valueAt = async (server: number): Promise<string | undefined> => {
+      await using db = await cluster.connect([server]);
+      return (await db.get('side'))?.string();
+    };
+    const put = async (server: number, value: string): Promise<void> => {
+      await using db = await cluster.connect([server]);
+      await db.put('side', value);
+    };
+    await servers.kill('SIGTERM', ...others);
+    const restore = snapshot(cluster.path(others[0]));
+    servers.start(others[0]);
+    await put(id, 'diverged');
+    const term = (await servers.status(id))?.term ?? Infinity;
+    await servers.kill('SIGKILL', others[0]);
+    await servers.kill('SIGTERM', id);
+    restore();
+    // The copy has forgotten its votes too, so its side can repeat a term.
+    do {
+      await servers.kill('SIGTERM', ...servers.running);
+      servers.start(...others);
+    } while (((await servers.status(await servers.leader()))?.term ?? 0) <= term);
+    await put(others[0], 'majority');
+
+    servers.start(id);
+    await cluster.integrity(id, ({ verdict }) => verdict === 'diverged');
+    await servers.kill('SIGKILL', id);
+    servers.start(id);
+    await cluster.integrity(id, ({ repairObstacle }) => repairObstacle.includes('only copy'));
+    const problem = await problemOf(cluster, 'server-without-data');
+    assert.match(problem?.nextStep ?? '', new RegExp(`a-server-has-diverged.*kvraft server ${id} --rebuild`));
+    if (remedy === 'rebuild') {
+      await servers.kill('SIGTERM', id);
+      servers.startRebuild(id);
+    } else {
+      await servers.kill('SIGTERM', ...others);
+      const { code, stderr } = await cluster.command('recover', String(id), '--yes');
+      assert.equal(code, 0, stderr);
+      for (const other of others) servers.startRebuild(other);
+    }
+    await cluster.whole();
+    for (const each of servers.ids)
+      assert.equal(await valueAt(each), remedy === 'rebuild' ? 'majority' : 'diverged');
+  });
+}
+
+test('an old copy of the primary waits for the backup, and then rebuilds itself', async () => {
+  await using cluster = await PrimaryBackupCluster.create(2, 1);
+  const { servers } = cluster;
+  await cluster.startAll();
+  const stop = async (id: number): Promise<void> => {
+    await servers.kill('SIGTERM', id);
+    await until('the other server is alone', async () => (await cluster.service())?.backup === null);
+  };
+  await stop(0);
+  const restore = snapshot(join(servers.folder, 'data', 'server-0'));
+  servers.start(0);
+  await cluster.inSync();
+  await stop(1);
+  servers.start(1);
+  await cluster.inSync(({ primary }) => primary === 0);
+  const config = ['--config', servers.configFile];
+  assert.equal((await kvraft('put', 'key', 'kept', ...config)).code, 0);
+  await cluster.killMonitors(0);
+  await servers.kill('SIGKILL', 0, 1);
+
+  restore();
+  cluster.startMonitor(0);
+  servers.start(0);
+  await until('the copy cannot rebuild itself', async () =>
+    Boolean((await servers.status(0))?.integrity?.repairObstacle),
+  );
+  assert.match(
+    (await kvraft('status', ...config)).stdout,
+    /server 0 does not vote or serve.*\n.*start the servers that are down/,
+  );
+  servers.start(1);
+  await cluster.inSync(({ primary }) => primary === 1);
+  await servers.kill('SIGKILL', 1);
+  assert.equal((await kvraft('get', 'key', ...config)).stdout.trim(), 'kept');
+});
+
+test('a stale monitor rebuilds itself once the others have a quorum', async () => {
+  await using cluster = await PrimaryBackupCluster.create(2, 3, undefined, { electionTimeoutMs: 4_000 });
+  const { servers } = cluster;
+  await cluster.startAll();
+  const { id: leader, view } = await cluster.inSync();
+  const [id = 0, third = 0] = [0, 1, 2].filter((each) => each !== leader);
+  const caughtUp = async (monitor: number): Promise<boolean> =>
+    (await cluster.monitorStatus(monitor))?.inSync === true;
+  await until('all monitors have data', async () => (await caughtUp(id)) && caughtUp(third));
+  await cluster.killMonitors(id);
+  const restore = snapshot(join(servers.folder, 'data', `monitor-${id}`));
+  cluster.startMonitor(id);
+  await until('the monitor is back', () => caughtUp(id));
+  await cluster.killMonitors(third);
+  await servers.kill('SIGKILL', 0);
+  servers.start(0);
+  await cluster.inSync((status) => status.view > view);
+  await cluster.killMonitors(id);
+
+  restore();
+  cluster.startMonitor(id);
+  await until(
+    'the monitor is stale',
+    async () => (await cluster.monitorStatus(id))?.verdict?.kind === 'stale',
+  );
+  const { stdout } = await kvraft('status', '--config', servers.configFile);
+  assert.match(stdout, new RegExp(`monitor ${id} does not vote: .*\\n.*start the monitors that are down`));
+  cluster.startMonitor(third);
+  await until('the monitor votes again', async () =>
+    [leader, third].some((each) => cluster.logOf(each).includes('a server has joined')),
+  );
+  assert.equal((await cluster.monitorStatus(id))?.verdict, undefined);
+});
+
+test('a stale library replica fails until it is opened with rebuild', async (t) => {
+  const folder = fs.mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  const servers = (await freePorts(3)).map((port, id) => ({ id, port }));
+  const opened: Replica<number>[] = [];
+  t.after(async () => {
+    await Promise.all(opened.map((replica) => replica.close()));
+    fs.rmSync(folder, { recursive: true });
+  });
+  const open = async (id: number, rebuild = false): Promise<Replica<number>> => {
+    let count = 0;
+    const stateMachine = {
+      apply: () => ++count,
+      snapshot: () => String(count),
+      restore: (saved: Buffer) => void (count = Number(saved)),
+    };
+    const replica = await openReplica({
+      id,
+      servers,
+      dataDir: join(folder, String(id)),
+      stateMachine,
+      rebuild,
+      electionTimeoutMs: STEADY.electionTimeoutMs,
+    });
+    opened.push(replica);
+    return replica;
+  };
+  await Promise.all(servers.map(({ id }) => open(id)));
+  await Promise.all(opened.map((replica) => replica.propose('add')));
+  const follower = opened.find(({ isLeader }) => !isLeader) as Replica<number>;
+  const { id } = follower;
+  await follower.close();
+  const restore = snapshot(join(folder, String(id)));
+  const current = await open(id);
+  for (let count = 0; count < 3; count++) await current.propose('add');
+  await current.close();
+
+  restore();
+  const failure = { code: 'WRONG_INCARNATION', message: /older copy.*`rebuild: true`/ };
+  await assert.rejects((await open(id)).closed, failure);
+  await assert.rejects(open(id), failure);
+  assert.equal(await (await open(id, true)).propose('add'), 7);
+});
