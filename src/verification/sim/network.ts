@@ -9,6 +9,7 @@ import {
   type Transport,
   type TransportHandler,
 } from '../../replication/net/transport.ts';
+import { CloneCheck, type Claimant, type Incumbent } from '../../replication/net/clone-check.ts';
 import { BulkLink, type BulkLimits } from './bulk-link.ts';
 import type { SimProcess } from './process.ts';
 import type { Scheduling } from './scheduler.ts';
@@ -66,6 +67,8 @@ export class SimNetwork {
   readonly #bulkLinks = new Map<string, BulkLink>();
   /** The arrival time of the last message in each direction, used to preserve order. */
   readonly #lastArrivalMs = new Map<string, number>();
+  /** The machines that run a clone. They can dial, but no server has their address. */
+  readonly clones = new Set<number>();
   readonly counts: NetworkCounts = { sent: 0, lost: 0, repeated: 0, slowed: 0, cut: 0, bytes: 0 };
   faults: NetworkFaults;
   /** Called with every message and the checksum of its bytes when it arrives. */
@@ -87,13 +90,14 @@ export class SimNetwork {
   attach(machine: number, serverId: number, process: SimProcess): SimTransport {
     const transport = new SimTransport(this, { machine, serverId }, process);
     this.#endpoints.set(machine, transport);
-    if (machine !== serverId) this.#second.set(serverId, transport);
+    if (machine !== serverId && !this.clones.has(machine)) this.#second.set(serverId, transport);
     return transport;
   }
 
   /** Removes an exited process. The other servers see their connections break. */
   detach(machine: number, serverId: number): void {
     this.#endpoints.delete(machine);
+    if (this.clones.has(machine)) return;
     if (machine !== serverId) this.#second.delete(serverId);
     for (const [id, other] of this.#endpoints) {
       this.#bulkLinks.get(`${machine}>${id}`)?.reset();
@@ -111,6 +115,14 @@ export class SimNetwork {
     const server = serverOf(member);
     const second = this.#second.get(server);
     return second?.identity().member === member ? second : this.#endpoints.get(server);
+  }
+
+  /** The process that would answer a keepalive from this machine to a member's address, if any. */
+  incumbentOf(member: MemberId, from: number): Incumbent | null {
+    const target = this.#endpointOf(member);
+    if (target === undefined || this.isCut(from, target.machine) || this.isCut(target.machine, from))
+      return null;
+    return { ...target.claimant, confirm: (done) => done(true) };
   }
 
   /** Blocks messages in one direction. */
@@ -223,7 +235,7 @@ export class SimNetwork {
   }
 
   #connect(from: SimTransport, other: SimTransport): void {
-    if (other.serverId === from.serverId) return;
+    if (other.serverId === from.serverId || this.clones.has(other.machine)) return;
     if (this.isCut(other.machine, from.machine) || this.isCut(from.machine, other.machine)) return;
     const callBack = (): void => {
       from.process.after(this.delayMs(), () => from.admits(other.identity(), other));
@@ -306,6 +318,7 @@ export class SimTransport implements Transport {
   /** Called with every outgoing message. */
   onSend: (message: PeerMessage) => void = () => undefined;
   readonly #receivedBytes = new Map<MemberId, number>();
+  readonly #cloneCheck: CloneCheck;
   #handler: TransportHandler | null = null;
   /** What the server on each machine introduced itself as, and whether it was admitted. */
   readonly #peers = new Map<
@@ -318,6 +331,16 @@ export class SimTransport implements Transport {
     this.machine = machine;
     this.serverId = serverId;
     this.process = process;
+    this.#cloneCheck = new CloneCheck(process.clock, (member) => network.incumbentOf(member, machine));
+  }
+
+  get claimant(): Claimant {
+    const { machine } = this;
+    return {
+      identity: this.identity(),
+      process: { id: String(machine), pid: 1 },
+      address: `machine ${machine}`,
+    };
   }
 
   start(handler: TransportHandler): void {
@@ -392,6 +415,7 @@ export class SimTransport implements Transport {
     const handler = this.#handler;
     if (handler === null) return false;
     const { machine, serverId } = source;
+    if (this.#network.clones.has(machine)) return this.#admitsClone(source) && handler.admit(sender) === null;
     const name = `${sender.member}/${sender.incarnation}/${sender.clusterId}/${sender.release}`;
     let peer = this.#peers.get(machine);
     if (peer?.name !== name) {
@@ -403,6 +427,17 @@ export class SimTransport implements Transport {
       if (peer.admitted) handler.onConnected(sender.member);
     }
     return peer.admitted;
+  }
+
+  /** Checks at every message, because a real server disconnects a clone as soon as it reaches the original. */
+  #admitsClone(clone: SimTransport): boolean {
+    let isAdmitted = false;
+    this.#cloneCheck.check(clone.claimant, (rejection) => {
+      isAdmitted = rejection === null;
+      if (rejection?.kind === 'cloned')
+        clone.process.after(this.#network.delayMs(), () => clone.#handler?.onCloned?.(rejection.reason));
+    });
+    return isAdmitted;
   }
 
   /** Whether the process at this end is alive and admits a peer with this identity. */

@@ -94,6 +94,11 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     return simEndpoints(this.serverId, this.#moves + 1);
   }
 
+  /** Creates another machine with this one's configuration and an empty disk. */
+  twin(own: Pick<SimServerOptions, 'machine' | 'events'>): SimServer {
+    return Object.assign(new SimServer({ ...this.#options, ...own }), { isOutside: false });
+  }
+
   /** Gives the machine its next address. No process may be running. */
   move(): void {
     this.#moves++;

@@ -1,17 +1,22 @@
+import { expectExcluded, restartCloneAlone, startClone, startCloneFirst } from './clones.ts';
 import { cut, limitLinks, restartAll, restartLeader, slowDisks, throttle } from './injections.ts';
 import type { LastingFault, Scene } from './lasting-fault.ts';
-import { catchUpOnSlowLink, startOldCopy } from './stale-servers.ts';
+import { quarantineAndRestart } from './quarantines.ts';
+import { catchUpOnSlowLink, needOldSpare, returnAsOldCopy, startOldCopy } from './stale-servers.ts';
 
 type Service = Pick<LastingFault, 'recoveryMs' | 'latencyMs'>;
 
 /** The service of a cluster that has a healthy majority. */
-const NORMAL: Service = { recoveryMs: 10_000, latencyMs: 50 };
+export const NORMAL: Service = { recoveryMs: 10_000, latencyMs: 50 };
 /** The service of a cluster that cannot avoid a slow disk. */
-const withSyncsOf = (syncMs: number): Service => ({ recoveryMs: 2_000 + 10 * syncMs, latencyMs: 6 * syncMs });
+export const withSyncsOf = (syncMs: number): Service => ({
+  recoveryMs: 2_000 + 10 * syncMs,
+  latencyMs: 6 * syncMs,
+});
 
 /** A sync that outlasts the check of progress. */
 const HUNG_MS = 30_000;
-const WRONG_MTU = { packetBytesMax: 1_400 };
+export const WRONG_MTU = { packetBytesMax: 1_400 };
 /** About twice the rate at which the clients write. */
 const SLOW_LINK = { bytesPerSecond: 22_000 };
 
@@ -107,6 +112,29 @@ const faultsOfOneServer = (role: 'leader' | 'follower'): LastingFault[] => [
   },
 ];
 
+const faultsOfData = (role: 'leader' | 'follower'): LastingFault[] => [
+  {
+    name: `a clone of the ${role} runs`,
+    inject: (scene) => expectExcluded(scene, startClone(scene, scene[role])),
+    ...NORMAL,
+    recoveryMs: NORMAL.latencyMs,
+    keepsTerm: true,
+  },
+  {
+    name: `the ${role} is quarantined, and the servers restart`,
+    inject: (scene) => quarantineAndRestart(scene, scene[role]),
+    excused: role,
+    ...NORMAL,
+  },
+];
+
+const oldCopyFault = (role: 'primary' | 'backup', starts: number): LastingFault => ({
+  name: `the ${role} returns first, as a copy that lacks ${starts} of its starts`,
+  engines: ['primary-backup'],
+  inject: (scene) => returnAsOldCopy(scene, role, starts),
+  ...NORMAL,
+});
+
 /** One row for each lasting fault. */
 export const lastingFaults: readonly LastingFault[] = [
   ...[300, 1_000, 3_000].flatMap(slowDiskFaults),
@@ -154,7 +182,6 @@ export const lastingFaults: readonly LastingFault[] = [
   },
   {
     name: 'the follower starts from an old copy, and the servers restart',
-    engines: ['raft'],
     inject: startOldCopy,
     excused: 'follower',
     ...NORMAL,
@@ -166,4 +193,25 @@ export const lastingFaults: readonly LastingFault[] = [
     ...NORMAL,
     latencyMs: 1_000,
   })),
+  ...[0, 1].map((starts) => oldCopyFault('primary', starts)),
+  ...[1, 2].map((starts) => oldCopyFault('backup', starts)),
+  {
+    name: 'the spare starts from an old copy, and the others fail in turn',
+    engines: ['primary-backup'],
+    inject: needOldSpare,
+    excused: 'leader',
+    ...NORMAL,
+  },
+  ...faultsOfData('leader'),
+  ...faultsOfData('follower'),
+  {
+    name: 'a clone restarts while its original is down',
+    inject: (scene) => restartCloneAlone(scene, scene.leader),
+    ...NORMAL,
+  },
+  {
+    name: 'a clone starts before its original',
+    inject: (scene) => startCloneFirst(scene, scene.leader),
+    ...NORMAL,
+  },
 ];

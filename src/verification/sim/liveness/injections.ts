@@ -1,4 +1,5 @@
 import type { BulkLimits } from '../bulk-link.ts';
+import { PrimaryBackupStage } from '../primary-backup/stage.ts';
 import type { Machine, Scene } from './lasting-fault.ts';
 
 const PAUSED_SHARE = 0.8;
@@ -47,4 +48,11 @@ export function restartAll({ stage, machines }: Scene): void {
   stage.run(1_000 + stage.prng.below(5_000));
   for (const machine of machines) machine.losePower();
   stage.startAll();
+}
+
+/** Waits until the cluster has noticed the last restart, and tolerates the failure of any server again. */
+export function settle({ stage }: Scene): void {
+  stage.run(1_000);
+  stage.leader();
+  if (stage instanceof PrimaryBackupStage) stage.pair();
 }

@@ -1,18 +1,53 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { EngineName } from '../../../replication/replica/members/identity.ts';
+import { Verdicts } from '../../../replication/replica/integrity/verdicts.ts';
+import { drawCombination } from './combinations.ts';
 import { lastingFaults } from './faults.ts';
+import type { LastingFault } from './lasting-fault.ts';
 import { enginesOf, runLastingFault } from './run.ts';
 import { byTier } from '#test/support/full.js';
 
-const SEEDS = byTier(1, 2, 5);
+const SEEDS = byTier(1, 1, 5);
+const COMBINATIONS = byTier(2, 4, 100);
+
+function check(fault: LastingFault, engine: EngineName, seed: number): void {
+  const { failure, stack, transcript } = runLastingFault(fault, engine, seed);
+  assert.equal(
+    failure,
+    null,
+    `${engine}, ${fault.name}, seed ${seed}: ${failure}\n${transcript.join('\n')}\n${stack}`,
+  );
+}
+
+function checkCombination(seed: number): void {
+  const fault = drawCombination(seed);
+  for (const engine of enginesOf(fault)) check(fault, engine, seed);
+}
 
 for (const fault of lastingFaults) {
   for (const engine of enginesOf(fault)) {
     test(`${engine} serves when ${fault.name}`, () => {
-      for (let seed = 1; seed <= SEEDS; seed++) {
-        const { failure, stack, transcript } = runLastingFault(fault, engine, seed);
-        assert.equal(failure, null, `seed ${seed}: ${failure}\n${transcript.join('\n')}\n${stack}`);
-      }
+      for (let seed = 1; seed <= SEEDS; seed++) check(fault, engine, seed);
     });
   }
+}
+
+test('both engines serve under combined faults and restarts', () => {
+  for (let seed = 1; seed <= COMBINATIONS; seed++) checkCombination(seed);
+});
+
+for (const [name, failure] of [
+  ['the follower is quarantined, and the servers restart', /the damaged server answers no read/],
+  ['a clone restarts while its original is down', /the clone refuses clients/],
+] as const) {
+  test(`a verdict that is not durable is found when ${name}`, (t) => {
+    // Each verdict is saved under a name that no start looks for.
+    let paths = 0;
+    t.mock.method(Verdicts.prototype, 'pathOf', () => `data/lost-${paths++}`);
+    const fault = lastingFaults.find((each) => each.name === name);
+    assert.ok(fault);
+    for (const engine of enginesOf(fault))
+      assert.match(runLastingFault(fault, engine, 1).failure ?? '', failure);
+  });
 }

@@ -4,6 +4,7 @@ import { PrimaryBackupStage } from '../primary-backup/stage.ts';
 import { playOn, type ScenarioResult } from '../scenarios/scenario.ts';
 import { Stage } from '../scenarios/stage.ts';
 import type { LastingFault, LivenessStage, Scene, Server } from './lasting-fault.ts';
+import { endQuarantines } from './quarantines.ts';
 import { Writer } from './writer.ts';
 
 /** How long the service is checked after the recovery. It includes a reset of a blocked connection. */
@@ -40,6 +41,7 @@ export function runLastingFault(
     const scene = warmUp(stage);
     const disks = scene.machines.map(({ disk }) => ({ disk, healthy: { ...disk.faults } }));
     checkProgress(scene, fault);
+    endQuarantines(scene);
     for (const { disk, healthy } of disks) Object.assign(disk.faults, healthy);
   });
 }

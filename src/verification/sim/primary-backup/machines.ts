@@ -31,6 +31,11 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
     this.#options = options;
   }
 
+  /** Creates another machine with this one's configuration and an empty disk. */
+  twin(own: Pick<PrimaryBackupMachineOptions, 'machine' | 'events'>): PrimaryBackupMachine {
+    return new PrimaryBackupMachine({ ...this.#options, ...own });
+  }
+
   get service(): Service | null {
     return this.open === null ? null : this.#service;
   }
