@@ -3,6 +3,7 @@ import { ageText } from '../../base/age-text.ts';
 import { versionFor } from '../../common/releases.ts';
 import { certificateFault } from '../../common/tls/tls-faults.ts';
 import { CLOCK_SKEW_MS_MAX } from '../status/clock-check.ts';
+import { describeLogins } from '../service/access/failed-logins.ts';
 import { absenceOf } from '../status/status.ts';
 import {
   groupBy,
@@ -47,16 +48,12 @@ export const connectionRefused: Rule = (facts) =>
 
 export const loginsFailing: Rule = ({ running }) =>
   running.flatMap(({ id, failedLogins = [] }) =>
-    failedLogins.map(({ user, address, count }) => {
-      const who = user === '' ? 'with an unknown user or token' : `of user ${JSON.stringify(user)}`;
-      return {
-        severity: 'warning',
-        servers: [id],
-        summary: `server ${id} has refused ${count} logins ${who}${address === '' ? '' : ` from ${address}`}`,
-        nextStep:
-          'give that client a valid password or token, or block it; this message stays for two minutes',
-      };
-    }),
+    failedLogins.map((logins) => ({
+      severity: 'warning',
+      servers: [id],
+      summary: `server ${id} has refused ${describeLogins(logins)}`,
+      nextStep: 'give that client a valid password or token, or block it; this message stays for two minutes',
+    })),
   );
 
 const RENEWALS = {

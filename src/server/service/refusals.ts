@@ -95,7 +95,7 @@ export class Refusals {
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
-    this.logins = new FailedLogins(clock);
+    this.logins = new FailedLogins(clock, logger);
     this.clients = new RefusedClients(clock, RECENT_MS);
   }
 
