@@ -41,6 +41,8 @@ const TASKS = {
   'secret-file': LASTING,
   'tls-handshake': REPEATING,
   'peer-handshake': REPEATING,
+  // The link logs the reason.
+  'peer-connection': { ...REPEATING, level: 'debug' },
   'peer-frames': { ...REPEATING, quietMs: MINUTE_MS },
   'view-service': { ...REPEATING, level: 'error' },
   'snapshot-receive': TRANSFER,
@@ -49,6 +51,7 @@ const TASKS = {
   scrub: LASTING,
   'verdict-file': { ...LASTING, level: 'error' },
   'address-file': LASTING,
+  repair: LASTING,
   'repair-record': { ...INCIDENT, level: 'warn' },
   'audit-log': { ...LASTING, level: 'error' },
   'audit-close': INCIDENT,

@@ -73,10 +73,14 @@ test('each side warns about a refusal only once, regardless of retries', options
     [`refused server 0 from 127.0.0.1: it belongs to cluster ${CLUSTER}`],
   );
   assert.deepEqual([a.connections, a.transport.connected(1)], [[], false]);
+  const failing = (): string[] => a.failures.current.map(({ task, peer }) => `${task} ${peer}`);
+  assert.deepEqual(failing(), ['peer-handshake 1', 'peer-connection 1']);
 
   b.refuses = () => null;
   clock.advance(2_000);
   await until(() => a.connections.length === 1);
+  clock.advance(1_000);
+  assert.deepEqual(failing(), []);
 });
 
 test('a refusal with a new reason is logged again', options, async (t) => {

@@ -269,7 +269,15 @@ export class TcpTransport implements Transport {
     this.#tickTimer = this.#options.clock.setTimer(netLimits.tickMs, this.#tick);
     for (const links of [...this.#peers.values()].flat()) links.tick();
     this.#acceptor?.tick();
+    for (const [peer, links] of this.#peers) this.#reportConnection(peer, links);
   };
+
+  #reportConnection(peer: number, links: readonly PeerLinks[]): void {
+    const logger = this.#context?.logger;
+    if (this.connected(peer)) return logger?.succeeded('peer-connection', { peer });
+    const addresses = links.map(({ address }) => addressText(address)).join(' or ');
+    logger?.failed('peer-connection', `no connection to ${addresses}`, { peer });
+  }
 }
 
 const isSame = (a: Address, b: Address): boolean => a.host === b.host && a.port === b.port;

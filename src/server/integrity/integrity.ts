@@ -1,5 +1,6 @@
 import type { Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
@@ -131,7 +132,10 @@ export class Integrity {
         'restore a backup into an empty data directory, or set "scrubIntervalMs": 0 to save the readable keys';
       throw new KvraftError('STORE_DAMAGED', `${message}; ${advice}`);
     }
-    this.#setup.logger.warn({}, `serving damaged data, because scrubIntervalMs is 0: ${message}`);
+    FailureLog.of(this.#setup.logger, nodeClock).failed(
+      'repair',
+      `serving damaged data, because scrubIntervalMs is 0: ${message}`,
+    );
     verdicts.ignore('damaged');
   }
 

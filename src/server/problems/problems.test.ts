@@ -311,6 +311,8 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'task-failing': [
     [cluster(failing('audit-log')), /server 0 has a failing audit log: EIO/],
     [cluster(failing('peer-handshake'), 'down', {}), /server 0 cannot connect to a peer/, 'server-down'],
+    [cluster({}, {}, failing('peer-connection')), /server 2 cannot reach a running peer/],
+    [primaryBackup([failing('peer-connection', 64_000), {}], {}), /server 0 cannot reach a running peer/],
     [cluster(failing('from-a-later-version')), /has a failing task, from-a-later-version: EIO/],
     [primaryBackup([{}, {}], failing('tls-files')), /monitor 0 cannot reload its TLS files/],
   ],
@@ -488,6 +490,9 @@ test('a user sees only the quotas and imports of keys that the user can read, an
 test('a failing task is not reported if another problem explains it', () => {
   const codesOf = (...changes: Change[]): string[] =>
     findProblems(cluster(...changes)).map(({ code }) => code);
+  assert.deepEqual(codesOf({}, 'down', failing('peer-connection')), ['server-down']);
+  assert.deepEqual(codesOf({}, { uptimeMs: 500 }, failing('peer-connection')), []);
+  assert.deepEqual(codesOf({}, { leaderId: null }, failing('peer-connection')), ['server-isolated']);
   assert.deepEqual(codesOf(failing('snapshot-send'), 'down', {}), ['server-down']);
   assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: '' }, {}), ['server-without-data']);
   assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: 'd' }, {}), ['different-clusters']);

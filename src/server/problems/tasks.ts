@@ -1,5 +1,6 @@
 /** The rule for the failures that listeners and background tasks report to `common/failure-log.ts`. */
 import type { Failure, Task } from '../../common/failure-log.ts';
+import { monitorNode } from '../config/monitors.ts';
 import type { ServerStatus } from '../status/status.ts';
 import { hasLostData } from './data.ts';
 import { membersOf, type Facts, type Rule } from './facts.ts';
@@ -31,6 +32,10 @@ const ADVICE: Readonly<Record<Task, Advice>> = {
     'cannot connect to a peer',
     'compare the cluster secret, the TLS settings, the addresses and the kvraft version of both',
   ],
+  'peer-connection': [
+    'cannot reach a running peer',
+    'check the host name, and the firewall rules and routes to that port',
+  ],
   'tls-handshake': [
     'keeps refusing TLS connections',
     'correct the TLS settings of that client or server, or block it',
@@ -49,12 +54,16 @@ const ADVICE: Readonly<Record<Task, Advice>> = {
   scrub: ['cannot check its files for damage', FIX_DIRECTORY],
   'verdict-file': ['cannot record that it distrusts its data', `do not restart it; ${FIX_DIRECTORY}`],
   'address-file': ["cannot save the servers' addresses", FIX_DIRECTORY],
+  repair: [
+    'has no peer to repair its data from',
+    'export the readable keys, and restore a backup into an empty data directory',
+  ],
   'repair-record': ['could not clean up after a repair', `${FIX_DIRECTORY}; ${STAYS}`],
   'audit-log': [
     'has a failing audit log',
-    'make audit.file writable, and free space on its disk; the server then writes the buffered entries',
+    'make auditLog.file writable, and free space on its disk; the server then writes the buffered entries',
   ],
-  'audit-close': ['may have lost audit entries', `check the disk of audit.file; ${STAYS}`],
+  'audit-close': ['may have lost audit entries', `check the disk of auditLog.file; ${STAYS}`],
   'log-output': [
     'is dropping log lines',
     'check the program that reads its standard error, or free space on the disk of its log',
@@ -83,22 +92,47 @@ const TASKS = Object.keys(ADVICE);
 const adviceFor = (task: string): Advice =>
   TASKS.includes(task) ? ADVICE[task as Task] : [`has a failing task, ${task}`, 'read its log'];
 
-/** Whether another rule reports the cause, with a better next step. `own` is empty for a monitor. */
-function isExplained({ task, peer }: Failure, own: readonly number[], facts: Facts): boolean {
-  if (task === 'snapshot-send') return !facts.running.some(({ id }) => id === peer);
-  if (task !== 'peer-handshake') return false;
-  const ends = facts.running.filter(({ id }) => id === peer || own.includes(id));
-  const isOutside = (server: ServerStatus): boolean =>
-    hasLostData(server, facts) || server.waiting.startsWith('to be stopped');
-  return ends.some(isOutside) || new Set(ends.flatMap(({ clusterId }) => clusterId || [])).size > 1;
+/** A member that has just started may not have been dialed again yet. */
+const RECONNECT_MS = 10_000;
+
+/** Whether one of these servers does not belong to the cluster of the other. */
+const areStrangers = (ends: readonly ServerStatus[], facts: Facts): boolean =>
+  ends.some((server) => hasLostData(server, facts) || server.waiting.startsWith('to be stopped')) ||
+  new Set(ends.flatMap(({ clusterId }) => clusterId || [])).size > 1;
+
+/** Whether another problem names the cause, with a better next step. `own` is the member that has the failure. */
+function isExplained({ task, peer }: Failure, own: Pick<ServerStatus, 'failures'>, facts: Facts): boolean {
+  const ends = facts.running.filter((server) => server === own || server.id === peer);
+  const other =
+    facts.servers.find(({ id }) => id === peer) ?? facts.monitors.find(({ id }) => monitorNode(id) === peer);
+  switch (task) {
+    case 'snapshot-send':
+      return other?.up !== true;
+    case 'peer-handshake':
+      return areStrangers(ends, facts);
+    case 'peer-connection': {
+      if (other?.up !== true || other.uptimeMs < RECONNECT_MS || areStrangers(ends, facts)) return true;
+      if (own.failures?.some((each) => each.task === 'peer-handshake' && each.peer === peer) === true)
+        return true;
+      // The rules for availability report a server that is cut off from the leader.
+      return (
+        facts.leader !== undefined &&
+        ends.length === 2 &&
+        ends.some(({ id, leaderId }) => leaderId === null || leaderId === id)
+      );
+    }
+    default:
+      return false;
+  }
 }
 
 export const taskFailing: Rule = (facts) =>
   membersOf(facts)
     .flatMap(({ name, servers, row }) =>
-      ((row.up && row.failures) || []).map((failure) => ({ name, servers, failure })),
+      (row.up ? (row.failures ?? []).filter((failure) => !isExplained(failure, row, facts)) : []).map(
+        (failure) => ({ name, servers, failure }),
+      ),
     )
-    .filter(({ failure, servers }) => !isExplained(failure, servers, facts))
     .toSorted((a, b) => TASKS.indexOf(a.failure.task) - TASKS.indexOf(b.failure.task))
     .map(({ name, servers, failure: { task, cause } }) => {
       const [summary, nextStep] = adviceFor(task);

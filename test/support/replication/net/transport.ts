@@ -110,6 +110,7 @@ export interface TestServerOptions {
 export class TestServer implements TransportHandler {
   readonly serverId: number;
   readonly transport: TcpTransport;
+  readonly failures: FailureLog;
   readonly received: { from: MemberId; message: PeerMessage }[] = [];
   readonly connections: MemberId[] = [];
   readonly disconnections: [number, boolean][] = [];
@@ -134,13 +135,14 @@ export class TestServer implements TransportHandler {
       warn: write('warn'),
       error: write('error'),
     };
+    this.failures = FailureLog.of(logger, clock);
     this.transport = new TcpTransport({
       serverId,
       listen: { host: HOST, port: options.port ?? 0, ...this.#shown },
       peers: new Map(),
       clock,
       prng: createPrng(serverId),
-      logger,
+      logger: this.failures,
       ...(onAdmin === undefined ? {} : { onAdmin }),
     });
   }

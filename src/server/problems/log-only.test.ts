@@ -1,0 +1,75 @@
+/** A failure must not exist only in the log, so each warning or error that bypasses `FailureLog.failed` needs a reason here. */
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { root } from '#test/support/root.js';
+import type { ProblemCode } from './problems.ts';
+
+/** The problem that shows the same in the status, or why none is needed. */
+type Reason =
+  | ProblemCode
+  | 'advice on the configuration'
+  | 'a deliberate step'
+  | 'the caller gets the error'
+  | 'not a failure';
+
+const ADVICE = 'advice on the configuration';
+const STEP = 'a deliberate step';
+
+/** One reason for each call, in the order of the file. */
+const REASONS: Readonly<Record<string, readonly Reason[]>> = {
+  'cli/image/password.ts': [ADVICE, ADVICE],
+  'cli/serve/admin-token.ts': [STEP],
+  'cli/serve/process-lifecycle.ts': ['server-down'],
+  'cli/serve/server-command.ts': [ADVICE, STEP],
+  'common/tls/key-files.ts': ['certificate-expiring'],
+  'common/tls/tls.ts': ['tls-optional'],
+  'replication/net/tcp-acceptor.ts': ['the caller gets the error'],
+  'replication/net/tcp-outgoing-link.ts': ['server-down'],
+  'replication/replica/disk-space.ts': ['disk-unwritable'],
+  'replication/replica/fitness/fitness.ts': ['recent-handover'],
+  'replication/replica/integrity/damage.ts': ['data-damaged'],
+  'replication/replica/members/founding.ts': ['server-waiting', 'server-down'],
+  'replication/replica/space-reserve.ts': ['disk-low', 'disk-low'],
+  'replication/replica/transient-state.ts': ['the caller gets the error'],
+  'server/config/configured-address.ts': [ADVICE],
+  'server/config/warnings.ts': [ADVICE, ADVICE],
+  'server/integrity/integrity.ts': ['data-damaged', 'states-differ'],
+  'server/integrity/start-check.ts': [STEP],
+  'server/library/open-replica.ts': [ADVICE],
+  'server/listeners/threads/thread-link.ts': ['not a failure'],
+  'server/members/rebuild.ts': [STEP],
+  'server/pod/pod.ts': ['server-down', STEP],
+  'server/recovery/stopped-member.ts': [STEP],
+  'server/runtime/repair.ts': ['data-repaired'],
+  'server/runtime/server.ts': [
+    'resource-low',
+    ADVICE,
+    ADVICE,
+    ADVICE,
+    'server-without-data',
+    'server-waiting',
+  ],
+  'server/runtime/start-server.ts': ['server-waiting'],
+  'server/runtime/view-server.ts': [ADVICE],
+  'server/security/cluster-secret.ts': [ADVICE, ADVICE],
+  'server/security/reach.ts': [ADVICE],
+  'server/service/access/failed-logins.ts': ['logins-failing'],
+  'server/service/refusals.ts': ['requests-refused'],
+};
+
+const DIRECTORIES = ['cli/image', 'cli/serve', 'common', 'replication', 'server', 'state'];
+const CALL = /\b(?:logger|failures)\s*\??\.(?:warn|error)\b|\blogger\[/g;
+
+test('every warning and error of a server is a reported failure, or has a listed reason', () => {
+  const calls = DIRECTORIES.flatMap((directory) =>
+    readdirSync(join(root, 'src', directory), { recursive: true, encoding: 'utf8' }).map(
+      (name) => `${directory}/${name.replaceAll('\\', '/')}`,
+    ),
+  )
+    .filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
+    .flatMap((file) => (readFileSync(join(root, 'src', file), 'utf8').match(CALL) ?? []).map(() => file));
+  const listed = Object.entries(REASONS).flatMap(([file, reasons]) => reasons.map(() => file));
+  assert.deepEqual(calls.toSorted(), listed.toSorted());
+});
