@@ -41,6 +41,7 @@ test('the console shows a failover after the leader is killed', options, async (
   const atLeader = await fixture.page(leader, '#/keys?key=greeting');
   await rowOf(page, leader).getByText('Leader', { exact: true }).waitFor();
   await seen(page, `Server ${leader} is the leader, all 3 servers are up`);
+  await rowOf(page, follower).getByText('0.0 s', { exact: true }).first().waitFor();
   await seen(atLeader, 'hello');
   // This page reads the state of the cluster separately, and keeps the last one that it got.
   await seen(atLeader, `Leader: server ${leader}`);

@@ -37,6 +37,8 @@ export interface ServerState {
   readonly diskFreeBytes?: number | null;
   /** The number of log entries by which the server is behind. */
   readonly lag?: number | null;
+  /** The time by which the server is behind, if the leader measures it. */
+  readonly lagMs?: number | null;
   /** A description of what the server is waiting for, or an empty string. */
   readonly waiting: string;
   /** True if the server has lost its data and cannot vote. Older releases omit this field. */

@@ -5,6 +5,7 @@ import type { Audit } from '../service/access/audit.ts';
 import type { AdminCaller } from '../service/admin.ts';
 import { activityPeers } from '../cluster/activity-peers.ts';
 import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
+import type { Directory } from '../peers/directory.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { LocalSpace, type SpaceParts } from '../space/local-space.ts';
 import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';
@@ -13,10 +14,11 @@ import { adminRequests, type AdminHost } from './requests.ts';
 /** A server that takes longer to respond counts as down, because a request to all servers waits for the slowest. */
 const ANSWER_MS_MAX = 800;
 
-export type AdminParts = Omit<DiagnosticsParts, 'ask'> &
+export type AdminParts = Omit<DiagnosticsParts, 'ask' | 'monitors'> &
   SpaceParts &
   Omit<AdminHost, 'processId' | 'diagnostics' | 'space' | 'ask' | 'addressOf'> & {
     readonly audit: Audit | null;
+    readonly directory: Pick<Directory, 'monitors'>;
   };
 
 type Rows = typeof adminRequests;
@@ -51,7 +53,11 @@ export class Admin {
       if (address === undefined) throw new KvraftError('NOT_FOUND', `the cluster has no server ${server}`);
       return askAdmin({ ...address, timeoutMs: ANSWER_MS_MAX }, message);
     };
-    this.diagnostics = new Diagnostics({ ...parts, ask });
+    const monitors = parts.directory.monitors.map(({ id, address }) => ({
+      id,
+      ask: (message: object) => askAdmin({ ...address, timeoutMs: ANSWER_MS_MAX }, message),
+    }));
+    this.diagnostics = new Diagnostics({ ...parts, monitors, ask });
     this.space = new LocalSpace(parts);
     this.#host = {
       ...parts,

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { NO_PERMISSIONS } from '../../state/access/permissions.ts';
 import type { ServerStatus } from '../status/status.ts';
 import { readOverview, visibleOverview, type Overview } from './overview.ts';
 
@@ -18,10 +19,15 @@ const emptied = (id: number): ServerStatus =>
   });
 
 /** The overview as seen by server 2. A null status stands for a server that is down. */
-const overviewOf = (own: ServerStatus, others: readonly (ServerStatus | null)[]): Promise<Overview> =>
+const overviewOf = (
+  own: ServerStatus,
+  others: readonly (ServerStatus | null)[],
+  monitors: readonly (object | null)[] = [],
+): Promise<Overview> =>
   readOverview({
     clock: { wallMs: () => 0 },
-    engine: 'raft',
+    engine: monitors.length === 0 ? 'raft' : 'primary-backup',
+    monitors: monitors.map((monitor, id) => ({ id, ask: async () => monitor })),
     directory: { servers: [{ id: 0 }, { id: 1 }, { id: 2 }], addressOf: () => undefined },
     status: () => own,
     ask: async (server) => others[server],
@@ -66,5 +72,29 @@ test('a server is catching up if it is behind by seconds, however many entries t
   assert.deepEqual(
     servers.map(({ waiting }) => waiting),
     ['', 'catching up: 9.0 s behind', ''],
+  );
+});
+
+test('the problems of monitors are included, with their causes only for administrators', async () => {
+  const monitor = { id: 0, failures: [{ task: 'tls-files', cause: '/etc/key', count: 1 }] };
+  const overview = await overviewOf(status(2), [status(0), status(1)], [monitor, null]);
+  const { problems = [] } = visibleOverview(overview, { enforcedPermissions: null });
+  assert.deepEqual(
+    problems.map(({ code }) => code),
+    ['task-failing', 'monitor-down'],
+  );
+  assert.match(problems[0]?.summary ?? '', /etc.key/);
+  assert.doesNotMatch(
+    JSON.stringify(visibleOverview(overview, { enforcedPermissions: NO_PERMISSIONS })),
+    /etc.key/,
+  );
+});
+
+test('each server has the lag that the leader measures', async () => {
+  const health = { followers: [{ id: 0, lagMs: 9_000, condition: 'lagging' }] };
+  const { servers } = await overviewOf(status(2, { health } as object), [status(0), status(1)]);
+  assert.deepEqual(
+    servers.map(({ lagMs }) => lagMs),
+    [9_000, null, 0],
   );
 });

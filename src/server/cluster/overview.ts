@@ -1,14 +1,20 @@
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { Clock } from '../../base/clock.ts';
-import { statusRow } from '../peers/admin-client.ts';
+import { statusRow, type Ask } from '../peers/admin-client.ts';
 import type { Directory } from '../peers/directory.ts';
 import { remainingSteps } from '../members/plan.ts';
 import { unreachableLeader } from '../problems/availability.ts';
 import type { Observation } from '../problems/facts.ts';
 import { findProblems } from '../problems/problems.ts';
 import type { Principal } from '../service/access/principal.ts';
-import { describeLag } from '../status/lag.ts';
-import { visibleStatus, type ServerStatus, type StatusRow } from '../status/status.ts';
+import { describeLag, lagMsOf } from '../status/lag.ts';
+import {
+  visibleMonitor,
+  visibleStatus,
+  type MonitorStatus,
+  type ServerStatus,
+  type StatusRow,
+} from '../status/status.ts';
 import {
   describeCurrentTolerance,
   newestFirst,
@@ -28,6 +34,7 @@ export interface OverviewParts {
   readonly status: () => ServerStatus;
   /** Sends a LogPort request to a server. */
   readonly ask: (server: number, message: object) => Promise<unknown>;
+  readonly monitors: readonly { readonly id: number; readonly ask: Ask }[];
 }
 
 /** A server as shown on the console's cluster page. */
@@ -37,6 +44,8 @@ export type ShownServer = StatusRow & {
    * server is down.
    */
   readonly lag: number | null;
+  /** See `lagMsOf`. */
+  readonly lagMs?: number | null;
   /** What the server is waiting for or what is wrong with it, as text. Empty if the server is healthy. */
   readonly waiting: string;
   /** True if the server runs without the data that it had in this cluster. It cannot vote until it is rebuilt. */
@@ -57,27 +66,32 @@ export function visibleOverview(
 ): ClusterState {
   const visible = <Row extends StatusRow>(rows: readonly Row[]): Row[] =>
     rows.map((row) => (row.up ? visibleStatus(row as Row & ServerStatus, principal) : row));
-  const problems = findProblems({ ...observation, servers: visible(observation.servers) });
+  const monitors = observation.monitors.map((row) => (row.up ? visibleMonitor(row, principal) : row));
+  const problems = findProblems({ ...observation, monitors, servers: visible(observation.servers) });
   return { ...overview, servers: visible(overview.servers), problems };
 }
 
-/** Builds the overview by asking all other servers for their status. This needs neither a leader nor a quorum. */
+/** Builds the overview by asking all other members for their status. This needs neither a leader nor a quorum. */
 export async function readOverview({
   clock,
   engine,
   status,
   directory,
   ask,
+  monitors,
 }: OverviewParts): Promise<Overview> {
   const own = status();
   const others = directory.servers.filter(({ id }) => id !== own.id);
-  const found = await Promise.all(others.map(({ id }) => statusRow(id, (message) => ask(id, message))));
+  const [found, monitorRows] = await Promise.all([
+    Promise.all(others.map(({ id }) => statusRow(id, (message) => ask(id, message)))),
+    Promise.all(monitors.map((monitor) => statusRow<MonitorStatus>(monitor.id, monitor.ask))),
+  ]);
   const servers = [{ ...own, up: true as const }, ...found].toSorted((a, b) => a.id - b.id);
   const leaderId =
     newestFirst(servers).find((server) => server.id === server.leaderId)?.id ?? unreachableLeader(servers);
   const nowMs = clock.wallMs();
   return {
-    observation: { engine, servers, monitors: [], nowMs, optionsText: '' },
+    observation: { engine, servers, monitors: monitorRows, nowMs, optionsText: '' },
     at: nowMs,
     answeredBy: own.id,
     leaderId,
@@ -119,7 +133,7 @@ function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | 
   }
   const leader = newestFirst(all).find(({ id }) => id === leaderId);
   const waiting = waitingOf(server, describeLag(server, leader), leaderId === null ? electionOf(all) : '');
-  return { ...server, lag, waiting, isEmptied: isExcluded(server) };
+  return { ...server, lag, lagMs: lagMsOf(server, leader), waiting, isEmptied: isExcluded(server) };
 }
 
 function waitingOf(

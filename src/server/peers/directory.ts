@@ -73,6 +73,12 @@ export class Directory {
     return named && serverAddress(named, this.#options.keys);
   }
 
+  /** Empty under Raft. */
+  get monitors(): { readonly id: number; readonly address: Address }[] {
+    const { config, keys } = this.#options;
+    return config.monitors.map((monitor) => ({ id: monitor.id, address: monitorAddress(monitor, keys) }));
+  }
+
   /** One message for each server whose configured address differs from the address that the cluster has recorded. */
   get differences(): string[] {
     const { config, addressBook } = this.#options;

@@ -3,6 +3,12 @@ import type { ServerStatus } from './status.ts';
 /** A leader before version 0.5.0 measures no times. With it, a lag of this many entries is still normal under load. */
 const UNTIMED_ENTRIES_MAX = 10_000;
 
+/** The time by which a server is behind in storing or applying the log, or null if the leader does not measure it. */
+export function lagMsOf({ id, health }: ServerStatus, leader: ServerStatus | undefined): number | null {
+  const storeLagMs = id === leader?.id ? 0 : leader?.health?.followers.find((each) => each.id === id)?.lagMs;
+  return storeLagMs === undefined ? null : Math.max(storeLagMs, health?.applyLagMs ?? 0);
+}
+
 /** Says how far a server is behind in storing or applying the log, such as `9.0 s behind`. Returns null if it keeps up. */
 export function describeLag(server: ServerStatus, leader: ServerStatus | undefined): string | null {
   const entries = (leader?.commitIndex ?? 0) - server.lastApplied;

@@ -239,8 +239,14 @@ export const visibleStatus = <S extends ServerStatus>(
         ...(status.integrity && { integrity: withoutDetails(status.integrity) }),
       };
 
+export const visibleMonitor = <S extends MonitorStatus>(
+  status: S,
+  { enforcedPermissions: permissions }: Pick<Principal, 'enforcedPermissions'>,
+): S =>
+  permissions === null || permissions.mayAll('manage') ? status : { ...status, ...withoutCauses(status) };
+
 /** The cause of a failure can name files, users and the addresses of clients. */
-export const withoutCauses = ({ failures }: Pick<ServerStatus, 'failures'>): Pick<ServerStatus, 'failures'> =>
+const withoutCauses = ({ failures }: Pick<ServerStatus, 'failures'>): Pick<ServerStatus, 'failures'> =>
   failures === undefined ? {} : { failures: failures.map((failure) => ({ ...failure, cause: '' })) };
 
 const withoutClients = ({ mode, certificates = [] }: TlsStatus): TlsStatus => ({ mode, certificates });

@@ -38,8 +38,10 @@ async function readCluster(signal?: AbortSignal): Promise<void> {
 /** Polls the cluster state. `isInBackground` returns true while another view is open. */
 export const watchCluster = (isInBackground: () => boolean): (() => void) =>
   whileVisible(() => {
-    const { leaderId = null, servers = [] } = cluster.value ?? {};
-    const isCalm = isReached.value && leaderId !== null && servers.every(isHealthy);
+    const isCalm =
+      isReached.value &&
+      cluster.value !== null &&
+      problems.value.every(({ severity }) => severity === 'notice');
     return isCalm && isInBackground() ? BACKGROUND_POLL_MS : POLL_INTERVAL_MS;
   }, readCluster);
 

@@ -11,7 +11,7 @@ import { RebuildHint, StartHint } from '../shell/start-hint.tsx';
 import { Charts } from './charts.tsx';
 import './cluster.css';
 import { MemberDialog, type MemberChange } from './member-dialog.tsx';
-import { Problems } from './problems.tsx';
+import { Problems, severities } from './problems.tsx';
 import { ServerName } from './server-name.tsx';
 
 type Server = ServerState | DownServer;
@@ -32,10 +32,14 @@ function summary({ leaderId, servers }: ClusterState): string {
 function StateBadge({ server, leaderId }: { readonly server: Server; readonly leaderId: number | null }) {
   if (!server.up) return <Badge tone="bad">Down</Badge>;
   if (server.isEmptied === true) return <Badge tone="bad">Data lost</Badge>;
-  if (server.id === leaderId) return <Badge tone="accent">Leader</Badge>;
-  if (!server.voters.includes(server.id)) return <Badge>Learner</Badge>;
-  if (server.leaderId === null) return <Badge tone="warn">No leader</Badge>;
-  return <Badge tone="good">Follower</Badge>;
+  const worst = problems.value.find(
+    ({ severity, servers }) => severity !== 'notice' && servers.includes(server.id),
+  );
+  const tone = worst && severities[worst.severity].tone;
+  if (server.id === leaderId) return <Badge tone={tone ?? 'accent'}>Leader</Badge>;
+  if (!server.voters.includes(server.id)) return <Badge tone={tone ?? 'plain'}>Learner</Badge>;
+  if (server.leaderId === null) return <Badge tone={tone ?? 'warn'}>No leader</Badge>;
+  return <Badge tone={tone ?? 'good'}>Follower</Badge>;
 }
 
 const ofUp =
@@ -65,7 +69,13 @@ const columns = (leaderId: number | null): readonly Column<Server>[] => [
     ),
   },
   {
+    title: 'Lag',
+    isNumber: true,
+    cell: ofUp(({ lagMs }) => (lagMs == null ? '–' : `${(lagMs / 1_000).toFixed(1)} s`)),
+  },
+  {
     title: 'Lag (entries)',
+    isMinor: true,
     isNumber: true,
     cell: ofUp(({ lag }) => (lag == null ? '–' : countText(lag))),
   },
