@@ -100,51 +100,6 @@ groups:
             Run `kvraft status` to see whether the server is running. If it is, compare its disk and network
             performance with the other servers. Do not restart another server until this one has caught up.
 
-      - alert: KvraftCommitStalled
-        expr: kvraft_commit_stalled{job="kvraft"} == 1
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: '{{ $labels.instance }} commits no writes'
-          description: >-
-            Run `kvraft status`. If it names no stalled disk, check the MTU of the network between the servers.
-
-      - alert: KvraftDiskStalled
-        expr: kvraft_disk_stalled{job="kvraft"} == 1
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: The disk of {{ $labels.instance }} has stalled
-          description: >-
-            Check the volume for I/O errors, throttling and other writers, or move the server to a faster disk.
-
-      - alert: KvraftServerThrottled
-        expr: kvraft_throttled{job="kvraft"} == 1
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: '{{ $labels.instance }} is paused most of the time'
-          description: >-
-            Raise its CPU limit, and check the machine for swapping and competing processes.
-
-      - alert: KvraftFollowerUnhealthy
-        expr: kvraft_follower_unhealthy{job="kvraft"} == 1
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: Server {{ $labels.server }} does not keep up with the leader
-          description: >-
-            Run `kvraft status` for the cause. Do not restart another server until this one has caught up.
-
-      - alert: KvraftHandover
-        expr: kvraft_recent_handover{job="kvraft"} == 1
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: '{{ $labels.instance }} gave up its role because of a fault'
-          description: >-
-            Run `kvraft status`, or read the server's log, for the reason.
-
       - alert: KvraftManyElections
         expr: changes(kvraft_term{job="kvraft"}[10m]) > 3
         labels: { severity: warning }
@@ -309,6 +264,40 @@ groups:
           summary: An upgrade has been unfinished for two days
           description: >-
             `kvraft status` shows what it is waiting for. Upgrade all servers, then run `kvraft upgrade --finish`.
+
+  # Every problem that `kvraft status` lists. While there is a leader, only its view counts, because a server that is
+  # cut off sees all others as down.
+  - name: kvraft-problems
+    rules:
+      - alert: KvraftCriticalProblem
+        expr: >-
+          max by (code, server) (kvraft_problem{job="kvraft",severity="critical"}
+          unless on (instance) (kvraft_is_leader{job="kvraft"} == 0 and on (job) kvraft_is_leader{job="kvraft"} == 1))
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.code }}{{ with $labels.server }} on server {{ . }}{{ end }}'
+          description: Run `kvraft status` as an administrator, or open the console, for the cause and the next step.
+
+      - alert: KvraftProblem
+        expr: >-
+          max by (code, server) (kvraft_problem{job="kvraft",severity="warning"}
+          unless on (instance) (kvraft_is_leader{job="kvraft"} == 0 and on (job) kvraft_is_leader{job="kvraft"} == 1))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.code }}{{ with $labels.server }} on server {{ . }}{{ end }}'
+          description: Run `kvraft status` as an administrator, or open the console, for the cause and the next step.
+
+      - alert: KvraftNotice
+        expr: >-
+          max by (code, server) (kvraft_problem{job="kvraft",severity="notice"}
+          unless on (instance) (kvraft_is_leader{job="kvraft"} == 0 and on (job) kvraft_is_leader{job="kvraft"} == 1))
+        for: 30m
+        labels: { severity: info }
+        annotations:
+          summary: '{{ $labels.code }}{{ with $labels.server }} on server {{ . }}{{ end }}'
+          description: Run `kvraft status` as an administrator, or open the console, for the cause and the next step.
 
   - name: kvraft-redis
     rules:

@@ -11,6 +11,8 @@ import type { Usage } from '../status/resources.ts';
 import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';
 import { readOverview, type Overview, type OverviewParts } from './overview.ts';
+import { findProblems } from '../problems/problems.ts';
+import { ProblemSampler } from './problem-sampler.ts';
 import { SeriesLog, type Counts, type Series } from './series.ts';
 import { joinRequests, SLOW_QUESTION, type SlowAnswer, type SlowRequests } from './slow-requests.ts';
 
@@ -29,6 +31,7 @@ export interface DiagnosticsParts
 /** Samples this server, and collects status, time series and slow requests from all servers. Results are cached briefly. */
 export class Diagnostics {
   readonly holders: Holders;
+  readonly problems: ProblemSampler;
   /** Free disk space as of the last sample, or null if unknown. */
   diskFreeBytes: number | null = null;
   /** The inodes of the data disk as of the last sample, or null if unknown. */
@@ -56,6 +59,11 @@ export class Diagnostics {
     const servers = (): number[] => this.#servers;
     const logTimeMs = (): number => replica.logTimeMs;
     this.holders = new Holders({ clock, machine, times: this.#times, logTimeMs, servers, ask });
+    this.problems = new ProblemSampler(
+      clock,
+      async () => findProblems((await this.overview()).observation),
+      parts.admission.onException,
+    );
     this.#awaitEntry();
     this.#overviews = new Shared(clock, SECOND_MS);
     this.#slowRequests = new Shared(clock, SECOND_MS);
@@ -91,6 +99,7 @@ export class Diagnostics {
 
   stop(): void {
     this.#series.stop();
+    this.problems.stop();
     this.#secondTimer?.cancel();
   }
 

@@ -3,6 +3,7 @@ import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
+import type { Problem } from '../../api/http/problems.ts';
 import type { Reply } from '../../api/replies.ts';
 import type { Admission } from '../listeners/admission.ts';
 import type { TlsUsage } from '../listeners/tls-usage.ts';
@@ -34,6 +35,7 @@ export interface MeasuredParts {
   readonly refusals: Pick<Refusals, 'counts' | 'denials'>;
   readonly activity: Pick<Activity, 'counts' | 'keysRead'>;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
+  readonly problems: { read(): readonly Problem[] };
   readonly integrity: IntegrityStatus;
   readonly lowResources: readonly LowResource[];
   readonly clockSkewMs: number | null;
@@ -48,6 +50,7 @@ const US_PER_S = 1_000_000;
 /** The Prometheus metrics of a server, read on demand. `principal` is null for a client with invalid credentials. */
 export function metricsOf(parts: MeasuredParts, principal: Principal | null): string {
   const to = new PrometheusText();
+  addProblems(to, parts);
   addConsensus(to, parts);
   addHealth(to, parts);
   addResources(to, parts);
@@ -63,6 +66,19 @@ export function metricsOf(parts: MeasuredParts, principal: Principal | null): st
   addAudit(to, parts);
   addProcess(to);
   return to.text;
+}
+
+/** Has no summaries, which can name keys and users, so a scraper without permissions sees every problem. */
+function addProblems(to: PrometheusText, { problems }: MeasuredParts): void {
+  to.flags(
+    'kvraft_problem',
+    'The problems of the whole cluster that kvraft status lists, as seen by this server.',
+    problems
+      .read()
+      .flatMap(({ code, severity, servers }) =>
+        (servers.length === 0 ? [''] : servers.map(String)).map((server) => ({ code, severity, server })),
+      ),
+  );
 }
 
 function addConsensus(to: PrometheusText, { replica, store }: MeasuredParts): void {

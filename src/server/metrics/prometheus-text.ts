@@ -38,6 +38,12 @@ export class PrometheusText {
     for (const [of, value] of values) this.#text += `${name}{${label}="${escaped(String(of))}"} ${value}\n`;
   }
 
+  /** Adds a gauge that is 1 for each distinct set of labels. */
+  flags(name: string, help: string, labels: readonly Labels[]): void {
+    this.#head(name, 'gauge', help);
+    for (const text of new Set(labels.map(labelText))) this.#text += `${name}${text} 1\n`;
+  }
+
   /** Adds a counter with one sample per set of labels. */
   counters(name: string, help: string, values: readonly (readonly [labels: Labels, value: number])[]): void {
     this.#head(name, 'counter', help);

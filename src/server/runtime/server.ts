@@ -411,6 +411,7 @@ class Server implements OpenServer {
       clockSkewMs: this.#clockCheck.skewMs,
       integrity: this.#integrity.status(),
       exceptions: this.#exceptions,
+      problems: this.admin.diagnostics.problems,
       tls: this.#setup.tls,
       tlsUsage: this.#listeners.tlsUsage,
       audit: this.#audit,

@@ -39,7 +39,7 @@ export function shapeOf(value: unknown): unknown {
 }
 
 /** The fields of a status whose type, or whose number of items, depends on the time or the machine. */
-const VARYING_FIELDS = ['clockSkewMs', 'lastScrubAt', 'problems', 'recentRefusals'];
+const VARYING_FIELDS = ['clockSkewMs', 'failures', 'lastScrubAt', 'problems', 'recentRefusals'];
 
 /** Like `shapeOf`, for JSON that contains the status of a server. */
 export const statusShapeOf = (json: string): unknown =>
