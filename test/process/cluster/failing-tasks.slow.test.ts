@@ -43,7 +43,7 @@ async function start(t: TestContext, prepare: (directory: string) => object | Pr
     const { problems = [] } = (await (await fetch(`${url}/v1/cluster`)).json()) as ClusterState;
     return problems.map(({ summary }) => summary).join('\n');
   };
-  return { directory, clock, url, tasks, summaries };
+  return { server, directory, clock, url, tasks, summaries };
 }
 
 test('the status, the console and the metrics show failing tasks until they are fixed', async (t) => {
@@ -85,7 +85,10 @@ test(
   'a server without file descriptors still reports that',
   { skip: process.platform !== 'linux' },
   async (t) => {
-    const { tasks, summaries } = await start(t, () => ({}));
+    const { server, url, tasks, summaries } = await start(t, () => ({}));
+    // A server exits if it cannot start the thread that writes its checkpoints.
+    assert.ok((await fetch(`${url}/v1/keys/a`, { method: 'PUT', body: '1' })).ok);
+    await until('that thread runs', async () => server.status().unflushedBytes === 0);
     execFileSync('prlimit', [`--pid=${process.pid}`, '--nofile=512:']);
     const leaked: number[] = [];
     try {
