@@ -7,7 +7,7 @@ import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { recordOf } from '../../replication/replica/envelope.ts';
 import { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { verifyClosedStore } from '../../replication/store/lmdb-pages.ts';
+import { verifyClosedStore } from '../../replication/store/lmdb-scrub.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { serverAddress } from '../../server/config/addresses.ts';

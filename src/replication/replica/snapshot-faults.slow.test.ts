@@ -42,8 +42,14 @@ test('a snapshot transfer between LMDB stores survives a fault at every step', (
       const isOver = (): boolean => isCommitting || leader.isClosing || follower.isClosing;
       const send = (): void => {
         if (isOver()) return;
+        let snapshot;
+        try {
+          snapshot = leader.store.openSnapshot();
+        } catch (error) {
+          return assert.deepEqual(leader.fatalErrors, [error]);
+        }
         sender = new SnapshotSender({
-          ...{ to: 2, transfer: ++transfers, term: 2, conf, nowMs: 0, snapshot: leader.store.openSnapshot() },
+          ...{ to: 2, transfer: ++transfers, term: 2, conf, nowMs: 0, snapshot },
           send: (chunk) => clock.defer(() => isOver() || receiver.onChunk(1, chunk)),
           onEnd: (error) => {
             if (error === null) return;
@@ -73,7 +79,12 @@ test('a snapshot transfer between LMDB stores survives a fault at every step', (
       const index = await follower.verify([old, sent]);
       const isBadSector =
         trial.failedCode === 'EIO' && /^readSync leader.*files/.test(trial.failedStep ?? '');
-      const isFatal = hasCommitFailed || isBadSector || trial.failedStep?.startsWith('thread ') === true;
+      const isPageUnreadable = /^readSync leader.*data\.mdb/.test(trial.failedStep ?? '');
+      const isFatal =
+        hasCommitFailed ||
+        isPageUnreadable ||
+        isBadSector ||
+        trial.failedStep?.startsWith('thread ') === true;
       assert.equal(leader.fatalErrors.length + follower.fatalErrors.length, isFatal ? 1 : 0, 'fatal errors');
       if (hasCommitFailed)
         assert.match(trial.failedStep ?? '', /^\w+Sync follower/, 'only the switch itself fails');

@@ -2,9 +2,13 @@ import { assert } from '../../base/assert.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { sortedRecords, type StoredRecord } from './batch-format.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
-import { EnvReader, type Env } from './lmdb-env.ts';
+import type { Env } from './lmdb-env.ts';
 import { endPrintedLine, failureOf, freeIn, throwCause } from './lmdb-failures.ts';
 import { removeJournal, writeJournal } from './lmdb-journal.ts';
+import { EnvReader } from './lmdb-reader.ts';
+import { EnvStates } from './lmdb-states.ts';
+import type { EntryTree } from './lmdb-tree.ts';
+import { verifyBeforeWrite } from './lmdb-write-check.ts';
 import { withLinks } from './long-keys.ts';
 import { decodePosition, encodePosition } from './position-record.ts';
 import { sealedBytes, sealValue } from './sealed-value.ts';
@@ -39,6 +43,8 @@ const TRANSACTION_MS = 8;
 export class EnvWriter {
   readonly #directory: string;
   readonly #env: Env;
+  readonly #states: EnvStates;
+  #tree: EntryTree | null = null;
   /** True if the last write failed, which may have broken the environment permanently. */
   #suspect = false;
   /**
@@ -51,10 +57,11 @@ export class EnvWriter {
   constructor(directory: string, env: Env) {
     this.#directory = directory;
     this.#env = env;
+    this.#states = new EnvStates(directory, env);
   }
 
   close(): Promise<void> {
-    return this.#env.close();
+    return this.#states.close();
   }
 
   /**
@@ -89,15 +96,15 @@ export class EnvWriter {
 
   /** Reads the environment's encoded position record. Returns null while the environment is being staged. */
   position(): Uint8Array | null {
-    return this.#readLatest(() => this.#env.get(POSITION_KEY) ?? null);
+    return this.#readLatest((tree) => new EnvReader(() => tree).get(POSITION_KEY) ?? null);
   }
 
   /** Reads about `bytesMax` of entries, starting at a key. Throws `STORE_DAMAGED`. */
   read(start: StateKey, bytesMax: number): StoredRecord[] {
-    return this.#readLatest(() => {
+    return this.#readLatest((tree) => {
       const records: StoredRecord[] = [];
       let bytes = 0;
-      for (const [key, value] of new EnvReader(this.#env, () => undefined).range({ start, end: LAST_KEY })) {
+      for (const [key, value] of new EnvReader(() => tree).range({ start, end: LAST_KEY })) {
         records.push({ key, value });
         bytes += key.length + value.length;
         if (bytes >= bytesMax) break;
@@ -119,10 +126,11 @@ export class EnvWriter {
     }
   }
 
-  #readLatest<T>(read: () => T): T {
+  #readLatest<T>(read: (tree: EntryTree) => T): T {
     this.#env.resetReadTxn();
     try {
-      return read();
+      this.#tree = this.#states.uncached(this.#tree);
+      return read(this.#tree);
     } finally {
       // Reset the read transaction, or it would pin pages for as long as this thread is idle.
       this.#env.resetReadTxn();
@@ -133,9 +141,11 @@ export class EnvWriter {
   async #transact(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
     this.#assertDiskSpace();
     this.#assertUsable();
+    const entries = withLinks(records);
+    const written = position === null ? entries : [...entries, { key: POSITION_KEY, value: position }];
+    this.#readLatest((tree) => verifyBeforeWrite(tree, written));
     this.#suspect = true;
     const env = this.#env;
-    const entries = withLinks(records);
     const buffer = this.#bufferFor(entries);
     await env
       .batch(() => {

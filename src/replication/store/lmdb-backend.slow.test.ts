@@ -8,7 +8,9 @@ import { Worker } from 'node:worker_threads';
 import { createPrng } from '../../base/prng.ts';
 import { UNREAD } from './backend.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
-import { EnvReader, openEnv } from './lmdb-env.ts';
+import { openEnv } from './lmdb-env.ts';
+import { EnvReader } from './lmdb-reader.ts';
+import { EnvStates } from './lmdb-states.ts';
 import { openReadOnly } from './lmdb-read-only.ts';
 import { pointerText } from './pointer.ts';
 import {
@@ -92,10 +94,10 @@ test('a scan reads few of the large values that may be hidden', async () => {
   const long = Array.from({ length: 400 }, (_, i) => [`k${i}`, 'x'.repeat(100_000)]);
   await checkpoint(store, 1, Object.fromEntries(long) as Record<string, string>);
   const state = fs.readdirSync(directory).find((name) => name !== 'CURRENT') ?? assert.fail();
-  const env = openEnv(path.join(directory, state), false);
+  const env = new EnvStates(path.join(directory, state), openEnv(path.join(directory, state), false));
   for (const reverse of [false, true]) {
     const values = Array.from(
-      new EnvReader(env, assert.fail).range({ start: 'k', end: 'l', reverse }, true),
+      new EnvReader(env.current, assert.fail).range({ start: 'k', end: 'l', reverse }, true),
       ([, value]) => value,
     );
     assert.equal(values.length, 400);

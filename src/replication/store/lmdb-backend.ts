@@ -19,13 +19,15 @@ import type { Generation } from './generation.ts';
 import { POSITION_KEY } from './keys.ts';
 import { removeCopy } from './lmdb-copy.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
-import { EnvReader, openEnv, usedBytes, type Env, type ReadTransaction } from './lmdb-env.ts';
+import { openEnv, usedBytes } from './lmdb-env.ts';
 import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
 import { DATA_FILE, dataFileBytes } from './lmdb-file.ts';
 import { readJournal } from './lmdb-journal.ts';
-import { verifyPages, type VerifiedPages } from './lmdb-pages.ts';
+import { EnvReader } from './lmdb-reader.ts';
+import { verifyPages, type VerifiedPages } from './lmdb-scrub.ts';
+import { EnvStates } from './lmdb-states.ts';
+import type { EntryTree } from './lmdb-tree.ts';
 import { LmdbWriter, startWriterThread, type WriterThread } from './lmdb-writer.ts';
-import { valueKeyOf } from './long-keys.ts';
 import { OverlayStore } from './overlay-store.ts';
 import { encodePosition, nextRecord, ZERO_POSITION, type PositionRecord } from './position-record.ts';
 import { DiskPrefetcher } from './prefetch/disk-prefetcher.ts';
@@ -74,7 +76,7 @@ class LmdbBackend implements StoreBackend {
   readonly #writer: LmdbWriter;
   #name: string;
   #dataFile: string;
-  #env: Env;
+  #states: EnvStates;
   #reader: EnvReader;
   #record: PositionRecord;
   files: VfsFiles;
@@ -82,7 +84,7 @@ class LmdbBackend implements StoreBackend {
   #writeId: number | null = null;
   /** Replaced and aborted states that are being closed and removed. */
   readonly #cleanups = new InFlight();
-  /** The open snapshots of `#env`. */
+  /** The open snapshots of `#states`. */
   #snapshots = new InFlight();
   /** The callers that wait for the shrink in progress. Empty if there is none. */
   #shrinking: Done[] = [];
@@ -95,13 +97,18 @@ class LmdbBackend implements StoreBackend {
     const current = this.#directory.current();
     this.#name = current ?? this.#directory.createFirst();
     this.#dataFile = `${this.#path}/${DATA_FILE}`;
-    this.#env = openEnv(this.#path, false);
+    this.#states = openStates(this.#path);
     this.files = filesIn(this.#path);
     this.files.prefetcher = prefetcher;
     this.files.reportDamage = (error) => this.onFatal(error);
-    this.#reader = this.#readerOf(this.#env);
-    if (current === null) this.#initialize();
-    this.#record = this.#reader.positionRecord(this.#path);
+    this.#reader = this.#readerOf(this.#states.current);
+    try {
+      if (current === null) this.#initialize();
+      this.#record = this.#reader.positionRecord(this.#path);
+    } catch (error) {
+      closeEnv(this.#states, () => undefined);
+      throw error;
+    }
     this.#directory.removeLeftovers(this.#name);
     removeCopy(this.#path);
     this.#writer = new LmdbWriter(startThread, (error) => this.onFatal(error));
@@ -120,11 +127,11 @@ class LmdbBackend implements StoreBackend {
   }
 
   get entryBytesOnDisk(): number {
-    return usedBytes(this.#env);
+    return usedBytes(this.#states.env);
   }
 
   get freePageBytes(): number {
-    return dataFileBytes(this.#path) - usedBytes(this.#env);
+    return dataFileBytes(this.#path) - usedBytes(this.#states.env);
   }
 
   unwritten(): Generation | null {
@@ -139,7 +146,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   has(key: StateKey): boolean {
-    return this.#env.doesExist(valueKeyOf(key));
+    return this.#reader.get(key) !== undefined;
   }
 
   range(options: RangeOptions): Generator<[StateKey, Uint8Array], undefined> {
@@ -190,8 +197,12 @@ class LmdbBackend implements StoreBackend {
   }
 
   *scrubEntries(): Scrub {
+    // Reads would not notice that the open file has been removed.
+    fs.statSync(this.#dataFile);
+    let tree: EntryTree | null = null;
     for (let from: StateKey | null = ''; from !== null && !this.#isClosed;) {
-      const verified: VerifiedPages = this.#verifyPages(from);
+      tree = this.#states.uncached(tree);
+      const verified: VerifiedPages = verifyPages(tree, from, SCRUB_STEP_BYTES);
       from = verified.next;
       yield verified.bytes;
     }
@@ -205,10 +216,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   openSnapshot(): BackendSnapshot {
-    const transaction = this.#env.useReadTransaction();
-    const reader = this.#readerOf(this.#env, transaction);
-    // The transaction may be newer than the last write reported to this thread, so read the position from it.
-    const { position, hasJournal } = this.#positionIn(reader, transaction);
+    const { reader, release, position, hasJournal } = this.#holdLatest();
     const files = this.files.hold();
     let open = true;
     const snapshots = this.#snapshots;
@@ -217,13 +225,13 @@ class LmdbBackend implements StoreBackend {
       position,
       isWhole: !hasJournal,
       get: (key) => reader.get(key),
-      range: (options) => withFiles(options, (part) => this.#verifiedRange(reader, part), files),
+      range: (options) => withFiles(options, (part) => reader.range(part), files),
       readFile: (name, offset, length) => files.read(name, offset, length),
       close: () => {
         if (!open) return;
         open = false;
         files.release();
-        transaction.done();
+        release();
         snapshots.finish();
       },
     };
@@ -240,43 +248,18 @@ class LmdbBackend implements StoreBackend {
   close(done: Done): void {
     this.#isClosed = true;
     this.#closeFiles();
-    this.#cleanups.whenIdle(() => this.#writer.stop(() => closeEnv(this.#env, done)));
+    this.#cleanups.whenIdle(() => this.#writer.stop(() => closeEnv(this.#states, done)));
   }
 
-  /** If the position is damaged, ends the transaction and reports that. */
-  #positionIn(reader: EnvReader, transaction: ReadTransaction): PositionRecord {
+  /** The state may be newer than the last write reported to this thread, so this returns its position too. */
+  #holdLatest(): PositionRecord & { readonly reader: EnvReader; readonly release: () => void } {
     try {
-      return reader.positionRecord(this.#path);
+      const tree = this.#states.uncached(null);
+      const reader = this.#readerOf(() => tree);
+      return { ...reader.positionRecord(this.#path), reader, release: this.#states.hold() };
     } catch (error) {
-      transaction.done();
       this.onFatal(error as Error);
       throw error;
-    }
-  }
-
-  /** Verifies the pages ahead of a scan. A cursor would silently miss the entries that a damaged page hides. */
-  *#verifiedRange(reader: EnvReader, range: RangeOptions): Generator<[StateKey, Uint8Array], void> {
-    if (range.start >= range.end) return;
-    let { next } = this.#verifyPages(range.start, range);
-    for (const entry of reader.range(range)) {
-      if (next !== null && next <= entry[0]) ({ next } = this.#verifyPages(next, range));
-      yield entry;
-    }
-    if (next !== null) this.#verifyPages(next, range);
-  }
-
-  #verifyPages(from: StateKey, scanned?: RangeOptions): VerifiedPages {
-    // During a shrink, the data file can belong to another environment, whose pages no transaction here protects.
-    if (this.#shrinking.length > 0) return { bytes: SCRUB_STEP_BYTES, next: from };
-    // The transaction keeps the writer from reusing the pages of this state and of all later ones.
-    const transaction = this.#env.useReadTransaction();
-    try {
-      return verifyPages(this.#path, from, SCRUB_STEP_BYTES, scanned);
-    } catch {
-      // The writer may have been overwriting a meta page. Damage fails the second attempt too.
-      return verifyPages(this.#path, from, SCRUB_STEP_BYTES, scanned);
-    } finally {
-      transaction.done();
     }
   }
 
@@ -286,9 +269,7 @@ class LmdbBackend implements StoreBackend {
     this.#writeId = this.#writer.request(request, 'cannot write the state', (error) => {
       this.#writeId = null;
       if (error === null) {
-        // Reset the read transaction, or reads in this event-loop iteration would still see the state from before the
-        // write.
-        this.#env.resetReadTxn();
+        this.#states.noteWrite(position.index);
         this.#record = record;
         this.#shrinkIfSparse();
       }
@@ -311,7 +292,7 @@ class LmdbBackend implements StoreBackend {
   #beginShrink(): void {
     const directory = this.#path;
     // Leave as much space again for the log and for checkpoints.
-    const needed = 2 * usedBytes(this.#env);
+    const needed = 2 * usedBytes(this.#states.env);
     if (freeIn(directory) < needed)
       throw Object.assign(new Error(`it needs ${needed} bytes of free disk space`), { code: 'ENOSPC' });
     // The last close frees the old file, which is slow. This descriptor moves that work to the thread pool.
@@ -326,26 +307,26 @@ class LmdbBackend implements StoreBackend {
 
   /** Switches to the file that has replaced `oldFile`. Open snapshots continue to read the old one. */
   #reopen(oldFile: number): void {
-    const env = this.#env;
+    const states = this.#states;
     const snapshots = this.#snapshots;
     try {
-      this.#env = openEnv(this.#path, false);
+      this.#states = openStates(this.#path);
     } catch (error) {
       fs.closeSync(oldFile);
       return this.onFatal(error as Error);
     }
-    this.#reader = this.#readerOf(this.#env);
+    this.#reader = this.#readerOf(this.#states.current);
     this.#snapshots = new InFlight();
     this.#cleanups.start();
-    snapshots.whenIdle(() => closeEnv(env, () => fs.close(oldFile, this.#cleanups.finish)));
+    snapshots.whenIdle(() => closeEnv(states, () => fs.close(oldFile, this.#cleanups.finish)));
   }
 
   get #path(): string {
     return this.#directory.path(this.#name);
   }
 
-  #readerOf(env: Env, transaction?: ReadTransaction): EnvReader {
-    return new EnvReader(env, (error) => this.onFatal(error), transaction);
+  #readerOf(tree: () => EntryTree): EnvReader {
+    return new EnvReader(tree, (error) => this.onFatal(error));
   }
 
   /**
@@ -353,10 +334,9 @@ class LmdbBackend implements StoreBackend {
    */
   #initialize(): void {
     const record = { position: ZERO_POSITION, installedIndex: 0, hasJournal: false };
-    if (!this.#env.doesExist(POSITION_KEY)) {
-      this.#env.transactionSync(() => void this.#env.put(POSITION_KEY, encodePosition(record)));
+    if (!this.has(POSITION_KEY)) {
+      this.#states.env.transactionSync(() => void this.#states.env.put(POSITION_KEY, encodePosition(record)));
     } else if (this.#reader.positionRecord(this.#path).position.index > 0) {
-      closeEnv(this.#env, () => undefined);
       throw this.#directory.missingPointer(this.#name);
     }
     this.#directory.preparePointer(this.#name);
@@ -364,7 +344,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   #switchTo(name: string, record: PositionRecord, files: VfsFiles): void {
-    const old = { name: this.#name, env: this.#env, files: this.files };
+    const old = { name: this.#name, states: this.#states, files: this.files };
     this.#closeFiles();
     this.files = files;
     files.prefetcher = this.prefetcher;
@@ -374,10 +354,10 @@ class LmdbBackend implements StoreBackend {
     this.#directory.switchPointer(name);
     this.#name = name;
     this.#dataFile = `${this.#path}/${DATA_FILE}`;
-    this.#env = openEnv(this.#path, false);
-    this.#reader = this.#readerOf(this.#env);
+    this.#states = openStates(this.#path);
+    this.#reader = this.#readerOf(this.#states.current);
     this.#record = record;
-    this.#remove(old.name, old.files, old.env);
+    this.#remove(old.name, old.files, old.states);
   }
 
   #closeFiles(): void {
@@ -386,7 +366,7 @@ class LmdbBackend implements StoreBackend {
   }
 
   /** Removes a state after its last operation has finished. If that fails, the next start removes it. */
-  #remove(name: string, files: VfsFiles, env: Env | null): void {
+  #remove(name: string, files: VfsFiles, states: EnvStates | null): void {
     const directory = this.#directory.path(name);
     const remove = (): void =>
       void this.#writer.request(
@@ -396,17 +376,19 @@ class LmdbBackend implements StoreBackend {
       );
     this.#cleanups.start();
     files.close(() => {
-      if (env === null) remove();
+      if (states === null) remove();
       else
         this.#writer.request({ type: 'release', directory }, 'cannot close a state', () =>
-          closeEnv(env, remove),
+          closeEnv(states, remove),
         );
     });
   }
 }
 
-function closeEnv(env: Env, done: Done): void {
-  env.close().then(
+const openStates = (directory: string): EnvStates => new EnvStates(directory, openEnv(directory, false));
+
+function closeEnv(states: EnvStates, done: Done): void {
+  states.close().then(
     () => done(null),
     (error: unknown) => done(diskError(error, 'cannot close the state')),
   );

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import os from 'node:os';
-import { after, test } from 'node:test';
+import { after, mock, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { createPrng } from '../../base/prng.ts';
@@ -126,7 +126,10 @@ test('a shrink survives a fault or a power failure at every step', () => {
       }
       if (trial.failedStep === null && trial.interruption === null) {
         assert.deepEqual([results, store.bytesOnDisk < MIB], [[null], true]);
+        // The reads of this check are not steps of the shrink.
+        const steps = mock.method(trial, 'syncStep', () => undefined);
         assert.deepEqual(Object.fromEntries(contents(store)), later.entries);
+        steps.mock.restore();
       }
       await subject.closed();
       trial.end();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { exploreFaults } from '#test/support/verification/fault-injection.js';
-import { StoreUnderTest, type State } from '#test/support/replication/store/lmdb-faults.js';
+import { hasBadSector, StoreUnderTest, type State } from '#test/support/replication/store/lmdb-faults.js';
 import { at, bytes, snapshotOf, stage } from '#test/support/replication/store/store.js';
 
 /** More keys than one transaction takes, so the checkpoint uses the journal. */
@@ -44,8 +44,9 @@ test('a checkpoint survives a fault at every step', () =>
 
       const index = await subject.verify([before, after, snapshot]);
       const failed = trial.failedStep ?? '';
-      assert.equal(subject.fatalErrors.length, FATAL.test(failed) ? 1 : 0, 'fatal errors');
-      if (FATAL.test(failed)) return;
+      const isFatal = FATAL.test(failed) || hasBadSector(trial);
+      assert.equal(subject.fatalErrors.length, isFatal ? 1 : 0, 'fatal errors');
+      if (isFatal) return;
       assert.notEqual(index, before.index, 'the checkpoint completes');
       if (retriedErrors.size > 0 || !MAY_BE_SILENT.test(failed))
         assert.equal(retriedErrors.size, failed === '' ? 0 : 1, 'reports');

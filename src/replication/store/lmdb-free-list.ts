@@ -1,52 +1,94 @@
 /**
- * Reads LMDB's list of free pages from the data file, without mapping it. The list is a B+ tree, and each of its values
- * is an array of i64: a count, then that many items. An item is a page number, 0 for nothing, or the negated length of a
- * run of pages that starts at the next item. All numbers are little-endian.
+ * Reads LMDB's list of free pages from the data file. The list is a B+ tree, and each of its values is an array of i64: a
+ * count, then that many items. An item is a page number, 0 for nothing, or the negated length of a run of pages that
+ * starts at the next item. All numbers are little-endian.
  */
-import fs from 'node:fs';
-import { BRANCH_PAGE, NODE, OVERFLOW_NODE, PAGE, type Tree } from './lmdb-layout.ts';
+import type { Meta } from './lmdb-layout.ts';
+import { viewOf, type PageFile } from './lmdb-page-file.ts';
+import { Frame, readInt64, type Page } from './lmdb-page.ts';
 
 const ITEM_BYTES = 8;
+const META_PAGES = 2;
 
-/** Whether all pages from `first` up to, but excluding, `end` are free. False if the list cannot be read. */
-export function areFree(file: number, list: Tree, first: number, end: number): boolean {
-  const found = new Set<number>();
-  try {
-    for (const items of valuesIn(file, list)) {
-      const item = (index: number): number => Number(items.readBigInt64LE(ITEM_BYTES * index));
-      for (let i = 1; i <= item(0); i++) {
-        const length = item(i) < 0 && i < item(0) ? -item(i++) : 1;
-        const runEnd = item(i) > 0 ? Math.min(item(i) + length, end) : 0;
-        for (let page = Math.max(item(i), first); page < runEnd; page++) found.add(page);
+/** Runs of consecutive pages: the first page of each, followed by its length. */
+type Runs = number[];
+
+/** The free pages of one state of a file. They hold older copies of pages, which pass every other check. */
+export class FreePages {
+  readonly #file: PageFile;
+  /** The values of the list, keyed by where and when they were written. */
+  #values = new Map<string, Runs>();
+  /** How often each page is listed. */
+  #counts = new Uint8Array(0);
+
+  constructor(file: PageFile) {
+    this.#file = file;
+  }
+
+  has(number: number): boolean {
+    return number < this.#counts.length && this.#counts[number] !== 0;
+  }
+
+  /** Switches to another state, and decodes only the values that have changed. Throws `STORE_DAMAGED`. */
+  load(meta: Meta): this {
+    const values = new Map<string, Runs>();
+    for (const leaf of this.#leaves(meta, meta.free.root, meta.free.depth)) {
+      for (let index = 0; index < leaf.count; index++) {
+        const overflow = leaf.overflow(index);
+        const id =
+          overflow === null ? `${leaf.transaction} ${leaf.number} ${index}` : Object.values(overflow).join();
+        values.set(id, this.#values.get(id) ?? this.#runsOf(meta, leaf, index));
       }
     }
-  } catch (error) {
-    if (error instanceof RangeError) return false;
-    throw error;
+    for (const [id, runs] of this.#values) if (!values.has(id)) this.#count(runs, -1);
+    for (const [id, runs] of values) if (!this.#values.has(id)) this.#count(runs, 1);
+    this.#values = values;
+    return this;
   }
-  return found.size === end - first;
-}
 
-/** Yields the values of a subtree. Throws a `RangeError` if a page is missing or invalid. */
-function* valuesIn(file: number, { pageSize, root, depth }: Tree): Generator<Buffer, undefined> {
-  const read = (number: number, bytes: number): Buffer => {
-    const page = Buffer.alloc(bytes);
-    const isWhole = fs.readSync(file, page, 0, bytes, number * pageSize) === bytes;
-    if (!isWhole || page.readUIntLE(PAGE.number, 6) !== number) throw new RangeError(`no page ${number}`);
-    return page;
-  };
-  if (depth === 0) return undefined;
-  const page = read(root, pageSize);
-  for (let at = 0; at < page.readUInt16LE(PAGE.offsetBytes); at += 2) {
-    const node = page.subarray(PAGE.headerBytes + page.readUInt16LE(PAGE.headerBytes + at));
-    if ((page.readUInt16LE(PAGE.flags) & BRANCH_PAGE) !== 0) {
-      yield* valuesIn(file, { pageSize, root: node.readUIntLE(0, 6), depth: depth - 1 });
-      continue;
-    }
-    const value = node.subarray(NODE.key + node.readUInt16LE(NODE.keyBytes));
-    const bytes = node.readUInt32LE(NODE.valueBytes);
-    if ((node.readUInt16LE(NODE.flags) & OVERFLOW_NODE) === 0) yield value.subarray(0, bytes);
-    else yield read(value.readUIntLE(0, 6), PAGE.headerBytes + bytes).subarray(PAGE.headerBytes);
+  /** Whether the file has all pages in use. LMDB does not write a page that one transaction both allocates and frees. */
+  coverMissingPages({ pageSize, lastPage }: Meta): boolean {
+    for (let number = Math.floor(this.#file.bytes / pageSize); number <= lastPage; number++)
+      if (!this.has(number)) return false;
+    return true;
   }
-  return undefined;
+
+  *#leaves(meta: Meta, number: number, depth: number): Generator<Page, void> {
+    if (depth === 0) return;
+    const page = this.#file.page(meta, number, depth === 1, meta.transaction, new Frame(meta.pageSize));
+    if (page.isLeaf) return yield page;
+    for (let index = 0; index < page.count; index++)
+      yield* this.#leaves(meta, page.childNumber(index), depth - 1);
+  }
+
+  #runsOf(meta: Meta, leaf: Page, index: number): Runs {
+    const overflow = leaf.overflow(index);
+    const items = viewOf(overflow === null ? leaf.value(index) : this.#file.overflow(meta, overflow));
+    const capacity = leaf.valueBytes(index) / ITEM_BYTES - 1;
+    const count = capacity < 0 ? -1 : readInt64(items, 0);
+    if (count < 0 || count > capacity) throw this.#file.damaged(leaf.number);
+    const runs: Runs = [];
+    for (let at = 1; at <= count; at++) {
+      const item = readInt64(items, ITEM_BYTES * at);
+      if (item === 0 || (item < 0 && at === count)) continue;
+      const first = item < 0 ? readInt64(items, ITEM_BYTES * ++at) : item;
+      const length = item < 0 ? -item : 1;
+      if (first < META_PAGES || first + length > meta.lastPage + 1) throw this.#file.damaged(leaf.number);
+      runs.push(first, length);
+    }
+    return runs;
+  }
+
+  #count(runs: Runs, change: 1 | -1): void {
+    for (let at = 0; at < runs.length; at += 2) {
+      const first = runs[at] as number;
+      const end = first + (runs[at + 1] as number);
+      if (end > this.#counts.length) {
+        const counts = new Uint8Array(2 * end);
+        counts.set(this.#counts);
+        this.#counts = counts;
+      }
+      for (let number = first; number < end; number++) (this.#counts[number] as number) += change;
+    }
+  }
 }

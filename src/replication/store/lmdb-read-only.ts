@@ -2,7 +2,9 @@ import { KvraftError } from '../../common/errors.ts';
 import { mergeLayers, withoutDeleted } from '../../base/merge-layers.ts';
 import { Generation } from './generation.ts';
 import { readJournal } from './lmdb-journal.ts';
-import { EnvReader, openEnv } from './lmdb-env.ts';
+import { openEnv } from './lmdb-env.ts';
+import { EnvReader } from './lmdb-reader.ts';
+import { EnvStates } from './lmdb-states.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
 import { readOnlyFiles } from './vfs-files.ts';
 import type { Position, RangeOptions, StateKey, StateStorage } from './store.ts';
@@ -19,8 +21,8 @@ export function openReadOnly(directory: string): ReadOnlyState {
   const states = new LmdbDirectory(directory);
   const name = states.current();
   if (name === null) throw new KvraftError('STORE_DAMAGED', `no kvraft state found in ${directory}`);
-  const env = openEnv(states.path(name), true);
-  const reader = new EnvReader(env, () => undefined);
+  const env = new EnvStates(states.path(name), openEnv(states.path(name), true));
+  const reader = new EnvReader(env.current);
   const { position, hasJournal } = reader.positionRecord(states.path(name));
   const unwritten = hasJournal ? readJournal(states.path(name)) : new Generation();
   const range = ({ start, end, reverse = false }: RangeOptions): Iterable<[StateKey, Uint8Array]> =>

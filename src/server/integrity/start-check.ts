@@ -1,5 +1,5 @@
 /**
- * Verifies the state before LMDB reads it, because a damaged page can crash the process before a scrub finds it. A start
+ * Verifies the state before it is opened, so that a server that never runs long enough for a scrub is repaired too. A start
  * verifies only the first pages, unless the server keeps crashing. Two files in the data directory track that:
  *
  * - The size of `starts` is the number of starts since the last clean stop or complete verification. The file is sparse,
@@ -13,7 +13,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { verifyClosedStore } from '../../replication/store/lmdb-pages.ts';
+import { verifyClosedStore } from '../../replication/store/lmdb-scrub.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 

@@ -73,14 +73,14 @@ async function flipJournal(state: string): Promise<void> {
 }
 
 /** Damages a page that every start reads, beyond the part of the file that every start verifies. */
-async function stopWithCrashingPage(cluster: DamagedCluster, id: number): Promise<void> {
+async function stopWithDamagedPage(cluster: DamagedCluster, id: number): Promise<void> {
   await using db = await cluster.connect([id]);
   await Promise.all(Array.from({ length: 2_000 }, (_, i) => db.put(`key-${i}`, Buffer.alloc(200))));
   await cluster.checkpointed(id);
   await cluster.servers.kill('SIGTERM', id);
   const path = join(cluster.stateOf(id), 'data.mdb');
   const bytes = fs.readFileSync(path);
-  // The key can also be in a branch page, where LMDB would report this damage instead of crashing.
+  // The key can also be in a branch page, whose nodes have no value.
   const isInLeaf = (at: number): boolean => bytes.readUInt16LE(at - (at % 4_096) + 18) === 2;
   // The header's size now points far beyond the end of the file.
   for (const at of offsetsOf(path, 'vheader').filter(isInLeaf))
@@ -128,18 +128,12 @@ for (const engine of ['raft', 'primary-backup']) {
     assert.match(stdout, /replaced its damaged data/);
   });
 
-  test(`${engine}: a server that a damaged page crashes at every start is repaired at the third`, async () => {
+  test(`${engine}: a server whose start reads a damaged page is repaired without a crash`, async () => {
     await using cluster = await DamagedCluster.create(engine, {});
     await cluster.start();
     const { servers } = cluster;
     const [, id] = await cluster.whole();
-    await stopWithCrashingPage(cluster, id);
-    for (let start = 0; start < 2; start++) {
-      servers.start(id);
-      const exit = servers.exitOf(id);
-      await cluster.until('the server crashes', async () => !servers.running.includes(id));
-      assert.equal(await exit, null, servers.logs.get(id));
-    }
+    await stopWithDamagedPage(cluster, id);
     servers.start(id);
     await cluster.repaired(id, /data\.mdb is damaged at page/);
   });

@@ -1,12 +1,11 @@
 /**
  * Brings data into the page cache by reading it. A key is looked up by reading LMDB's data file directly, without a
- * transaction: if a writer reuses a page meanwhile, the lookup reads the wrong pages or gives up, which is harmless. It also
- * reads only the pages that it needs, whereas a fault in LMDB's map makes the kernel read all the pages around it.
+ * transaction: if a writer reuses a page meanwhile, the lookup reads the wrong pages or gives up, which is harmless.
  */
 import fs from 'node:fs';
 import { nodeClock } from '../../../base/node-clock.ts';
-import { entryTree } from '../lmdb-file.ts';
-import { NODE, OVERFLOW, OVERFLOW_NODE, PAGE, type Tree } from '../lmdb-layout.ts';
+import { NODE, OVERFLOW, OVERFLOW_NODE, PAGE, type Meta } from '../lmdb-layout.ts';
+import { withPageFile } from '../lmdb-page-file.ts';
 import { valueKeyOf } from '../long-keys.ts';
 import { waitOf, type Fetch } from './fetch.ts';
 
@@ -33,7 +32,7 @@ export function runFetches(fetches: readonly Fetch[]): number[] {
 class FetchedFile {
   readonly #path: string;
   readonly #file: number;
-  #tree: Tree | null = null;
+  #meta: Meta | null = null;
   #waitMs = 0;
 
   constructor(path: string) {
@@ -53,7 +52,8 @@ class FetchedFile {
   }
 
   #lookUp(key: Buffer): void {
-    const { root, depth, pageSize } = (this.#tree ??= entryTree(this.#file, this.#path));
+    const { entries, pageSize } = (this.#meta ??= withPageFile(this.#path, (file) => file.probableMeta()));
+    const { root, depth } = entries;
     if (depth === 0) return;
     this.#read(root * pageSize, pageSize);
     for (let level = 1; level < depth; level++)

@@ -75,6 +75,10 @@ class LocalWriterThread extends EventEmitter {
   }
 }
 
+/** Whether the injected fault looks like a bad sector in LMDB's file, which is damage. */
+export const hasBadSector = ({ failedCode, failedStep }: Trial): boolean =>
+  failedCode === 'EIO' && /^readSync .*data\.mdb/.test(failedStep ?? '');
+
 /** The expected contents of a store. */
 export interface State {
   readonly index: number;

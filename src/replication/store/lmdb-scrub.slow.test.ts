@@ -9,9 +9,9 @@ import { drain } from '#test/support/replication/store/store.js';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
-import { entryTree, freeTree } from './lmdb-file.ts';
-import { PAGE, type Tree } from './lmdb-layout.ts';
-import { verifyClosedStore } from './lmdb-pages.ts';
+import { PAGE, type Meta } from './lmdb-layout.ts';
+import { withPageFile } from './lmdb-page-file.ts';
+import { verifyClosedStore } from './lmdb-scrub.ts';
 import type { Store } from './store.ts';
 
 const DAMAGED = { code: 'STORE_DAMAGED' };
@@ -37,15 +37,13 @@ const KEYS = Array.from({ length: 60 }, (_, i) => `key-${100 + i}`);
 const valueOf = (key: string): Buffer => Buffer.alloc(key === 'key-105' ? 3_000 : 90, key.slice(4));
 
 /** `leaf` is the offset of the first leaf page. */
-async function filled(t: TestContext): Promise<{ store: Store; file: string; tree: Tree; leaf: number }> {
+async function filled(t: TestContext): Promise<{ store: Store; file: string; meta: Meta; leaf: number }> {
   const { store, file } = open(t);
   for (const key of KEYS) store.put(key, valueOf(key));
   await checkpoint(store);
-  const descriptor = fs.openSync(file, 'r');
-  const tree = entryTree(descriptor, file);
-  fs.closeSync(descriptor);
-  const root = fs.readFileSync(file).subarray(tree.root * tree.pageSize + PAGE.headerBytes);
-  return { store, file, tree, leaf: root.readUIntLE(root.readUInt16LE(0), 6) * tree.pageSize };
+  const meta = withPageFile(file, (pages) => pages.meta());
+  const root = fs.readFileSync(file).subarray(meta.entries.root * meta.pageSize + PAGE.headerBytes);
+  return { store, file, meta, leaf: root.readUIntLE(root.readUInt16LE(0), 6) * meta.pageSize };
 }
 
 test('a scrub finds no damage while keys and values of all sizes change and the file shrinks', async (t) => {
@@ -76,16 +74,17 @@ test('a scrub finds no damage while keys and values of all sizes change and the 
 });
 
 test('a flipped bit in a branch or leaf page is either found or changes no result', async (t) => {
-  const { store, file, tree, leaf } = await filled(t);
+  const { store, file, meta, leaf } = await filled(t);
   const expected = KEYS.map(valueOf);
-  const held = store.holdState();
   let found = 0;
-  for (const page of [tree.root * tree.pageSize, leaf]) {
-    for (let bit = 0; bit < 8 * tree.pageSize; bit += bit < 8 * 32 ? 1 : 9) {
+  for (const page of [meta.entries.root * meta.pageSize, leaf]) {
+    for (let bit = 0; bit < 8 * meta.pageSize; bit += bit < 8 * 32 ? 1 : 9) {
       flipBit(file, page + (bit >> 3), bit & 7);
       try {
         Array.from(store.scrubEntries());
+        const held = store.holdState();
         const values = held.read((state) => KEYS.map((key) => state.get(key) ?? Buffer.alloc(0)));
+        held.close();
         assert.ok(Buffer.concat(values).equals(Buffer.concat(expected)), `bit ${bit} of the page at ${page}`);
       } catch (error) {
         if (error instanceof assert.AssertionError) throw error;
@@ -124,7 +123,7 @@ test('a backup fails instead of ending at a key that damage has moved out of its
   }
 });
 
-test('a read that LMDB itself rejects is reported as damage', async (t) => {
+test('a page of the wrong type is reported as damage', async (t) => {
   const { store, file, leaf } = await filled(t);
   const held = store.holdState();
   flipBit(file, leaf + PAGE.flags, 1);
@@ -133,8 +132,6 @@ test('a read that LMDB itself rejects is reported as damage', async (t) => {
 
 test('the pages of a long free list pass, unless one is damaged', async (t) => {
   const { store, file } = await filled(t);
-  const descriptor = fs.openSync(file, 'r');
-  t.after(() => fs.closeSync(descriptor));
   const verify = (): unknown => verifyClosedStore(join(file, '../..'), '', Infinity);
   // An open snapshot keeps the free pages from being reused.
   store.openSnapshot();
@@ -143,8 +140,8 @@ test('the pages of a long free list pass, unless one is damaged', async (t) => {
     await checkpoint(store);
     verify();
   }
-  const { root, depth, pageSize } = freeTree(descriptor, file);
-  assert.ok(depth > 1);
-  flipBit(file, root * pageSize + PAGE.headerBytes + 1, 6);
+  const { free, pageSize } = withPageFile(file, (pages) => pages.meta());
+  assert.ok(free.depth > 1);
+  flipBit(file, free.root * pageSize + PAGE.headerBytes + 1, 6);
   assert.throws(verify, DAMAGED);
 });

@@ -1,0 +1,162 @@
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import os from 'node:os';
+import { test, type TestContext } from 'node:test';
+import { promisify } from 'node:util';
+import { flipBit, offsetsOf } from '#test/support/damage.js';
+import { fieldsOf } from '#test/support/replication/store/lmdb-fields.js';
+import { startLocalWriter } from '#test/support/replication/store/local-writer.js';
+import { at, realClock } from '#test/support/replication/store/store.js';
+import { createPrng } from '../../base/prng.ts';
+import { isDamage } from '../../common/damage.ts';
+import { openLmdbStore } from './lmdb-backend.ts';
+import { META, PAGE, type Meta } from './lmdb-layout.ts';
+import { withPageFile } from './lmdb-page-file.ts';
+import { EnvReader } from './lmdb-reader.ts';
+import { EntryTree } from './lmdb-tree.ts';
+import type { Store } from './store.ts';
+
+const DAMAGED = { code: 'STORE_DAMAGED' };
+const keysOf = (count: number, padding = ''): string[] =>
+  Array.from({ length: count }, (_, i) => `k${10_000 + 2 * i}${padding}`);
+const KEYS = keysOf(24);
+/** Makes nodes of 512 bytes, so that a flipped offset can point to another node. */
+const VALUE = Buffer.alloc(494, 1);
+
+function write(store: Store, keys: readonly string[], value: Buffer | null): Promise<void> {
+  for (const key of keys) {
+    if (value === null) store.delete(key);
+    else store.put(key, value);
+  }
+  store.advance(at(store.position.index + 1));
+  return new Promise((resolve, reject) => {
+    store.onFatal = reject;
+    store.onCheckpoint = resolve;
+    store.checkpoint();
+  });
+}
+
+async function filled(t: TestContext, keys = KEYS, value = VALUE): Promise<{ store: Store; path: string }> {
+  const directory = fs.mkdtempSync(`${os.tmpdir()}/kvraft-tree-`);
+  const store = openLmdbStore(
+    directory,
+    { clock: realClock, prng: createPrng(1), cacheBytes: 0 },
+    startLocalWriter,
+  );
+  t.after(async () => {
+    await promisify(store.close.bind(store))();
+    fs.rmSync(directory, { recursive: true });
+  });
+  store.setLogDurable(Infinity);
+  await write(store, keys, value);
+  return { store, path: `${directory}/state-1/data.mdb` };
+}
+
+const metaOf = (path: string): Meta => withPageFile(path, (file) => file.meta());
+const offsetOf = (path: string, role: string, index = 0): number =>
+  fieldsOf(path).get(role)?.[index]?.[0] ?? assert.fail(role);
+
+function overwrite(path: string, offset: number, byte: number): void {
+  const file = fs.openSync(path, 'r+');
+  fs.writeSync(file, Uint8Array.of(byte), 0, 1, offset);
+  fs.closeSync(file);
+}
+
+function flipKey(path: string, key: string): void {
+  for (const offset of offsetsOf(path, key)) flipBit(path, offset + key.length - 1);
+}
+
+function unlessDamaged(check: () => void): void {
+  try {
+    check();
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+  }
+}
+
+test('each lookup and scan is correct or reports damage after a bit flips in a key, count, offset or page number', async (t) => {
+  const { path } = await filled(t);
+  const fields = [...fieldsOf(path)].filter(([role]) => /^(leaf|branch) (key|count|offset|child)/.test(role));
+  const prng = createPrng(1);
+  for (const [start, length] of fields.flatMap(([, each]) => each)) {
+    const [offset, bit] = [start + length - 1, prng.below(3)];
+    flipBit(path, offset, bit);
+    withPageFile(path, (file) => {
+      const tree = new EntryTree(file);
+      const reader = new EnvReader(() => tree);
+      for (const key of KEYS) {
+        unlessDamaged(() => assert.deepEqual(reader.get(key), VALUE));
+        for (const reverse of [false, true])
+          unlessDamaged(() =>
+            assert.equal([...reader.range({ start: key, end: `${key}\0`, reverse })].length, 1),
+          );
+      }
+    });
+    flipBit(path, offset, bit);
+  }
+});
+
+test('a page number that points to an older copy of the page is damage', async (t) => {
+  const { store, path } = await filled(t);
+  const older = fs.readFileSync(path).readUInt8(offsetOf(path, 'branch child'));
+  await write(store, ['k10001'], Buffer.from('new'));
+  overwrite(path, offsetOf(path, 'branch child'), older);
+  assert.throws(() => store.get('k10001'), DAMAGED);
+});
+
+test('a transaction number that makes the older state look like the newer one is damage', async (t) => {
+  for (const isRaised of [false, true]) {
+    const { store, path } = await filled(t);
+    await write(store, ['k10001'], VALUE);
+    const { transaction, pageSize } = metaOf(path);
+    const wrong = isRaised ? transaction + 1 : transaction - 2;
+    overwrite(path, (wrong % 2) * pageSize + META.transaction, wrong);
+    assert.throws(() => store.get('k10001'), DAMAGED);
+  }
+});
+
+test('a key that is damaged after it has been read does not become absent', async (t) => {
+  for (const value of [VALUE, Buffer.alloc(70_000)]) {
+    const { store, path } = await filled(t, keysOf(3), value);
+    assert.deepEqual(store.get('k10002'), value);
+    await write(store, ['z'], VALUE);
+    flipKey(path, 'k10002');
+    assert.throws(() => store.get('k10002'), DAMAGED);
+    assert.throws(() => [...store.range({ start: 'k', end: 'l', isHidden: () => true })], DAMAGED);
+  }
+});
+
+test('a checkpoint does not overwrite a damaged key, or separate it from where it belongs', async (t) => {
+  for (const key of ['k10003', 'k10002x']) {
+    const { store, path } = await filled(t);
+    flipKey(path, 'k10002');
+    await assert.rejects(write(store, [key], VALUE), DAMAGED);
+  }
+});
+
+test('a checkpoint does not refill a leaf from a damaged sibling', async (t) => {
+  const keys = keysOf(300);
+  const { store, path } = await filled(t, keys);
+  const bytes = fs.readFileSync(path);
+  const count = bytes.readUInt16LE(offsetOf(path, 'leaf count')) / 2;
+  const sibling = offsetOf(path, 'leaf header', 1) + PAGE.offsetBytes;
+  overwrite(path, sibling, bytes.readUInt8(sibling) - 2);
+  await assert.rejects(write(store, keys.slice(0, count), null), DAMAGED);
+});
+
+test('a shrink does not copy a state without the entries that damage hides', async (t) => {
+  const { store, path } = await filled(t);
+  await write(store, ['z'], Buffer.alloc(2_000_000));
+  await write(store, ['z'], null);
+  overwrite(path, offsetOf(path, 'leaf count'), 2);
+  await assert.rejects(promisify(store.shrink.bind(store))(), DAMAGED);
+});
+
+test('a scan continues after other reads have evicted its pages', async (t) => {
+  const keys = keysOf(3_000, '-'.repeat(1_800));
+  const { store } = await filled(t, keys, Buffer.from('v'));
+  const scanned = [];
+  for (const [key] of store.range({ start: 'k', end: 'l' }))
+    if (scanned.push(key) === 1) assert.ok(keys.every((other) => store.get(other) !== undefined));
+  assert.deepEqual(scanned, keys);
+});
