@@ -61,8 +61,7 @@ export class KeyFiles {
 
   /** The wall-clock time at which the local certificate expires, or null if there is none. */
   get expiresAtMs(): number | null {
-    const { certificate } = this.current();
-    return certificate && msOf(certificate.validTo);
+    return this.current().validities.find(({ file }) => file === 'cert')?.validToMs ?? null;
   }
 
   /** Returns the keys to use for a new connection. */

@@ -103,6 +103,11 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
     if (this.#server.leads) this.#primacy?.tick();
   }
 
+  /** See `Primacy.isBackupStarved`. */
+  reportBackupStarved(isStarved: boolean): void {
+    if (this.#primacy !== null) this.#primacy.isBackupStarved = isStarved;
+  }
+
   /**
    * Adopts a view from the view service. Views that are not newer than the known one are ignored. `wasProbed` is false until
    * this process has answered a liveness probe, without which it cannot have been made the primary.

@@ -44,6 +44,8 @@ export class Primacy {
   /** The incarnation that each server's progress refers to. */
   readonly #incarnations = new Map<MemberId, Incarnation>();
   sync: Sync = 'alone';
+  /** True while the backup responds, but receives no entries. */
+  isBackupStarved = false;
   #ticks = 0;
   /** When the backup was last heard from, in ticks since the view began. */
   #heardAt = 0;
@@ -69,9 +71,11 @@ export class Primacy {
     this.#beat();
   }
 
-  /** Whether the backup has been silent for too long. */
+  /** Whether the backup has been silent for too long, or misses entries that reach a spare, which clears this server of the fault. */
   get isBackupUnreachable(): boolean {
-    const { view, config } = this.server;
+    const { view, config, others, commitIndex } = this.server;
+    if (this.isBackupStarved && [...others.values()].some(({ matchIndex }) => matchIndex > commitIndex))
+      return true;
     return view.backup !== null && this.#ticks - this.#heardAt > config.unreachableTicks;
   }
 

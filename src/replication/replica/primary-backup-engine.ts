@@ -70,14 +70,11 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     const { fitness } = this.#loop;
     fitness.survey(nowMs, this);
     const { impairment } = fitness;
-    const isReplaceable = impairment !== null && this.#hasReplacement(impairment);
-    // If a spare receives the entries that the backup lacks, the fault is not this server's.
-    const isBackupCutOff =
-      isReplaceable &&
-      impairment === 'entries-lost' &&
-      this.node.progress().some(({ matchIndex }) => matchIndex > this.node.commitIndex);
-    const resigns = isReplaceable && !isBackupCutOff;
-    this.#pinger.isBackupCutOff = isBackupCutOff;
+    const { backup } = this.node.view;
+    this.node.reportBackupStarved(
+      impairment === 'entries-lost' && backup !== null && fitness.isStarved(backup.server),
+    );
+    const resigns = impairment !== null && this.#hasReplacement(impairment);
     if (resigns && !this.#pinger.resigns && this.node.viewRole !== 'spare') fitness.resign(impairment);
     this.#pinger.resigns = resigns;
   }
@@ -192,7 +189,6 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     const before = this.node.view.number;
     this.node.onView(notice.view, wasProbed);
     if (this.node.view.number === before) return;
-    this.#pinger.isBackupCutOff = false;
     logger.info({ place: this.node.viewRole }, describeView(this.node.view));
   }
 
@@ -236,8 +232,6 @@ class Pinger {
   #isStopping = false;
   /** True while another server would do better in this server's role. */
   resigns = false;
-  /** True while the backup responds to this primary, but receives no entries. */
-  isBackupCutOff = false;
   #lastReported = '';
   /** The number of the view service's last liveness probe, which pings echo. */
   #answer = 0;
@@ -290,13 +284,8 @@ class Pinger {
 
   /** Pings immediately if a field that the view service acts on has changed. */
   pingIfChanged(): void {
-    const { acknowledged, inSync, unreachable } = this.#state;
+    const { acknowledged, inSync, unreachable } = this.#parts.node.ping();
     if (this.#lastReported !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`) this.ping();
-  }
-
-  get #state(): ReturnType<PrimaryBackup['ping']> {
-    const state = this.#parts.node.ping();
-    return this.isBackupCutOff ? { ...state, unreachable: true } : state;
   }
 
   /** Whether to ask to be replaced. */
@@ -308,7 +297,12 @@ class Pinger {
     if (this.#timer === null) return;
     // A server with a hung disk stops pinging, so that it counts as dead and is replaced.
     if (this.#loop.fitness.vitals.isDiskHung) return;
-    const ping: Ping = { type: 'Ping', ...this.#state, leaving: this.#leaves, answer: this.#answer };
+    const ping: Ping = {
+      type: 'Ping',
+      ...this.#parts.node.ping(),
+      leaving: this.#leaves,
+      answer: this.#answer,
+    };
     this.#lastReported = `${ping.acknowledged} ${ping.inSync} ${ping.unreachable} ${ping.leaving}`;
     for (const viewServer of this.#viewServers.values()) send(viewServer, ping);
   }

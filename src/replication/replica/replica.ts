@@ -407,7 +407,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#ticks = new Ticks(clock, options.tickMs, {
       pass: (ticks) => this.leaderContact.pass(ticks),
       poll: () => {
-        this.#measure();
+        this.#measure(this.#parts.clock.monotonicMs());
         verdicts.retry();
         return 1;
       },
@@ -507,29 +507,28 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    * happens in between.
    */
   #poll(): number {
-    this.#measure();
+    const nowMs = this.#parts.clock.monotonicMs();
+    this.#measure(nowMs);
     if (!this.damage.isQuarantined) {
       try {
-        return this.#servingPoll();
+        return this.#servingPoll(nowMs);
       } catch (error) {
         this.#contain(error);
       }
     }
     this.#parts.verdicts.retry();
-    this.engine.poll?.(this.#parts.clock.monotonicMs());
+    this.engine.poll?.(nowMs);
     this.#schedule();
     return 1;
   }
 
-  #measure(): void {
-    const nowMs = this.#parts.clock.monotonicMs();
+  #measure(nowMs: number): void {
     this.fitness.tick(nowMs, this.#ticks.granted);
     this.health.tick(nowMs);
   }
 
-  #servingPoll(): number {
-    const { clock, options, space } = this.#parts;
-    const nowMs = clock.monotonicMs();
+  #servingPoll(nowMs: number): number {
+    const { options, space } = this.#parts;
     // Schedule the turn first, so that the leader's heartbeats are flushed together with the other messages sent here.
     if (this.isLeader) this.#schedule();
     space.tick();

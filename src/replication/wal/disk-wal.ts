@@ -111,6 +111,7 @@ export class DiskWal implements Wal {
   #busySinceMs: number | null = null;
   readonly syncDurations: Durations = new Durations();
   lastSyncMs = 0;
+  syncCount = 0;
   #markTimer: Timer | null = null;
   #failed: Error | null = null;
   /** The I/O operations in flight. After a failure, the files are closed once these have finished. */
@@ -383,6 +384,7 @@ export class DiskWal implements Wal {
     const { lastIndex, baseIndex, hardState } = this.#state;
     const nowMs = this.#clock.monotonicMs();
     this.lastSyncMs = nowMs - (this.#busySinceMs ?? nowMs);
+    this.syncCount++;
     this.syncDurations.add(this.lastSyncMs);
     this.#unsynced = false;
     this.#durable = { segment: sequence, offset: end };

@@ -57,6 +57,8 @@ export interface Wal {
   readonly syncDurations: Durations;
   /** The latest of these times, or 0 before the first sync. */
   readonly lastSyncMs: number;
+  /** The number of syncs that have completed since the log was opened. */
+  readonly syncCount: number;
   /**
    * Appends a batch. `done` callbacks run in call order, once the batch and all earlier ones are durable (or
    * merely written, if no batch since the last sync has `mustSync`). Appends made during a sync share the

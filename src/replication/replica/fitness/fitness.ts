@@ -9,6 +9,7 @@ import type { ClusterRelease } from '../cluster-release.ts';
 import type { DiskSpace } from '../disk-space.ts';
 import type { Damage } from '../integrity/damage.ts';
 import type { ReplicaOptions } from '../options.ts';
+import { CommitWait } from './commit-wait.ts';
 import { Vitals, type Slowdown } from './vitals.ts';
 
 /** Why a server does its job badly. `entries-lost`: the followers respond to a leader, but its entries do not reach them. */
@@ -28,7 +29,10 @@ const delayMsOf = ({ syncMs, pausedPercent }: Pick<FitnessReport, 'syncMs' | 'pa
   syncMs + MS_PER_PERCENT * pausedPercent;
 
 interface FitnessParts {
-  readonly node: Pick<CoreNode, 'id' | 'role' | 'commitIndex' | 'lastIndex' | 'progress'>;
+  readonly node: Pick<
+    CoreNode,
+    'id' | 'role' | 'term' | 'leaderId' | 'commitIndex' | 'lastIndex' | 'progress'
+  >;
   readonly wal: Wal;
   readonly space: DiskSpace;
   readonly transport: Transport;
@@ -56,6 +60,9 @@ interface Heard {
 /** A server that may be impaired asks its peers for their condition. Healthy servers exchange nothing. Times are monotonic. */
 export class Fitness {
   readonly vitals: Vitals;
+  readonly commitWait: CommitWait;
+  /** As of the last tick. */
+  impairment: Impairment | null = null;
   lastHandover: { readonly reason: Impairment; readonly atMs: number } | null = null;
   /** Returns false while clients cannot connect to this server, because its certificate has expired. */
   acceptsClients: () => boolean = () => true;
@@ -65,22 +72,12 @@ export class Fitness {
   #askAtMs = 0;
   #answeredMs = -Infinity;
   #resigned = { atMs: -Infinity, pausedPercent: 0 };
-  /** The commit index at the last tick, and the ticks for which this leader has been unable to raise it. */
-  #commitIndex = 0;
-  #stuckTicks = 0;
 
   constructor(parts: FitnessParts, hooks: FitnessHooks) {
     this.#parts = parts;
     this.#hooks = hooks;
     this.vitals = new Vitals(parts, hooks.diskStalledMs);
-  }
-
-  get impairment(): Impairment | null {
-    const defect = this.#defect;
-    const { slowdown } = this.vitals;
-    if (slowdown === 'disk-stalled') return slowdown;
-    if (this.#isStuck && [...this.#heard.keys()].some((peer) => this.#isStarved(peer))) return 'entries-lost';
-    return defect === 'none' ? slowdown : defect;
+    this.commitWait = new CommitWait(parts.node);
   }
 
   /** True while ticks must not be coalesced, because that would hide pauses. */
@@ -90,11 +87,9 @@ export class Fitness {
 
   /** See `Vitals.tick`. */
   tick(nowMs: number, ticksMax: number): void {
-    const { role, commitIndex, lastIndex } = this.#parts.node;
-    const isWaiting = role === 'leader' && commitIndex < lastIndex && commitIndex === this.#commitIndex;
-    this.#stuckTicks = isWaiting ? this.#stuckTicks + 1 : 0;
-    this.#commitIndex = commitIndex;
+    this.commitWait.tick(nowMs, ticksMax * this.#parts.options.tickMs);
     this.vitals.tick(nowMs, ticksMax);
+    this.impairment = this.#findImpairment();
   }
 
   /** Asks the members for their reports, if this server may be impaired. Call this at each tick. */
@@ -138,12 +133,20 @@ export class Fitness {
     if (!this.#reports(member)) return !isMild && impairment !== 'entries-lost';
     const report = this.#recent(member)?.report;
     if (report === undefined) return false;
-    if (impairment === 'entries-lost') return this.#isStarved(member);
+    if (impairment === 'entries-lost') return this.isStarved(member);
     const isFaster = BETTER_FACTOR * delayMsOf(report) < delayMsOf(this.vitals);
     if (impairment === 'disk-stalled') return isFaster;
     if (isMild) return isFaster && report.defect === 'none';
     const syncMsMax = Math.max(this.#parts.options.diskStallMsMax, BETTER_FACTOR * this.vitals.syncMs);
     return DEFECTS.indexOf(report.defect) < DEFECTS.indexOf(impairment) && report.syncMs <= syncMsMax;
+  }
+
+  /** Whether a member responds to this leader, but has received none of its entries for too long. */
+  isStarved(member: MemberId): boolean {
+    const { node, options } = this.#parts;
+    if ((this.#recent(member)?.starvedMs ?? 0) < options.diskStallMsMax) return false;
+    const progress = node.progress().find((each) => each.member === member);
+    return progress !== undefined && progress.state !== 'snapshot' && progress.matchIndex <= node.commitIndex;
   }
 
   /** Records and logs that this server gives up its role. */
@@ -158,6 +161,14 @@ export class Fitness {
     );
   }
 
+  #findImpairment(): Impairment | null {
+    const defect = this.#defect;
+    const { slowdown } = this.vitals;
+    if (slowdown === 'disk-stalled') return slowdown;
+    if (this.#isStuck && [...this.#heard.keys()].some((peer) => this.isStarved(peer))) return 'entries-lost';
+    return defect === 'none' ? slowdown : defect;
+  }
+
   get #defect(): Defect {
     const { damage } = this.#hooks;
     if (damage.isQuarantined) return 'quarantined';
@@ -167,15 +178,8 @@ export class Fitness {
   }
 
   get #isStuck(): boolean {
-    const { tickMs, electionTimeoutMs } = this.#parts.options;
-    return this.#stuckTicks * tickMs > electionTimeoutMs;
-  }
-
-  #isStarved(member: MemberId): boolean {
     const { node, options } = this.#parts;
-    if ((this.#recent(member)?.starvedMs ?? 0) < options.diskStallMsMax) return false;
-    const progress = node.progress().find((each) => each.member === member);
-    return progress !== undefined && progress.state !== 'snapshot' && progress.matchIndex <= node.commitIndex;
+    return node.role === 'leader' && this.commitWait.ms > options.electionTimeoutMs;
   }
 
   #reports(member: MemberId): boolean {

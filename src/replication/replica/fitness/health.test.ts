@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memberId } from '../../raft/types.ts';
+import { CommitWait } from './commit-wait.ts';
 import { Health } from './health.ts';
 
 class Bench {
@@ -11,14 +12,17 @@ class Bench {
   readonly wal = { lastSyncMs: 1 };
   readonly options = { electionTimeoutMs: 300, diskStallMsMax: 2_000 };
   readonly vitals = { slowdown: null as string | null };
+  readonly commitWait = new CommitWait(this.node as never);
   readonly health = new Health(this as never, {
     vitals: this.vitals as never,
+    commitWait: this.commitWait,
     lastHandover: { reason: 'throttled', atMs: 0 },
   });
 
   run(ms: number, step?: () => unknown): void {
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; this.nowMs += 250) {
       step?.();
+      this.commitWait.tick(this.nowMs, 250);
       this.health.tick(this.nowMs);
     }
   }
@@ -65,15 +69,6 @@ test('a follower lags by the age of the first entry that it lacks', () => {
   peer.recentActive = false;
   bench.run(7_000);
   assert.equal(health.status().followers[0]?.condition, 'silent');
-});
-
-test('the disk of an idle server is slow after three slow syncs in a row', () => {
-  const bench = new Bench();
-  const slowdowns = [300, 301, 302, 2].map((syncMs) => {
-    bench.run(60_000, () => (bench.wal.lastSyncMs = syncMs));
-    return bench.health.status().slowdown;
-  });
-  assert.deepEqual(slowdowns, [null, null, 'disk-slow', null]);
 });
 
 test('a handover is reported for an hour', () => {

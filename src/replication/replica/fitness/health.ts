@@ -5,7 +5,7 @@ import type { Wal } from '../../wal/wal-types.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { Core } from '../replica-engine.ts';
 import type { Fitness, Impairment } from './fitness.ts';
-import { SLOW_SYNC_SHARE, type Slowdown } from './vitals.ts';
+import type { Slowdown } from './vitals.ts';
 
 export interface FollowerHealth {
   readonly id: number;
@@ -48,8 +48,6 @@ const SAMPLE_EVERY_MS = 250;
 const SAMPLES_MAX = 256;
 /** A wait is too long after this multiple of the configured timeouts and of the last sync. */
 const PATIENCE_FACTOR = 3;
-/** An idle server syncs too rarely for `Vitals`. Its disk is slow after this many slow syncs in a row. */
-const SLOW_SYNCS = 3;
 /** A busy machine pauses a process now and then, so throttling must last for this multiple of `diskStallMsMax`. */
 const THROTTLED_FACTOR = 8;
 const HANDOVER_SHOWN_MS = 3_600_000;
@@ -57,48 +55,41 @@ const HANDOVER_SHOWN_MS = 3_600_000;
 /** Ages are lower bounds: they are sampled, and start again with each leader. */
 export class Health {
   readonly #parts: HealthParts;
-  readonly #fitness: Pick<Fitness, 'vitals' | 'lastHandover'>;
+  readonly #fitness: Pick<Fitness, 'vitals' | 'commitWait' | 'lastHandover'>;
   /** A clock that skips long pauses of this process, in which it could not have seen any progress. */
   #observedMs = 0;
   #sampledMs = -Infinity;
   #leadership = { term: 0, leaderId: 0 };
   /** When the log was first seen to reach each index, oldest first. */
   #growth: { readonly index: number; readonly atMs: number }[] = [];
-  #commit = { index: 0, atMs: 0 };
   readonly #heardMs = new Map<MemberId, number>();
-  #lastSyncMs = 0;
-  #slowSyncs = 0;
   #unthrottledMs = 0;
 
-  constructor(parts: HealthParts, fitness: Pick<Fitness, 'vitals' | 'lastHandover'>) {
+  constructor(parts: HealthParts, fitness: Pick<Fitness, 'vitals' | 'commitWait' | 'lastHandover'>) {
     this.#parts = parts;
     this.#fitness = fitness;
   }
 
   tick(nowMs: number): void {
     const { node, options } = this.#parts;
-    this.#countSlowSyncs();
     if (this.#fitness.vitals.slowdown !== 'throttled') this.#unthrottledMs = nowMs;
     if (nowMs - this.#sampledMs < SAMPLE_EVERY_MS) return;
     this.#observedMs += Math.min(nowMs - this.#sampledMs, SAMPLE_EVERY_MS + options.electionTimeoutMs);
     this.#sampledMs = nowMs;
     const atMs = this.#observedMs;
-    const { term, leaderId, commitIndex } = node;
+    const { term, leaderId } = node;
     if (term !== this.#leadership.term || leaderId !== this.#leadership.leaderId) {
       this.#leadership = { term, leaderId };
       this.#growth = [];
       this.#heardMs.clear();
     }
-    if (commitIndex !== this.#commit.index) this.#commit = { index: commitIndex, atMs };
     for (const { member, recentActive } of node.progress())
       if (recentActive || !this.#heardMs.has(member)) this.#heardMs.set(member, atMs);
     this.#sampleLog();
   }
 
   get isCommitStalled(): boolean {
-    const { commitIndex } = this.#parts.node;
-    const waitedMs = Math.min(this.#ageAfter(commitIndex), this.#observedMs - this.#commit.atMs);
-    return commitIndex === this.#commit.index && waitedMs > this.#patienceMs;
+    return this.#fitness.commitWait.ms > this.#patienceMs;
   }
 
   status(): HealthStatus {
@@ -124,8 +115,7 @@ export class Health {
     const throttledMs = this.#sampledMs - this.#unthrottledMs;
     const isBrief =
       slowdown === 'throttled' && throttledMs < THROTTLED_FACTOR * this.#parts.options.diskStallMsMax;
-    if (slowdown !== null && !isBrief) return slowdown;
-    return this.#slowSyncs >= SLOW_SYNCS ? 'disk-slow' : null;
+    return isBrief ? null : slowdown;
   }
 
   #followers(): FollowerHealth[] {
@@ -142,13 +132,6 @@ export class Health {
     }
     followers.delete(serverOf(node.id));
     return [...followers.values()];
-  }
-
-  #countSlowSyncs(): void {
-    const { wal, options } = this.#parts;
-    if (wal.lastSyncMs === this.#lastSyncMs) return;
-    this.#lastSyncMs = wal.lastSyncMs;
-    this.#slowSyncs = wal.lastSyncMs > SLOW_SYNC_SHARE * options.diskStallMsMax ? this.#slowSyncs + 1 : 0;
   }
 
   #sampleLog(): void {

@@ -6,9 +6,14 @@ import { Vitals } from './vitals.ts';
 /** Ticks after each of the intervals, and returns the slowdowns that were reported. */
 function slowdowns(intervalsMs: number[], { cpuShare = 0, ticksMax = 1, syncMs = 1 } = {}) {
   let nowMs = 0;
-  const parts = { clock: { cpuMs: () => cpuShare * nowMs }, wal: { lastSyncMs: syncMs }, options };
+  const parts = {
+    clock: { cpuMs: () => cpuShare * nowMs },
+    wal: { lastSyncMs: syncMs, syncCount: 0 },
+    options,
+  };
   const vitals = new Vitals(parts, () => nowMs % syncMs);
   const seen = intervalsMs.flatMap((ms) => {
+    parts.wal.syncCount = Math.floor(nowMs / syncMs);
     vitals.tick((nowMs += ms), ticksMax);
     return vitals.slowdown ?? [];
   });
@@ -33,8 +38,21 @@ test('a disk is slow if its syncs stay above an eighth of the stall limit', () =
   for (const syncMs of [300, 3_000]) assert.deepEqual(slowdowns(every(25), { syncMs }), ['disk-slow']);
 });
 
+test('the disk of an idle server is slow after three slow syncs in a row', () => {
+  const wal = { lastSyncMs: 0, syncCount: 0 };
+  const vitals = new Vitals({ clock: {}, wal, options }, () => 0);
+  let nowMs = 0;
+  const seen = [300, 300, 300, 2].map((syncMs) => {
+    wal.lastSyncMs = syncMs;
+    wal.syncCount++;
+    for (const ms of every(25)) vitals.tick((nowMs += ms), 1);
+    return vitals.slowdown;
+  });
+  assert.deepEqual(seen, [null, null, 'disk-slow', null]);
+});
+
 test('a disk that has always been slow is not hung', () => {
   const isHung = (lastSyncMs: number) =>
-    new Vitals({ clock: {}, wal: { lastSyncMs }, options }, () => 15_000).isDiskHung;
+    new Vitals({ clock: {}, wal: { lastSyncMs, syncCount: 1 }, options }, () => 15_000).isDiskHung;
   assert.deepEqual([isHung(1), isHung(14_000)], [true, false]);
 });

@@ -7,9 +7,11 @@ export type Slowdown = 'disk-stalled' | 'throttled' | 'disk-slow';
 
 /** As shares of `diskStallMsMax`: the length of a measurement window, and the time from which a sync is slow. */
 const WINDOW_SHARE = 1 / 2;
-export const SLOW_SYNC_SHARE = 1 / 8;
+const SLOW_SYNC_SHARE = 1 / 8;
 /** A slowdown must show in this many consecutive windows. A single pause ends only one window, however long it is. */
 const LASTING_WINDOWS = 3;
+/** A disk is slow after this many slow syncs in a row, however rarely an idle server syncs. */
+const SLOW_SYNCS = 3;
 const THROTTLED_PERCENT = 50;
 /** An idle server sleeps through most of a pause, so it measures at every tick from this share on. */
 const SUSPECT_PERCENT = 15;
@@ -18,7 +20,7 @@ const HUNG_FACTOR = 5;
 
 export interface VitalsParts {
   readonly clock: Pick<Clock, 'cpuMs'>;
-  readonly wal: Pick<Wal, 'lastSyncMs'>;
+  readonly wal: Pick<Wal, 'lastSyncMs' | 'syncCount'>;
   readonly options: Pick<ReplicaOptions, 'tickMs' | 'diskStallMsMax'>;
 }
 
@@ -27,9 +29,11 @@ export class Vitals {
   readonly #parts: VitalsParts;
   readonly #diskStalledMs: () => number;
   #tickedMs = Infinity;
-  #window = { sinceMs: Infinity, cpuMs: 0, lateMs: 0, hasSlowSync: false };
+  #window = { sinceMs: Infinity, cpuMs: 0, lateMs: 0 };
   #throttledWindows = 0;
-  #slowSyncWindows = 0;
+  #syncCount = 0;
+  /** The current series of slow syncs, and the windows that have ended since its first one. */
+  readonly #slow = { syncs: 0, windows: 0 };
   /** The share of the last window in which this process was due to run, but did not. */
   pausedPercent = 0;
 
@@ -47,12 +51,12 @@ export class Vitals {
     const { wal, options } = this.#parts;
     if (this.#diskStalledMs() > Math.max(options.diskStallMsMax, 2 * wal.lastSyncMs)) return 'disk-stalled';
     if (this.#throttledWindows >= LASTING_WINDOWS) return 'throttled';
-    return this.#slowSyncWindows >= LASTING_WINDOWS ? 'disk-slow' : null;
+    return this.#slow.syncs >= SLOW_SYNCS && this.#slow.windows >= LASTING_WINDOWS ? 'disk-slow' : null;
   }
 
   /** Whether a slowdown may have begun. */
   get isSuspect(): boolean {
-    return this.pausedPercent >= SUSPECT_PERCENT || this.#slowSyncWindows > 0;
+    return this.pausedPercent >= SUSPECT_PERCENT || this.#isSlow(this.#diskStalledMs());
   }
 
   /** Whether the disk has stopped working, as opposed to being slow. */
@@ -68,17 +72,28 @@ export class Vitals {
     const lateMs = nowMs - this.#tickedMs - ticksMax * options.tickMs;
     this.#tickedMs = nowMs;
     if (lateMs > options.tickMs) window.lateMs += lateMs;
-    window.hasSlowSync ||= this.#diskStalledMs() > SLOW_SYNC_SHARE * options.diskStallMsMax;
+    this.#countSlowSyncs();
     const isFirst = window.sinceMs === Infinity;
     const elapsedMs = nowMs - window.sinceMs;
     if (!isFirst && elapsedMs < WINDOW_SHARE * options.diskStallMsMax) return;
     const cpuMs = clock.cpuMs?.() ?? 0;
-    this.#window = { sinceMs: nowMs, cpuMs, lateMs: 0, hasSlowSync: false };
+    this.#window = { sinceMs: nowMs, cpuMs, lateMs: 0 };
     if (isFirst) return;
     // The ticks of a busy server are late too, but it uses the processor meanwhile.
     const pausedMs = Math.min(window.lateMs, elapsedMs - (cpuMs - window.cpuMs));
     this.pausedPercent = Math.max(0, Math.round((100 * pausedMs) / elapsedMs));
     this.#throttledWindows = this.pausedPercent >= THROTTLED_PERCENT ? this.#throttledWindows + 1 : 0;
-    this.#slowSyncWindows = window.hasSlowSync ? this.#slowSyncWindows + 1 : 0;
+    if (this.#slow.syncs > 0) this.#slow.windows++;
+  }
+
+  #countSlowSyncs(): void {
+    const { syncCount, lastSyncMs } = this.#parts.wal;
+    if (!this.#isSlow(lastSyncMs)) this.#slow.syncs = this.#slow.windows = 0;
+    else if (syncCount !== this.#syncCount) this.#slow.syncs++;
+    this.#syncCount = syncCount;
+  }
+
+  #isSlow(syncMs: number): boolean {
+    return syncMs > SLOW_SYNC_SHARE * this.#parts.options.diskStallMsMax;
   }
 }
