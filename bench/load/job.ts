@@ -9,6 +9,7 @@ export const systemNames = [
   'kvraft-users',
   'kvraft-etcd',
   'kvraft-redis',
+  'kvraft-backup',
   'baseline',
   'alone-0',
   'alone-1',

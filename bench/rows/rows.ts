@@ -4,6 +4,7 @@ import { coldReadsRow } from './cold-reads-row.ts';
 import { curveRows } from './curve-rows.ts';
 import { enduranceRow } from './endurance-row.ts';
 import { etcdApiRows } from './etcd-api-rows.ts';
+import { faultRows } from './fault-rows.ts';
 import { generatorRows } from './generator-rows.ts';
 import { killRow } from './kill-row.ts';
 import { followersRow, loadRows, sizeRows } from './load-rows.ts';
@@ -32,6 +33,7 @@ export const allRows: readonly Row[] = [
   ...callRows,
   ...clientRows,
   killRow,
+  ...faultRows,
   restRow,
   memoryRow,
   restartRow,

@@ -30,6 +30,7 @@ const known: Record<SystemName, Known> = {
   'kvraft-users': kvraft('kvraft-users'),
   'kvraft-etcd': kvraft('kvraft-etcd'),
   'kvraft-redis': kvraft('kvraft-redis'),
+  'kvraft-backup': kvraft('kvraft-backup'),
   baseline: {
     create: (setup) =>
       Kvraft.create({ ...setup, historyBytes: undefined, checkout: setup.baseline }, { name: 'baseline' }),

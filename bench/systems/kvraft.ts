@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '#dist/client/index.js';
 import { askAdmin } from '#dist/replication/net/admin-client.js';
 import { askLeader } from '#dist/server/peers/admin-client.js';
-import type { ServerStatus } from '#dist/server/status/status.js';
+import type { MonitorStatus, ServerStatus } from '#dist/server/status/status.js';
 import { singleServerThreads, type LoadJob, type LoadResult, type SystemName } from '../load/job.ts';
 import { loadUser } from '../wires/line-protocols.ts';
 import { keyText } from '../wires/wire.ts';
@@ -16,6 +16,7 @@ export const THIS_CHECKOUT = join(import.meta.dirname, '..', '..', '..');
 /** The optional package with BullMQ and the supported versions of Node.js. */
 export const PLATFORMS = join(THIS_CHECKOUT, 'test', 'third-party', 'platforms');
 const SERVERS = 3;
+const MONITORS = 3;
 const STATUS_TIMEOUT_MS = 2_000;
 
 /** Time for an election after a pause, in which the servers' timeouts have expired. */
@@ -29,10 +30,19 @@ export const isProtocolName = (name: SystemName): name is ProtocolName => name i
 /** Whether a system uses the keys of `kvraft`. Redis keys have their database's prefix, so they are separate. */
 export const sharesKeys = (name: SystemName): boolean => name === 'kvraft-etcd';
 
+/** The protocol of a system's load, if it is not the text protocol. */
+function protocolsOf(name: SystemName): ProtocolName[] {
+  if (name === 'kvraft-backup') return ['kvraft-etcd'];
+  return isProtocolName(name) ? [name] : [];
+}
+
 type PortSetting = 'ClientPort' | 'LogPort' | (typeof protocolPorts)[ProtocolName];
 
+const ask = (port: number, message: unknown): Promise<unknown> =>
+  askAdmin({ host: '127.0.0.1', port, timeoutMs: STATUS_TIMEOUT_MS }, message);
+
 interface Build {
-  /** `kvraft-users` requires authentication, and `alone-…` is a single server. */
+  /** `kvraft-users` requires authentication, `kvraft-backup` runs the primary/backup engine, and `alone-…` is a single server. */
   readonly name?: SystemName;
   /** Further protocols that the servers offer. */
   readonly protocols?: readonly ProtocolName[];
@@ -48,11 +58,14 @@ export class Kvraft extends System {
   /** The path of the configuration file. */
   readonly config: string;
   readonly #portsBySetting: ReadonlyMap<PortSetting, readonly number[]>;
+  readonly #monitors: readonly ServerProcess[];
+  readonly #monitorPorts: readonly number[];
   #leaderBeforePause: number | null = null;
 
   private constructor(
     setup: SystemSetup,
     ports: ReadonlyMap<PortSetting, readonly number[]>,
+    monitorPorts: readonly number[],
     name: SystemName,
   ) {
     super(setup);
@@ -60,7 +73,9 @@ export class Kvraft extends System {
     mkdirSync(folder, { recursive: true });
     this.name = name;
     this.#portsBySetting = ports;
-    this.ports = this.portsOf(isProtocolName(name) ? protocolPorts[name] : 'ClientPort');
+    this.#monitorPorts = monitorPorts;
+    const [protocol] = protocolsOf(name);
+    this.ports = this.portsOf(protocol ? protocolPorts[protocol] : 'ClientPort');
     this.command = join(checkout, 'bin', 'kvraft.js');
     this.config = join(folder, 'config.json');
     const servers = this.ports.map((_, Id) => ({
@@ -68,18 +83,23 @@ export class Kvraft extends System {
       ...Object.fromEntries([...ports].map(([setting, list]) => [setting, list[Id]])),
     }));
     const clientThreads = (singleServerThreads as Partial<Record<string, number>>)[name];
-    writeFileSync(this.config, JSON.stringify({ path: 'data', clientThreads, historyBytesMax, servers }));
+    const monitors = monitorPorts.map((Port, Id) => ({ Id, Hostname: '127.0.0.1', Port }));
+    const engine = monitors.length > 0 && { engine: 'primary-backup', monitors };
+    writeFileSync(
+      this.config,
+      JSON.stringify({ path: 'data', clientThreads, historyBytesMax, servers, ...engine }),
+    );
     // The command is a shell script that runs the first `node` on the PATH.
     const env = { ...process.env, ...(node && { PATH: dirname(node) + delimiter + process.env['PATH'] }) };
-    this.servers = servers.map(({ Id }) => {
-      const args = ['server', String(Id), '--config', this.config];
-      return new ServerProcess(this.command, args, join(folder, `log-${Id}`), env);
-    });
+    const processOf = (role: string, id: number, log: string): ServerProcess =>
+      new ServerProcess(this.command, [role, String(id), '--config', this.config], join(folder, log), env);
+    this.servers = servers.map(({ Id }) => processOf('server', Id, `log-${Id}`));
+    this.#monitors = monitors.map(({ Id }) => processOf('monitor', Id, `log-monitor-${Id}`));
   }
 
   static async create(
     setup: SystemSetup,
-    { name = 'kvraft', protocols = isProtocolName(name) ? [name] : [] }: Build = {},
+    { name = 'kvraft', protocols = protocolsOf(name) }: Build = {},
   ): Promise<Kvraft> {
     const count = name in singleServerThreads ? 1 : (setup.servers ?? SERVERS);
     const settings = [
@@ -87,8 +107,13 @@ export class Kvraft extends System {
       'LogPort',
       ...protocols.map((protocol) => protocolPorts[protocol]),
     ] as const;
-    const free = await freePorts(count * settings.length);
-    return new Kvraft(setup, new Map(settings.map((setting) => [setting, free.splice(0, count)])), name);
+    const free = await freePorts(count * settings.length + (name === 'kvraft-backup' ? MONITORS : 0));
+    const ports = new Map(settings.map((setting) => [setting, free.splice(0, count)]));
+    return new Kvraft(setup, ports, free, name);
+  }
+
+  override get processes(): readonly ServerProcess[] {
+    return [...this.servers, ...this.#monitors];
   }
 
   portsOf(setting: PortSetting): readonly number[] {
@@ -136,17 +161,24 @@ export class Kvraft extends System {
   }
 
   #ask(id: number, message: unknown): Promise<unknown> {
-    const port = this.portsOf('LogPort')[id] ?? 0;
-    return askAdmin({ host: '127.0.0.1', port, timeoutMs: STATUS_TIMEOUT_MS }, message);
+    return ask(this.portsOf('LogPort')[id] ?? 0, message);
+  }
+
+  /** The monitors replace a primary only once they know that its backup is in sync. */
+  async #canFailOver(): Promise<boolean> {
+    const rows = await Promise.all(
+      this.#monitorPorts.map((port) => ask(port, { ask: 'status' }).catch(() => null)),
+    );
+    return rows.every((row) => (row as MonitorStatus | null)?.inSync === true);
   }
 
   async findLeader(): Promise<number | null> {
     const rows = await Promise.all(this.servers.map((_, id) => this.status(id)));
-    const leader = rows.findIndex((row) => row?.role === 'leader');
+    const leader = rows.findIndex((row) => row?.role === 'leader' || row?.role === 'primary');
     const isWhole = rows.every(
       (row) => row !== null && row.term === rows[leader]?.term && row.leaderId === leader,
     );
-    return isWhole ? leader : null;
+    return isWhole && (await this.#canFailOver()) ? leader : null;
   }
 }
 

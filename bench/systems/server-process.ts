@@ -15,6 +15,8 @@ export class ServerProcess {
   readonly #logFile: string;
   readonly #env: NodeJS.ProcessEnv;
   #child: ChildProcess | null = null;
+  /** A command that runs the server under its own process ID, from the next start. */
+  launcher: readonly string[] = [];
 
   constructor(command: string, args: readonly string[], logFile: string, env = process.env) {
     this.#command = command;
@@ -35,7 +37,8 @@ export class ServerProcess {
 
   start(): void {
     const log = openSync(this.#logFile, 'a');
-    const child = spawn(this.#command, this.#args, { stdio: ['ignore', log, log], env: this.#env });
+    const [program = '', ...args] = [...this.launcher, this.#command, ...this.#args];
+    const child = spawn(program, args, { stdio: ['ignore', log, log], env: this.#env });
     closeSync(log);
     this.#child = child;
     running.add(child);

@@ -59,6 +59,11 @@ export abstract class System {
   /** The index of the leader, or null if there is none. A store without replication returns its only server. */
   abstract findLeader(): Promise<number | null>;
 
+  /** The servers, and any other processes that they need. */
+  get processes(): readonly ServerProcess[] {
+    return this.servers;
+  }
+
   /** The process IDs of the running servers. */
   get pids(): number[] {
     return this.servers.filter(({ isRunning }) => isRunning).map(({ pid }) => pid);
@@ -76,7 +81,7 @@ export abstract class System {
   }
 
   async start(): Promise<void> {
-    for (const server of this.servers) server.start();
+    for (const server of this.processes) server.start();
     await this.leader();
   }
 
@@ -109,7 +114,7 @@ export abstract class System {
 
   /** Replaces the servers with new, empty ones. The load generator stays warm. */
   async startAgain(): Promise<void> {
-    await Promise.all(this.servers.map((server) => server.kill('SIGKILL')));
+    await Promise.all(this.processes.map((server) => server.kill('SIGKILL')));
     for (const name of readdirSync(this.folder))
       if (name.startsWith('data')) rmSync(join(this.folder, name), { recursive: true });
     await this.start();
@@ -118,7 +123,7 @@ export abstract class System {
   /** Stops all processes and removes the data. */
   async stop(): Promise<void> {
     await this.#generator?.stop();
-    await Promise.all(this.servers.map((server) => server.kill('SIGKILL')));
+    await Promise.all(this.processes.map((server) => server.kill('SIGKILL')));
     rmSync(this.folder, { recursive: true, force: true });
   }
 }

@@ -11,6 +11,7 @@ export const wires: Record<SystemName, MakeWire> = {
   'kvraft-users': textWireOfUser,
   'kvraft-etcd': etcdWire,
   'kvraft-redis': respWire,
+  'kvraft-backup': etcdWire,
   baseline: textWire,
   'alone-0': textWire,
   'alone-1': textWire,

@@ -9,6 +9,8 @@ export interface Issue {
   readonly hosts?: readonly string[];
   /** Issue a certificate that has already expired. */
   readonly expired?: boolean;
+  /** The wall-clock time of the expiry, which is rounded down to a second. Overrides `expired`. */
+  readonly expiresAtMs?: number;
 }
 
 /** File paths, in the form of the `tls` configuration. */
@@ -41,7 +43,7 @@ export class Authority {
   }
 
   /** Writes a certificate and its key as `<name>.pem` and `<name>.key`, overwriting existing files. */
-  async issue(name: string, { hosts = [], expired = false }: Issue = {}): Promise<IssuedFiles> {
+  async issue(name: string, { hosts = [], expired = false, expiresAtMs }: Issue = {}): Promise<IssuedFiles> {
     const fromMs = Date.now() - 2 * DAY_MS;
     const altNames = hosts.map((host) =>
       /^[\d.]+$/.test(host) ? { type: 7 as const, ip: host } : { type: 2 as const, value: host },
@@ -51,7 +53,7 @@ export class Authority {
       algorithm: 'sha256',
       ca: this.#ca,
       notBeforeDate: new Date(fromMs),
-      notAfterDate: new Date(fromMs + (expired ? 1 : 30) * DAY_MS),
+      notAfterDate: new Date(expiresAtMs ?? fromMs + (expired ? 1 : 30) * DAY_MS),
       extensions: [
         { name: 'basicConstraints', cA: false, critical: true },
         ...(altNames.length === 0 ? [] : [{ name: 'subjectAltName' as const, altNames }]),
