@@ -13,7 +13,7 @@ function get(url: string, changes: object = {}): string {
   const [path = '', query] = url.split('?');
   let response = '';
   const reply: Pick<HttpReply, 'send'> = {
-    send: (status, _fields, body) => (response = `${status} ${body}`),
+    send: (status, _fields, body) => (response = `${status} ${body.toString()}`),
   };
   new Map(etcdHealthPages(context as never))
     .get(path)

@@ -193,7 +193,11 @@ export class ReadView {
 
   /** The keys of a lease that the principal can read. A denial would reveal that the lease has others. */
   leaseKeys(id: number): string[] {
-    const keys = [...this.#source.machine.leaseKeys(id)].filter((key) => this.#principal.can('read', key));
+    const { machine, runLong } = this.#source;
+    // The keys of a lease have no history, so they must be read in one turn.
+    const keys = runLong(() => [...machine.leaseKeys(id)], false).filter((key) =>
+      this.#principal.can('read', key),
+    );
     this.#admit({ type: 'keys', keys, action: 'lease-keys' });
     return keys;
   }

@@ -26,12 +26,16 @@ export function selectKeys(
       ({ modified, created }) =>
         isWithin(modified, modifiedMin, modifiedMax) && isWithin(created, createdMin, createdMax),
     );
-    const sign = isDescending ? -1 : 1;
-    if (sortedBy !== 'key' || isDescending)
-      found = found.toSorted((a, b) => sign * compare(a[sortedBy], b[sortedBy]));
+    if (sortedBy !== 'key' || isDescending) found = found.toSorted(orderOf(selection));
   }
   const isMore = limit > 0 && found.length > limit;
   return { found: isMore ? found.slice(0, limit) : found, isMore };
+}
+
+/** The comparison by which a selection sorts its keys. */
+export function orderOf({ sortedBy, isDescending }: Selection): (a: FoundKey, b: FoundKey) => number {
+  const sign = isDescending ? -1 : 1;
+  return (a, b) => sign * compare(a[sortedBy], b[sortedBy]);
 }
 
 function compare<T extends string | number | bigint | Uint8Array>(a: T, b: T): number {

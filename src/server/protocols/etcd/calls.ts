@@ -1,3 +1,4 @@
+import type { Steps } from '../../../base/steps.ts';
 import type { KvraftError } from '../../../common/errors.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { EtcdError } from './etcd-error.ts';
@@ -12,13 +13,10 @@ export interface Call<Response> {
   /** The server makes this call to continue a request that was counted and audited. */
   readonly isStep?: boolean;
   answer(response: Draft<Response>): void;
+  /** Like `answer`, for a large response, which must stay unchanged until the last step. */
+  answerInSteps(response: Draft<Response>): Steps<void>;
   /** Calls back as soon as there is capacity for a large response. */
   whenCapacity(callback: () => void): void;
-  /**
-   * Builds and sends a possibly large response as soon as there is capacity. If `make` throws an `EtcdError`
-   * or `KvraftError`, the call fails with it.
-   */
-  produce(make: () => Draft<Response>): void;
   fail(error: EtcdError | KvraftError): void;
   /** Called when the client disconnects or cancels the call, or the server breaks it off. Handlers that wait for something use it to clean up. */
   onAbandoned: () => void;

@@ -1,4 +1,5 @@
-import { KvraftError } from '../../../common/errors.ts';
+import type { Steps } from '../../../base/steps.ts';
+import type { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { LeaderView } from '../../service/kv-service.ts';
@@ -217,6 +218,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   // Methods for the handler.
 
   abstract answer(response: Draft<unknown>): void;
+  abstract answerInSteps(response: Draft<unknown>): Steps<void>;
   abstract send(response: Draft<unknown>): void;
   abstract end(): void;
   abstract fail(error: EtcdError | KvraftError): void;
@@ -225,19 +227,6 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     if (this.isOver) return;
     if (this.#host.hasCapacity(false)) callback();
     else this.#host.whenCapacity(() => this.whenCapacity(callback));
-  }
-
-  produce(make: () => Draft<unknown>): void {
-    this.whenCapacity(() => {
-      let response: Draft<unknown>;
-      try {
-        response = make();
-      } catch (error) {
-        if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
-        return this.fail(error);
-      }
-      this.answer(response);
-    });
   }
 
   /** Converts an error to the form that the client receives. */

@@ -134,17 +134,11 @@ export const within = <Response>(
   deadlineMs: clock.monotonicMs() + requestTimeoutMs,
   isStep: call.isStep ?? false,
   answer: done,
-  whenCapacity: (callback) => callback(),
-  produce(make) {
-    let response: Draft<Response>;
-    try {
-      response = make();
-    } catch (error) {
-      if (error instanceof EtcdError || error instanceof KvraftError) return call.fail(error);
-      throw error;
-    }
+  *answerInSteps(response) {
+    yield;
     done(response);
   },
+  whenCapacity: (callback) => callback(),
   fail: (error) => call.fail(error),
   onAbandoned: () => undefined,
 });

@@ -1,27 +1,29 @@
+import { atOnce, type Steps } from '../../../../base/steps.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
 import { supports } from '../../../../common/releases.ts';
-import {
-  onlyKeyOf,
-  type FoundKey,
-  type TransactionRequest,
-  type TransactionResult,
-} from '../../../../api/transaction.ts';
+import { onlyKeyOf, type TransactionRequest, type TransactionResult } from '../../../../api/transaction.ts';
 import type { ReadView, WriteOp, WriteResult } from '../../../service/kv-service.ts';
 import type { Answers, Call } from '../calls.ts';
-import { revisionOf, versionOf, type EtcdBackend } from '../etcd-backend.ts';
+import { revisionOf, versionOf, type EtcdBackend, type Header } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { checkKeys, fitsOpsLimit } from '../kv/check-transaction.ts';
-import { keyValueOf, leaseOf } from '../kv/key-values.ts';
+import { keyValuesOf, leaseOf } from '../kv/key-values.ts';
 import { RangeReader, readKey, ResponseMemory, type Found } from '../kv/range-reader.ts';
 import { earlierRangesIn, isComplete, readModeOf, ResultReader, stateAt } from '../kv/transaction-results.ts';
 import { deleteOf, leasesIn, putOf, selectionOf, transactionOf, TxnResponder } from '../kv/transactions.ts';
-import type { RequestOp, TxnRequest, TxnResponse } from '../wire/messages/kv.ts';
+import type { Draft, ValueOf } from '../wire/message.ts';
+import type {
+  DeleteRangeResponse,
+  PutResponse,
+  RangeResponse,
+  RequestOp,
+  TxnRequest,
+  TxnResponse,
+} from '../wire/messages/kv.ts';
 import { failOverQuota } from './alarms.ts';
 import { attempt, failing, failure, ifAllowed, read, write, type Asked } from './calling.ts';
 import { RangeStream } from './range-stream.ts';
 import { PacedWork } from '../../../listeners/paced-work.ts';
-
-type Reader = Asked & Pick<Call<unknown>, 'onAbandoned'>;
 
 /** Implements etcd's KV service. */
 export function kvAnswers(
@@ -31,7 +33,6 @@ export function kvAnswers(
   const { service, header, clock } = backend;
   const { store } = service;
   const paced = new PacedWork(clock);
-  const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, store);
 
   const carryOut = (op: WriteOp, call: Asked, done: (result: WriteResult) => void): void =>
     write(backend, op, call, (result) => {
@@ -45,13 +46,16 @@ export function kvAnswers(
       else call.fail(failure(op, result));
     });
 
-  /** Writes a transaction through the log, and then reads what its result lacks. */
-  const transact = (
+  /**
+   * Writes a transaction through the log, reads what its result lacks, and answers the call. `earlierError` is given if it has ranges at
+   * earlier revisions, and returns the error of the branch that was taken.
+   */
+  const transact = <Response>(
     request: TxnRequest,
     steps: TransactionRequest,
-    call: Reader,
-    done: (result: TransactionResult, version: number) => void,
-    hasEarlierRanges = false,
+    call: Call<Response>,
+    respond: (result: TransactionResult, version: number) => Steps<NoInfer<Draft<Response>>>,
+    earlierError?: (held: boolean) => EtcdError | KvraftError | null | undefined,
   ): void => {
     const transaction: TransactionRequest = supports(store.release, 'omittedLargeValues')
       ? { ...steps, omitsLarge: true }
@@ -60,7 +64,10 @@ export function kvAnswers(
       if (status === 'not-found') return call.fail(refusal('keyNotFound'));
       if (outcome === undefined)
         return call.fail(new EtcdError('invalidArgument', `the cluster rejected the transaction: ${status}`));
-      if (!hasEarlierRanges && isComplete(outcome)) return done(outcome, version);
+      if (earlierError === undefined && isComplete(outcome))
+        return call.answer(atOnce(respond(outcome, version)));
+      const error = earlierError?.(outcome.held);
+      if (error) return call.fail(error);
       // The usual errors would report that nothing was written.
       const fail = ({ message }: Error): void =>
         call.fail(
@@ -69,7 +76,7 @@ export function kvAnswers(
       const complete = (view: ReadView): void => {
         const reader = new RangeReader(clock, paced, memory);
         const reading = new ResultReader(reader, view, store).complete(request, outcome);
-        reader.run(reading, call, (result) => done(result, version), failing({ fail }));
+        reader.answer(call, reading, (result) => respond(result, version), failing({ fail }));
       };
       read(backend, { principal: call.principal, deadlineMs: call.deadlineMs, fail }, complete, true);
     });
@@ -97,11 +104,36 @@ export function kvAnswers(
     return transaction;
   };
 
-  const answerTxn = (call: Call<TxnResponse>, result: TransactionResult, version: number): void =>
-    call.answer({
+  function* rangeResponse(
+    own: Header,
+    { found, isMore, count }: Found,
+  ): Steps<Draft<ValueOf<typeof RangeResponse>>> {
+    return { header: own, kvs: yield* keyValuesOf(found, store), more: isMore, count };
+  }
+
+  function* txnResponse(result: TransactionResult, version: number): Steps<Draft<TxnResponse>> {
+    return {
       header: header(revisionOf(version)),
-      ...new TxnResponder(store, result, version).response(),
-    });
+      ...(yield* new TxnResponder(store, result, version).response()),
+    };
+  }
+
+  function* putResponse(
+    result: TransactionResult,
+    version: number,
+  ): Steps<Draft<ValueOf<typeof PutResponse>>> {
+    const { header, responses } = yield* txnResponse(result, version);
+    return { header, prev_kv: responses?.[0]?.response_put?.prev_kv };
+  }
+
+  function* deleteResponse(
+    result: TransactionResult,
+    version: number,
+  ): Steps<Draft<ValueOf<typeof DeleteRangeResponse>>> {
+    const { header, responses } = yield* txnResponse(result, version);
+    const { deleted, prev_kvs } = responses?.[0]?.response_delete_range ?? {};
+    return { header, deleted, prev_kvs };
+  }
 
   /** A transaction without writes is a read, but the policy treats it like any other transaction. */
   const readTxn = (request: TxnRequest, call: Call<TxnResponse>, isStale: boolean): void => {
@@ -112,7 +144,7 @@ export function kvAnswers(
       const { version } = store;
       const reader = new RangeReader(clock, paced, memory);
       const reading = new ResultReader(reader, view, store).evaluate(request, transaction, version);
-      reader.run(reading, call, (result) => answerTxn(call, result, version), failing(call));
+      reader.answer(call, reading, (result) => txnResponse(result, version), failing(call));
     };
     const admit = (view: ReadView): void => {
       // The read barrier may have revealed more leases.
@@ -128,24 +160,19 @@ export function kvAnswers(
   const writeTxn = (request: TxnRequest, call: Call<TxnResponse>): void => {
     const transaction = checked(request);
     if (earlierRangesIn([...request.success, ...request.failure]).length === 0)
-      return transact(request, transaction, call, (result, version) => answerTxn(call, result, version));
+      return transact(request, transaction, call, txnResponse);
     read(backend, call, (view) => {
       // A branch with a revision that cannot be read does nothing, and is an error only if it is taken.
       const [ifHeld, otherwise] = [request.success, request.failure].map((ops) =>
         checkEarlier(ops, view, call),
       );
       const safe = { ...transaction, ...(ifHeld && { ifHeld: [] }), ...(otherwise && { otherwise: [] }) };
-      const done = (result: TransactionResult, version: number): void => {
-        const error = result.held ? ifHeld : otherwise;
-        if (error) call.fail(error);
-        else answerTxn(call, result, version);
-      };
       // Permissions and alarms apply to both branches as they were sent.
       const ops = [{ op: 'transaction', transaction } as const];
       ifAllowed(backend, { type: 'write', ops, isStep: true }, call, () => {
         if (ops.some((op) => store.alarms.refuses(op)))
           throw refusal(store.alarms.isCorrupt ? 'corrupt' : 'noSpace');
-        transact(request, safe, call, done, true);
+        transact(request, safe, call, txnResponse, (held) => (held ? ifHeld : otherwise));
       });
     });
   };
@@ -174,12 +201,15 @@ export function kvAnswers(
         const own = header();
         const scan = view.scan(selection.range, call.isStep === true ? { isStep: true } : undefined);
         const at = revision <= 0 ? store.version : stateAt(store, revision, [selection.range]);
-        const done = ({ found, isMore, count }: Found): void =>
-          call.answer({ header: own, kvs: found.map(toKeyValue), more: isMore, count });
         const key = onlyKeyOf(selection.range);
-        if (key !== null) return done(readKey(scan, key, selection, at));
+        if (key !== null) return call.answer(atOnce(rangeResponse(own, readKey(scan, key, selection, at))));
         const reader = new RangeReader(clock, paced, memory);
-        reader.run(reader.select(scan, selection, at), call, done, failing(call));
+        reader.answer(
+          call,
+          reader.select(scan, selection, at),
+          (found) => rangeResponse(own, found),
+          failing(call),
+        );
       };
       const planned = (): string[] => {
         const key = onlyKeyOf(selection.range);
@@ -212,11 +242,7 @@ export function kvAnswers(
           alone({ request_put: request }),
           { conditions: [], ifHeld: [put], otherwise: [] },
           call,
-          ({ results: [result] }, version) => {
-            const previous = result?.step === 'put' ? result.previous : null;
-            const own = header(revisionOf(version));
-            call.answer(previous === null ? { header: own } : { header: own, prev_kv: toKeyValue(previous) });
-          },
+          putResponse,
         );
       },
     ),
@@ -238,11 +264,7 @@ export function kvAnswers(
         alone({ request_delete_range: request }),
         { conditions: [], ifHeld: [step], otherwise: [] },
         call,
-        ({ results: [result] }, version) => {
-          if (result?.step !== 'delete') return;
-          const { deleted, previous } = result;
-          call.answer({ header: header(revisionOf(version)), deleted, prev_kvs: previous.map(toKeyValue) });
-        },
+        deleteResponse,
       );
     }),
 

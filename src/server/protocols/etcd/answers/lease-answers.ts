@@ -1,18 +1,26 @@
+import { bytesOf } from '../../../../base/byte-strings.ts';
+import { mapInSteps, type Steps } from '../../../../base/steps.ts';
 import { SHARED_OWNER } from '../../../../api/ops.ts';
 import type { WriteOp, WriteResult } from '../../../service/kv-service.ts';
 import { IMPORT_LEASE } from '../../../../api/export/own-keys.ts';
-import type { Answers } from '../calls.ts';
+import { PacedWork } from '../../../listeners/paced-work.ts';
+import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
 import { idOfLease, leaseOf, nameOf } from '../kv/key-values.ts';
-import { type Asked, failure, ifAllowed, read, write } from './calling.ts';
+import { RangeReader, ResponseMemory } from '../kv/range-reader.ts';
+import type { Draft } from '../wire/message.ts';
+import { type Asked, attempt, failing, failure, ifAllowed, read, write } from './calling.ts';
 
 /** etcd raises shorter TTLs to the minimum, and rejects those above the maximum. */
 const TTL_S_MIN = 2;
 const TTL_S_MAX = 9_000_000_000;
 const MS_PER_S = 1_000;
 
-export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'> {
+export function leaseAnswers(
+  backend: EtcdBackend,
+  memory = new ResponseMemory(backend.responseBytesMax),
+): Answers<'etcdserverpb.Lease'> {
   const { service, header } = backend;
   const { store } = service;
 
@@ -110,29 +118,59 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
       };
     },
 
+    ...leaseReads(backend, memory),
+  };
+}
+
+function leaseReads(backend: EtcdBackend, memory: ResponseMemory): Answers<'etcdserverpb.Lease'> {
+  const { service, header } = backend;
+  const { store } = service;
+  const paced = new PacedWork(backend.clock);
+
+  /** Answers with a list that may be long, as soon as the connection has capacity. */
+  function answerList<T extends string | bigint, Response>(
+    call: Call<Response>,
+    list: () => readonly T[],
+    respond: (items: T[]) => Steps<NoInfer<Draft<Response>>>,
+  ): void {
+    const reader = new RangeReader(backend.clock, paced, memory);
+    call.whenCapacity(() =>
+      attempt(call, () => reader.answer(call, reader.list(list()), respond, failing(call))),
+    );
+  }
+
+  return {
     LeaseTimeToLive({ ID, keys: wantsKeys }, call) {
       read(backend, call, (view) => {
         const id = leaseOf(store, ID);
         const lease = view.lease(id);
         if (lease === undefined) return call.answer({ header: header(), ID, TTL: -1 });
-        call.produce(() => {
-          const keys = wantsKeys ? view.leaseKeys(id) : [];
-          return {
-            header: header(),
-            ID,
-            TTL: Math.max(0, Math.floor((lease.expiresAtMs - view.stampMs) / MS_PER_S)),
-            grantedTTL: Math.ceil(lease.ttlMs / MS_PER_S),
-            keys: keys.map((key) => Buffer.from(key, 'latin1')),
-          };
-        });
+        const TTL = Math.max(0, Math.floor((lease.expiresAtMs - view.stampMs) / MS_PER_S));
+        const grantedTTL = Math.ceil(lease.ttlMs / MS_PER_S);
+        answerList(
+          call,
+          () => (wantsKeys ? view.leaseKeys(id) : []),
+          function* (keys) {
+            return { header: header(), ID, TTL, grantedTTL, keys: yield* mapInSteps(keys, bytesOf) };
+          },
+        );
       });
     },
 
     LeaseLeases(_request, call) {
-      read(backend, call, (view) => {
-        const leases = view.leaseIds().map((id) => ({ ID: idOfLease(store, id) }));
-        call.answer({ header: header(), leases: leases.filter(({ ID }) => ID !== IMPORT_LEASE) });
-      });
+      read(backend, call, (view) =>
+        answerList(
+          call,
+          () =>
+            view
+              .leaseIds()
+              .map((id) => idOfLease(store, id))
+              .filter((ID) => ID !== IMPORT_LEASE),
+          function* (ids) {
+            return { header: header(), leases: yield* mapInSteps(ids, (ID) => ({ ID })) };
+          },
+        ),
+      );
     },
   };
 }

@@ -8,7 +8,7 @@ export interface HttpReply {
   /** True if output waits for the client to open the window of this HTTP/2 stream. */
   readonly isBlocked: boolean;
   /** Sends a complete response. */
-  send(status: number, fields: HttpFields, body: string): void;
+  send(status: number, fields: HttpFields, body: string | Buffer): void;
   /** Sends part of a streaming JSON response. */
   write(text: string): void;
   /** Ends a streaming response. */

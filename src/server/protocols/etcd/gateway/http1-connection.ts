@@ -76,8 +76,8 @@ class Http1Exchange implements HttpReply, CallHost {
 
   // The `HttpReply` interface.
 
-  send(status: number, fields: HttpFields, text: string): void {
-    const body = Buffer.from(text);
+  send(status: number, fields: HttpFields, content: string | Buffer): void {
+    const body = typeof content === 'string' ? Buffer.from(content) : content;
     this.hasBegun = true;
     this.#request.answer(
       status,

@@ -22,8 +22,8 @@ export class Http2Reply implements HttpReply {
     return this.#stream.blockedBytes > 0;
   }
 
-  send(status: number, fields: HttpFields, text: string): void {
-    const body = Buffer.from(text);
+  send(status: number, fields: HttpFields, content: string | Buffer): void {
+    const body = typeof content === 'string' ? Buffer.from(content) : content;
     const head = encodeFields({
       ...{ ':status': String(status), ...fields },
       'content-length': String(body.length),

@@ -1,12 +1,14 @@
+import type { Steps } from '../../../../base/steps.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
 import { BodyBuffer } from '../../../../api/wire/body-buffer.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
 import { ServedCall, type CallHost } from '../served-call.ts';
 import { fromJson, JsonFault, toJson } from '../wire/json.ts';
+import { jsonInSteps } from '../wire/large-messages.ts';
 import type { Draft } from '../wire/message.ts';
 import { encodeMessage } from '../wire/protobuf.ts';
-import { answerJson, type HttpReply } from './http-reply.ts';
+import { answerJson, JSON_FIELDS, type HttpReply } from './http-reply.ts';
 
 /** The growth of bytes in base64. */
 const BASE64_FACTOR = 4 / 3;
@@ -73,6 +75,13 @@ export class JsonCall extends ServedCall {
     const json = toJson(this.method.response, response as object);
     this.finish(grpcCode.ok);
     answerJson(this.#reply, 200, json);
+  }
+
+  *answerInSteps(response: Draft<unknown>): Steps<void> {
+    const body = yield* jsonInSteps(this.method.response, response);
+    if (this.isOver) return;
+    this.finish(grpcCode.ok);
+    this.#reply.send(200, JSON_FIELDS, body);
   }
 
   /** Each response of a stream is one line. */

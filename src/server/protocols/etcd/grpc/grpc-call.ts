@@ -1,4 +1,5 @@
 import { gunzipSync } from 'node:zlib';
+import type { Steps } from '../../../../base/steps.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
 import { limits } from '../../../../common/limits.ts';
 import { EtcdError, grpcCode, refusal } from '../etcd-error.ts';
@@ -6,6 +7,7 @@ import type { Http2Stream } from '../http2/http2-stream.ts';
 import { notOneRequest, ServedCall, type CallHost } from '../served-call.ts';
 import { encodeStatusText, GrpcMessageReader, PREFIX_BYTES, writePrefix } from '../wire/grpc-messages.ts';
 import { encodeFields } from '../wire/hpack.ts';
+import { encodeInSteps } from '../wire/large-messages.ts';
 import type { Draft } from '../wire/message.ts';
 import { encodeMessage, MessageReader } from '../wire/protobuf.ts';
 import type { GrpcMethod } from './grpc-method.ts';
@@ -95,9 +97,17 @@ export class GrpcCall extends ServedCall {
   }
 
   answer(response: Draft<unknown>): void {
-    if (this.isOver) return;
+    if (!this.isOver) this.#answerWith(this.#encode(response));
+  }
+
+  *answerInSteps(response: Draft<unknown>): Steps<void> {
+    const framed = yield* encodeInSteps(this.method.response, response, PREFIX_BYTES);
+    writePrefix(framed);
+    if (!this.isOver) this.#answerWith(framed);
+  }
+
+  #answerWith(framed: Buffer): void {
     this.#sendHead();
-    const framed = this.#encode(response);
     this.finish(grpcCode.ok);
     this.#http.data(framed, DONE);
   }

@@ -12,7 +12,7 @@ const echo: AllAnswers = {
   'etcdserverpb.KV': {
     Put({ key, value }, call) {
       if (key.length === 0) call.fail(refusal('emptyKey'));
-      else call.produce(() => ({ prev_kv: { key, value } }));
+      else call.whenCapacity(() => call.answer({ prev_kv: { key, value } }));
     },
   },
   'etcdserverpb.Watch': {
@@ -125,9 +125,9 @@ test('no further responses are built for a client that does not read, and all ar
   const client = await serve(t, {
     'etcdserverpb.KV': {
       Range(_request, call) {
-        call.produce(() => {
+        call.whenCapacity(() => {
           made++;
-          return { kvs: [{ value: Buffer.alloc(MIB) }] };
+          call.answer({ kvs: [{ value: Buffer.alloc(MIB) }] });
         });
       },
     },

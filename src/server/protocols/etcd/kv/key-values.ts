@@ -1,3 +1,4 @@
+import { mapInSteps, type Steps } from '../../../../base/steps.ts';
 import type { RecordView } from '../../../../state/keys/records.ts';
 import type { FoundKey } from '../../../../api/transaction.ts';
 import type { KvService } from '../../../service/kv-service.ts';
@@ -18,6 +19,11 @@ export const keyValueOf = (
   // An id, even 0, makes the encoder copy the message to convert it.
   lease: lease === 0 ? undefined : idOfLease(names, lease),
 });
+
+export const keyValuesOf = (
+  keys: readonly FoundKey[],
+  names: Pick<LeaseNames, 'leaseName'>,
+): Steps<Draft<ValueOf<typeof KeyValue>>[]> => mapInSteps(keys, (found) => keyValueOf(found, names));
 
 /** Converts a record that was read with its history. */
 export function foundKeyOf(key: string, { value, version, lease, history }: RecordView): FoundKey {

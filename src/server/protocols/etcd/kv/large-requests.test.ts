@@ -182,6 +182,27 @@ test('a range that exceeds the memory for responses fails, unless a limit or a f
   assert.equal(bench.memory.bytes, 0);
 });
 
+test('a large response is built in steps, and shows one revision despite writes in between', (t) => {
+  const bench = new KvBench();
+  fill(bench, 2_500);
+  const sorted = { ...K, sort_target: 'VALUE', sort_order: 'DESCEND' } as const;
+  const requests = [
+    ['Range', K],
+    ['Range', sorted],
+    ['Txn', { success: [{ request_range: sorted }] }],
+  ] as const;
+  for (const [method, request] of requests) {
+    const expected = bench.ask(method, request);
+    const { call, outcomes } = bench.start(method, request);
+    const inSteps = t.mock.method(call, 'answerInSteps');
+    bench.settle(() => inSteps.mock.callCount() > 0);
+    assert.equal(outcomes.length, 0);
+    bench.write(set(keyOf(2_499), String(bench.revision % 100)));
+    bench.settle();
+    assert.deepEqual([outcomes, bench.memory.bytes], [[expected], 0]);
+  }
+});
+
 test('a range stops when its client cancels it', () => {
   const bench = new KvBench();
   fill(bench, 4_000);

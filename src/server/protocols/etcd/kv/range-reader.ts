@@ -1,7 +1,8 @@
+import { atOnce, mapInSteps, sortInSteps, type Steps } from '../../../../base/steps.ts';
 import type { Clock } from '../../../../base/clock.ts';
 import { limits } from '../../../../common/limits.ts';
 import type { RangePage } from '../../../../state/keys/range.ts';
-import { isPlain, satisfies, selectKeys } from '../../../../state/txn/select-keys.ts';
+import { isPlain, orderOf, satisfies, selectKeys } from '../../../../state/txn/select-keys.ts';
 import {
   onlyKeyOf,
   type Comparison,
@@ -12,6 +13,7 @@ import {
 import type { Scan } from '../../../service/kv-service.ts';
 import type { Call } from '../calls.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
+import type { Draft } from '../wire/message.ts';
 import { momentOf, visibleScan } from './hidden-keys.ts';
 import { foundKeyOf, type LeaseNames } from './key-values.ts';
 import type { PacedWork } from '../../../listeners/paced-work.ts';
@@ -23,6 +25,9 @@ const COUNTED_KEYS = 4_000;
 const PAGE_BYTES = 1024 * 1024;
 /** The approximate heap overhead of a key in a response. */
 const KEY_OVERHEAD_BYTES = 256;
+/** A response within these limits is encoded in one step. */
+const SMALL_ITEMS_MAX = 2_000;
+const SMALL_BYTES_MAX = 16 * 1024 * 1024;
 
 const NOTHING = new Uint8Array(0);
 const NO_KEYS: RangePage = { entries: [], next: null };
@@ -31,9 +36,6 @@ const bytesOf = (keys: readonly FoundKey[]): number =>
   keys.reduce((bytes, { key, value }) => bytes + key.length + value.length + KEY_OVERHEAD_BYTES, 0);
 
 export type Found = Omit<Extract<StepResult, { step: 'get' }>, 'step'>;
-
-/** A read that yields wherever it can be paused. */
-export type Reading<T> = Generator<undefined, T, undefined>;
 
 /** The memory that all readers of a server share. */
 export class ResponseMemory {
@@ -57,7 +59,7 @@ export function readKey(scan: Scan, key: string, selection: Selection, at: numbe
 }
 
 /**
- * Reads the keys for one response. Large ranges are read over several event-loop iterations, so that they do not block other
+ * Reads the keys for one response. Large ranges are read, sorted and encoded over several event-loop iterations, so that they do not block other
  * clients, and reading stops if the client cancels its call.
  */
 export class RangeReader {
@@ -66,6 +68,7 @@ export class RangeReader {
   readonly #memory: ResponseMemory;
   /** This reader's part of `#memory`. */
   #bytes = 0;
+  #items = 0;
   /** The kept keys whose values still belong to the store, and are valid only in this iteration. */
   readonly #borrowed: { value: Uint8Array }[] = [];
 
@@ -81,7 +84,7 @@ export class RangeReader {
    * exception. Neither is called once the call is abandoned.
    */
   run<T>(
-    reading: Reading<T>,
+    reading: Steps<T>,
     call: Pick<Call<unknown>, 'principal' | 'onAbandoned'>,
     done: (result: T) => void,
     failed: (error: unknown) => void,
@@ -102,8 +105,7 @@ export class RangeReader {
         this.#charge(-this.#bytes);
         return done(step.value);
       }
-      for (const found of this.#borrowed.splice(0))
-        if (found.value.length > 0) found.value = Buffer.from(found.value);
+      this.#copyBorrowed();
       call.onAbandoned = () => (isAbandoned = true);
       this.#paced.spent();
       this.#paced.add(() => {
@@ -114,10 +116,33 @@ export class RangeReader {
     turn();
   }
 
+  /** Like `run`, and answers the call with the response that `respond` builds from the result. */
+  answer<T, Response>(
+    call: Call<Response>,
+    reading: Steps<T>,
+    respond: (result: T) => Steps<NoInfer<Draft<Response>>>,
+    failed: (error: unknown) => void,
+  ): void {
+    this.run(this.#answering(call, reading, respond), call, () => undefined, failed);
+  }
+
   /** Keeps these keys valid until the end of the reading, by replacing their values. Throws if there is no memory for them. */
   keep(keys: readonly FoundKey[]): void {
-    this.#charge(bytesOf(keys));
     for (const found of keys) this.#borrowed.push(found);
+    this.#reserve(keys.length, bytesOf(keys));
+  }
+
+  /** Counts a list of names or ids as part of the response. Throws if there is no memory for it. */
+  *list<T extends string | bigint>(items: readonly T[]): Steps<T[]> {
+    return yield* mapInSteps(items, (item) => {
+      this.#reserve(1, KEY_OVERHEAD_BYTES + String(item).length);
+      return item;
+    });
+  }
+
+  #reserve(items: number, addedBytes: number): void {
+    this.#items += items;
+    this.#charge(addedBytes);
     const { bytes, bytesMax } = this.#memory;
     if (bytes <= bytesMax) return;
     if (this.#bytes <= bytesMax) throw refusal('tooManyRequests');
@@ -126,7 +151,7 @@ export class RangeReader {
   }
 
   /** Reads a selection of keys at one version. */
-  *select(whole: Scan, selection: Selection, at: number): Reading<Found> {
+  *select(whole: Scan, selection: Selection, at: number): Steps<Found> {
     const { range, what, sortedBy, limit } = selection;
     const onlyKey = onlyKeyOf(range);
     if (onlyKey !== null) {
@@ -167,7 +192,9 @@ export class RangeReader {
         ).found;
         this.keep(matching);
         found.push(...matching);
-        if (!isInOrder && limit > 0 && found.length > 2 * limit) found = this.#best(found, selection);
+        // One key beyond the limit shows that there are more.
+        if (!isInOrder && limit > 0 && found.length > 2 * limit)
+          found = yield* this.#best(found, selection, limit + 1);
       }
       if (start !== null) yield;
     }
@@ -178,14 +205,15 @@ export class RangeReader {
       if (last !== undefined) scan.cacheCount(at, count - found.length, `${last.key}\0`);
       return { found, isMore: what !== 'count' && limit > 0 && count > limit, count };
     }
-    const { found: sorted, isMore } = selectKeys(found, selection);
+    const isMore = limit > 0 && found.length > limit;
+    const sorted = yield* this.#best(found, selection, limit || Infinity);
     // The keys are changed in place, because `keep` refers to them.
-    if (what === 'keys') for (const each of sorted) Object.assign(each, { value: NOTHING });
+    if (what === 'keys') yield* mapInSteps(sorted, (each) => Object.assign(each, { value: NOTHING }));
     return { found: sorted, isMore, count };
   }
 
   /** Evaluates a condition at one version. */
-  *holds(scan: Scan, condition: Comparison, at: number, names: LeaseNames): Reading<boolean> {
+  *holds(scan: Scan, condition: Comparison, at: number, names: LeaseNames): Steps<boolean> {
     const { range, by } = condition;
     const query = {
       end: range.end,
@@ -206,11 +234,31 @@ export class RangeReader {
     return !isEmpty || satisfies(null, condition, names);
   }
 
-  /** Discards the keys that can no longer be within the limit, except for one that shows that there are more. */
-  #best(found: readonly FoundKey[], selection: Selection): FoundKey[] {
-    const best = [...selectKeys(found, { ...selection, limit: selection.limit + 1 }).found];
-    this.#charge(bytesOf(best) - bytesOf(found));
+  /** Sorts the keys, and discards all but the first `count`. */
+  *#best(found: readonly FoundKey[], selection: Selection, count: number): Steps<FoundKey[]> {
+    const best = yield* sortInSteps(found, orderOf(selection));
+    const discarded = best.splice(count);
+    this.#items -= discarded.length;
+    this.#charge(-bytesOf(discarded));
     return best;
+  }
+
+  *#answering<T, Response>(
+    call: Call<Response>,
+    reading: Steps<T>,
+    respond: (result: T) => Steps<NoInfer<Draft<Response>>>,
+  ): Steps<void> {
+    const responding = respond(yield* reading);
+    if (this.#items <= SMALL_ITEMS_MAX && this.#bytes <= SMALL_BYTES_MAX)
+      return call.answer(atOnce(responding));
+    // The response will refer to the values themselves, so they cannot be replaced later.
+    this.#copyBorrowed();
+    yield* call.answerInSteps(yield* responding);
+  }
+
+  #copyBorrowed(): void {
+    for (const found of this.#borrowed.splice(0))
+      if (found.value.length > 0) found.value = Buffer.from(found.value);
   }
 
   #charge(bytes: number): void {

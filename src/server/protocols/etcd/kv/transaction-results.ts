@@ -2,6 +2,7 @@
  * The parts of a transaction that the responding server reads outside the state machine: a transaction without writes, ranges at
  * earlier revisions, and results that were too large for the log. A version's state never changes, so they can take their time.
  */
+import type { Steps } from '../../../../base/steps.ts';
 import { textOf } from '../../../../base/byte-strings.ts';
 import {
   oneKey,
@@ -17,7 +18,7 @@ import { refusal } from '../etcd-error.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../wire/messages/kv.ts';
 import { rangeOf } from './key-ranges.ts';
-import type { Found, RangeReader, Reading } from './range-reader.ts';
+import type { Found, RangeReader } from './range-reader.ts';
 import { selectionOf } from './transactions.ts';
 
 type Range = ValueOf<typeof RangeRequest>;
@@ -79,17 +80,17 @@ export class ResultReader {
   }
 
   /** Runs a transaction without writes on the state at a version. */
-  *evaluate(request: TxnRequest, transaction: TransactionRequest, at: number): Reading<TransactionResult> {
+  *evaluate(request: TxnRequest, transaction: TransactionRequest, at: number): Steps<TransactionResult> {
     return yield* this.complete(request, yield* this.#choose(transaction, at));
   }
 
   /** Fills in the omitted results and the ranges at earlier revisions. */
-  *complete(request: TxnRequest, result: TransactionResult): Reading<TransactionResult> {
+  *complete(request: TxnRequest, result: TransactionResult): Steps<TransactionResult> {
     this.#keep(result);
     return yield* this.#complete(request, result);
   }
 
-  *#choose({ conditions, ifHeld, otherwise }: TransactionRequest, at: number): Reading<TransactionResult> {
+  *#choose({ conditions, ifHeld, otherwise }: TransactionRequest, at: number): Steps<TransactionResult> {
     let held = true;
     for (const condition of conditions) {
       const scan = this.#view.scan(condition.range, { isStep: true });
@@ -115,14 +116,14 @@ export class ResultReader {
   *#complete(
     { success, failure }: TxnRequest,
     { held, results }: TransactionResult,
-  ): Reading<TransactionResult> {
+  ): Steps<TransactionResult> {
     const completed: StepResult[] = [];
     for (const [i, result] of results.entries())
       completed.push(yield* this.#completeStep((held ? success : failure)[i] as RequestOp, result));
     return { held, results: completed };
   }
 
-  *#completeStep(op: RequestOp, result: StepResult): Reading<StepResult> {
+  *#completeStep(op: RequestOp, result: StepResult): Steps<StepResult> {
     const { request_range: get, request_put: put, request_delete_range: remove } = op;
     if (result.step === 'transaction')
       return { step: 'transaction', ...(yield* this.#complete(op.request_txn as TxnRequest, result)) };
@@ -143,7 +144,7 @@ export class ResultReader {
       : { step: 'delete', deleted: count, previous: found };
   }
 
-  #select(selection: Selection, at: number, right: 'read' | 'write' = 'read'): Reading<Found> {
+  #select(selection: Selection, at: number, right: 'read' | 'write' = 'read'): Steps<Found> {
     return this.#reader.select(this.#view.scan(selection.range, { isStep: true, right }), selection, at);
   }
 }

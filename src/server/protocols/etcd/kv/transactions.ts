@@ -1,9 +1,9 @@
 /** Converts etcd requests to store transactions, and their results to etcd responses. */
+import type { Steps } from '../../../../base/steps.ts';
 import { KvraftError } from '../../../../common/errors.ts';
 import { supports } from '../../../../common/releases.ts';
 import type {
   Comparison,
-  FoundKey,
   Selection,
   StepResult,
   TransactionRequest,
@@ -25,7 +25,7 @@ import type {
   TxnResponse,
 } from '../wire/messages/kv.ts';
 import { keyToPut, rangeOf } from './key-ranges.ts';
-import { keyValueOf, leaseOf, type LeaseNames } from './key-values.ts';
+import { keyValueOf, keyValuesOf, leaseOf, type LeaseNames } from './key-values.ts';
 
 /** What the conversion of a request needs to know about the store. */
 type Store = LeaseNames & { readonly release: number };
@@ -182,34 +182,41 @@ export class TxnResponder {
     this.#isBeforeChange = result.results.some(changesKeys);
   }
 
-  response({ held, results } = this.#result): Draft<TxnResponse> {
-    return { succeeded: held, responses: results.map((result) => this.#responseOf(result)) };
+  *response({ held, results } = this.#result): Steps<Draft<TxnResponse>> {
+    const responses: Draft<ResponseOp>[] = [];
+    for (const result of results) responses.push(yield* this.#responseOf(result));
+    return { succeeded: held, responses };
   }
 
-  #responseOf(result: StepResult): Draft<ResponseOp> {
-    if (result.step === 'transaction') return { response_txn: { header: {}, ...this.response(result) } };
+  *#responseOf(result: StepResult): Steps<Draft<ResponseOp>> {
+    if (result.step === 'transaction')
+      return { response_txn: { header: {}, ...(yield* this.response(result)) } };
     this.#isBeforeChange &&= !changesKeys(result);
     const before = this.#isBeforeChange ? this.#store.revisions.stateAt(this.#version - 1) : null;
     const header = { revision: revisionOf(typeof before === 'number' ? before : this.#version) };
-    const toKeyValue = (found: FoundKey): ReturnType<typeof keyValueOf> => keyValueOf(found, this.#store);
     switch (result.step) {
       case 'get':
         return {
           response_range: {
             header,
-            kvs: result.found.map(toKeyValue),
+            kvs: yield* keyValuesOf(result.found, this.#store),
             more: result.isMore,
             count: result.count,
           },
         };
       case 'put':
-        return { response_put: { header, ...(result.previous && { prev_kv: toKeyValue(result.previous) }) } };
+        return {
+          response_put: {
+            header,
+            ...(result.previous && { prev_kv: keyValueOf(result.previous, this.#store) }),
+          },
+        };
       case 'delete':
         return {
           response_delete_range: {
             header,
             deleted: result.deleted,
-            prev_kvs: result.previous.map(toKeyValue),
+            prev_kvs: yield* keyValuesOf(result.previous, this.#store),
           },
         };
       case 'omitted':

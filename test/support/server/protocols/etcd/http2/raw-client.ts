@@ -207,7 +207,8 @@ export class RawClient {
   /** Answers a `Range` call with a value of this size, as soon as the connection has capacity. */
   answerRange(index: number, bytes: number): void {
     const response: Draft<ValueOf<typeof RangeResponse>> = { kvs: [{ value: Buffer.alloc(bytes) }] };
-    this.ranges.at(index)?.produce(() => response);
+    const call = this.ranges.at(index);
+    call?.whenCapacity(() => call.answer(response));
     this.read();
   }
 

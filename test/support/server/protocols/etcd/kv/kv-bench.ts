@@ -125,7 +125,7 @@ export class KvBench {
   start<M extends keyof Kv>(
     method: M,
     request: Draft<RequestOf<M>>,
-  ): { call: Pick<Call<unknown>, 'onAbandoned'>; outcomes: ResponseOf<M>[]; errors: Error[] } {
+  ): { call: Call<ResponseOf<M>>; outcomes: ResponseOf<M>[]; errors: Error[] } {
     const row = services['etcdserverpb.KV'][method] as unknown as Unary<RequestOf<M>, ResponseOf<M>>;
     const outcomes: ResponseOf<M>[] = [];
     const errors: Error[] = [];
