@@ -117,13 +117,14 @@ export class LeaseKeeper {
     this.#lossTimer = this.#options.clock.setTimer(leftMs, () =>
       this.#lose('it could not be renewed in time'),
     );
-    this.#schedule();
+    this.#schedule(confirmed.elapsedMs);
   }
 
-  #schedule(): void {
+  /** The interval includes the time that the last response took, so that a slow cluster gets the next keep-alive in time. */
+  #schedule(elapsedMs = 0): void {
     const { clock, ttlMs } = this.#options;
     this.#keepAliveTimer?.cancel();
-    const delayMs = ttlMs * TRUSTED_SHARE * KEEP_ALIVE_SHARE;
+    const delayMs = Math.max(0, ttlMs * TRUSTED_SHARE * KEEP_ALIVE_SHARE - elapsedMs);
     this.#keepAliveTimer = clock.setTimer(delayMs, () => this.#keepAlive());
   }
 

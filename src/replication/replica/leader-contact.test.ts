@@ -54,3 +54,12 @@ test('an exception in a callback closes only its own connection', () => {
   contact.pass(60);
   assert.deepEqual(events, ['reported', 'closed', 'next']);
 });
+
+test('a slow disk postpones the loss of the leader, but does not undo it', () => {
+  const contact = new LeaderContact({ hearsLeader: false }, { electionTimeoutMs: 100, tickMs: 10 });
+  contact.pass(159, 1_000);
+  assert.deepEqual([contact.isLost, contact.allowanceMs], [false, 1_000]);
+  contact.pass(1, 1_000);
+  contact.pass(1, 5_000);
+  assert.deepEqual([contact.isLost, contact.allowanceMs], [true, 0]);
+});

@@ -20,12 +20,14 @@ export class LeaderContact {
   onLeaderless: (timeouts: number) => void = () => undefined;
   readonly electionTimeoutMs: number;
   readonly #node: { readonly hearsLeader: boolean };
-  readonly #ticksMax: number;
+  readonly #tickMs: number;
   readonly #waiting = new Set<() => void>();
   /** Counted in ticks, so that a pause of this process does not count as a loss. */
   #leaderlessTicks = 0;
   /** The ticks that passed together with the first leaderless one, as they do on an idle server. */
   #firstTicks = 0;
+  #hasTimedOut = false;
+  #allowanceMs = 0;
 
   constructor(
     node: { readonly hearsLeader: boolean },
@@ -33,7 +35,7 @@ export class LeaderContact {
   ) {
     this.electionTimeoutMs = electionTimeoutMs;
     this.#node = node;
-    this.#ticksMax = (LOST_AFTER_TIMEOUTS * electionTimeoutMs) / tickMs;
+    this.#tickMs = tickMs;
   }
 
   /** Whether this server is the leader or has heard from one within the election timeout. False during an election. */
@@ -43,7 +45,12 @@ export class LeaderContact {
 
   /** Whether this server has had no leader for too long. */
   get isLost(): boolean {
-    return this.#leaderlessTicks >= this.#ticksMax && !this.isKnown;
+    return this.#hasTimedOut && !this.isKnown;
+  }
+
+  /** The extra time that a request gets because the disk is slow. It is 0 once the leader is lost. */
+  get allowanceMs(): number {
+    return this.#hasTimedOut ? 0 : this.#allowanceMs;
   }
 
   /**
@@ -56,12 +63,15 @@ export class LeaderContact {
     return () => void this.#waiting.delete(notify);
   }
 
-  /** Called with the number of ticks that have passed. */
-  pass(ticks: number): void {
+  /** Called with the number of ticks that have passed, and with `Vitals.allowanceMs`. */
+  pass(ticks: number, allowanceMs = 0): void {
     if (this.#leaderlessTicks === 0) this.#firstTicks = ticks;
     this.#leaderlessTicks = this.isKnown ? 0 : this.#leaderlessTicks + ticks;
+    this.#allowanceMs = allowanceMs;
+    const waitMsMax = LOST_AFTER_TIMEOUTS * this.electionTimeoutMs + this.allowanceMs;
+    this.#hasTimedOut = this.#leaderlessTicks * this.#tickMs >= waitMsMax;
     if (!this.isKnown)
-      this.onLeaderless((LOST_AFTER_TIMEOUTS * (this.#leaderlessTicks - this.#firstTicks)) / this.#ticksMax);
+      this.onLeaderless(((this.#leaderlessTicks - this.#firstTicks) * this.#tickMs) / this.electionTimeoutMs);
     if (!this.isLost) return;
     // A callback can add or cancel others.
     for (const notify of Array.from(this.#waiting)) if (this.#waiting.delete(notify)) notify();

@@ -235,8 +235,8 @@ export class ProposalRouter<Result> {
     this.#proposals.returnAll();
   }
 
-  tick(nowMs: number, electionTimeoutMs: number): void {
-    this.#proposals.expire(nowMs);
+  tick(nowMs: number, electionTimeoutMs: number, allowanceMs = 0): void {
+    this.#proposals.expire(nowMs - allowanceMs);
     if (this.#options.node.role === 'leader') return;
     const lostBeforeMs = nowMs - FORWARD_LOST_AFTER * electionTimeoutMs;
     this.#proposals.returnSentBefore(

@@ -124,7 +124,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#ticks = new Ticks(clock, options.tickMs, {
       pass: (ticks) => {
         this.engine.pass(ticks);
-        this.leaderContact.pass(ticks);
+        this.leaderContact.pass(ticks, damage.isQuarantined ? 0 : this.fitness.vitals.allowanceMs);
       },
       poll: () => this.#poll(),
     });
@@ -535,7 +535,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#reserve.tick(nowMs);
     this.#timeBroadcaster.tick(nowMs);
     this.#longWork.tick(nowMs, isFull(this.#parts));
-    this.#requests.tick(nowMs);
+    this.#requests.tick(nowMs, this.leaderContact.allowanceMs);
     // After the requests, because an outage must be reported before the engine appends anything.
     this.engine.poll?.(nowMs);
     this.#holds.tick(this.stalls.timeoutClockMs(nowMs));

@@ -225,13 +225,14 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#batches.next();
   }
 
-  tick(nowMs: number): void {
+  /** Proposals can exceed their deadlines by `allowanceMs`. */
+  tick(nowMs: number, allowanceMs: number): void {
     const { electionTimeoutMs } = this.#parts.options;
     this.#deadlines.tick(nowMs);
     this.#deadlines.take();
     this.clockKeeper.tick(nowMs);
     const timeoutClockMs = this.#hooks.stalls.timeoutClockMs(nowMs);
-    this.#router.tick(timeoutClockMs, electionTimeoutMs);
+    this.#router.tick(timeoutClockMs, electionTimeoutMs, allowanceMs);
     this.#reads.expire(timeoutClockMs);
     const { refusal } = this.#router;
     if (refusal !== '') {

@@ -123,7 +123,7 @@ export class Service {
     this.#clock = clock;
     const gate = new Gate({
       ...setup,
-      readBarrier: (deadlineMs, done) => replica.readBarrier(deadlineMs, done),
+      readBarrier: (deadlineMs, done) => replica.readBarrier(this.#extended(deadlineMs), done),
     });
     this.gate = gate;
     const activity = new Activity(clock, setup.serverId ?? 0, replica.traces);
@@ -181,7 +181,7 @@ export class Service {
           first += ops.length;
         }
       },
-      timeoutClockMs: () => replica.stalls.timeoutClockMs(clock.monotonicMs()),
+      timeoutClockMs: () => replica.stalls.timeoutClockMs(clock.monotonicMs()) - this.leader.allowanceMs,
       recheck: (call) => {
         const current = this.#withCurrentUser(call);
         const isAllowed = current === call && policy.denial(call.principal, call) === null;
@@ -259,7 +259,17 @@ export class Service {
 
   /** Calls back when this server has applied every write that was acknowledged before this call. */
   readBarrier(deadlineMs: number, done: (outcome: BarrierOutcome) => void, sender?: Principal): void {
-    this.#replica.readBarrier(deadlineMs, done, this.#incompleteRestore, sender);
+    const { isKnown, allowanceMs } = this.leader;
+    // An election can be the first sign that the disk is slow.
+    const ended: typeof done = isKnown
+      ? done
+      : (outcome) => {
+          const hasMoreTime =
+            !outcome.ok && outcome.error.code === 'TIMEOUT' && this.leader.allowanceMs > allowanceMs;
+          if (hasMoreTime) this.readBarrier(deadlineMs, done, sender);
+          else done(outcome);
+        };
+    this.#replica.readBarrier(deadlineMs + allowanceMs, ended, this.#incompleteRestore, sender);
   }
 
   /** Executes at least one operation, in order, in the server's own session. For clients that have no session. */
@@ -381,7 +391,7 @@ export class Service {
   ): void {
     this.authorize(principal, { type: 'admin', action: 'backup' }, deadlineMs, (refusal) => {
       if (refusal !== null) return done(refusal);
-      this.#replica.holdState(isStale, deadlineMs, (outcome) => {
+      this.#replica.holdState(isStale, this.#extended(deadlineMs), (outcome) => {
         if (!outcome.ok) return principal.guard.run(done, outcome.error);
         let backup: T | KvraftError;
         try {
@@ -512,7 +522,9 @@ export class Service {
   }
 
   #catchUp(deadlineMs: number, done: (error: KvraftError | null) => void): void {
-    this.#replica.readBarrier(deadlineMs, (outcome) => done(outcome.ok ? null : outcome.error));
+    this.#replica.readBarrier(this.#extended(deadlineMs), (outcome) =>
+      done(outcome.ok ? null : outcome.error),
+    );
   }
 
   /** Observes a write, and adds the records that its `visit` operations read back. */
@@ -625,6 +637,11 @@ export class Service {
       );
     const bytes = this.#runOn(command.command === 'batch' ? command.ops : [], () => encodeCommand(command));
     this.#replica.propose(bytes, deadlineMs, answer, beganMs, sender);
+  }
+
+  /** Postpones the deadline of a client's read while the disk is slow. The replica does so itself for writes. */
+  #extended(deadlineMs: number): number {
+    return deadlineMs + this.leader.allowanceMs;
   }
 
   /** Runs work that visits every argument of these operations. */

@@ -56,3 +56,13 @@ test('a disk that has always been slow is not hung', () => {
     new Vitals({ clock: {}, wal: { lastSyncMs, syncCount: 1 }, options }, () => 15_000).isDiskHung;
   assert.deepEqual([isHung(1), isHung(14_000)], [true, false]);
 });
+
+test('timeouts allow for a slow disk, but not for a fast or a hung one', () => {
+  const allowanceMs = (lastSyncMs: number, inFlightMs: number) =>
+    new Vitals({ clock: {}, wal: { lastSyncMs, syncCount: 1 }, options }, () => inFlightMs).allowanceMs;
+  assert.deepEqual(
+    [allowanceMs(1_000, 0), allowanceMs(1, 2_000), allowanceMs(9_000, 0)],
+    [10_000, 20_000, 60_000],
+  );
+  assert.deepEqual([allowanceMs(100, 0), allowanceMs(1, 15_000)], [0, 0]);
+});

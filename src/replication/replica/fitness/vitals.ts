@@ -17,6 +17,9 @@ const THROTTLED_PERCENT = 50;
 const SUSPECT_PERCENT = 15;
 /** A write counts as hung after this multiple of both `diskStallMsMax` and the previous sync. */
 const HUNG_FACTOR = 5;
+/** The syncs that a failover and the write after it can take, and the limit on the time that is allowed for them. */
+const FAILOVER_SYNCS = 10;
+const ALLOWANCE_MS_MAX = 60_000;
 
 export interface VitalsParts {
   readonly clock: Pick<Clock, 'cpuMs'>;
@@ -45,6 +48,12 @@ export class Vitals {
   /** The duration of the last sync, or of the one in flight if that is longer. */
   get syncMs(): number {
     return Math.max(this.#parts.wal.lastSyncMs, this.#diskStalledMs());
+  }
+
+  /** The time to add to a timeout that is meant for fast disks. It is 0 for a hung disk, because waiting would not help. */
+  get allowanceMs(): number {
+    const { syncMs } = this;
+    return this.#isSlow(syncMs) && !this.isDiskHung ? Math.min(FAILOVER_SYNCS * syncMs, ALLOWANCE_MS_MAX) : 0;
   }
 
   get slowdown(): Slowdown | null {

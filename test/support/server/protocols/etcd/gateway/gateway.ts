@@ -5,6 +5,7 @@ import { Gateway, type GatewayOptions } from '#dist/server/protocols/etcd/gatewa
 /** The view of a server that never loses its leader. */
 export const steadyLeader: LeaderView = {
   electionTimeoutMs: 500,
+  allowanceMs: 0,
   isKnown: true,
   isLost: false,
   onLeaderless: () => undefined,
