@@ -7,6 +7,7 @@ import { etcdHealthPages } from './etcd-health.ts';
 function get(url: string, changes: object = {}): string {
   const context = {
     clock: { monotonicMs: () => 0 },
+    service: { leader: { isKnown: true, allowanceMs: 0 } },
     status: () => ({ id: 1, leaderId: 0, learners: [], refusal: '', ...changes }),
     replicator: { readBarrier: (_deadlineMs: number, done: (outcome: object) => void) => done({ ok: true }) },
   };

@@ -4,9 +4,7 @@ import { alarmsOf } from '../protocols/etcd/answers/alarms.ts';
 import type { GatewayPage } from '../protocols/etcd/gateway/gateway.ts';
 import { answerJson, answerText } from '../protocols/etcd/gateway/http-reply.ts';
 import type { ListenerContext } from './listener-context.ts';
-
-/** The timeout of a health check. Probes usually give up after one second. */
-const HEALTH_MS_MAX = 900;
+import { ReadProbe } from './read-probe.ts';
 
 /** Calls `done` with the reason why the server is unhealthy, or with an empty string if it is healthy. */
 type Check = (done: (reason: string) => void) => void;
@@ -16,8 +14,9 @@ type Checks = Readonly<Record<string, Check>>;
 export function etcdHealthPages({
   replicator,
   clock,
+  service,
   status,
-}: Pick<ListenerContext, 'replicator' | 'clock' | 'status'>): [string, GatewayPage][] {
+}: Pick<ListenerContext, 'replicator' | 'clock' | 'service' | 'status'>): [string, GatewayPage][] {
   /** A quarantined server closes its etcd ports, so one that responds can read its own state. */
   const responds: Check = (done) => done('');
   const hasSpace: Check = (done) => done(status().refusal === '' ? '' : 'ALARM NOSPACE');
@@ -33,13 +32,12 @@ export function etcdHealthPages({
     const { id, learners } = status();
     done(learners.includes(id) ? 'not supported for learner' : '');
   };
+  const probe = new ReadProbe({ replicator, clock, service });
   const reads: Check = (done) => {
     const server = status();
     if (server.leaderId === null) return done('RAFT NO LEADER');
     if (server.health?.isCommitStalled === true) return done(COMMIT_STALLED);
-    replicator.readBarrier(clock.monotonicMs() + HEALTH_MS_MAX, (outcome) =>
-      done(outcome.ok ? '' : `QGET ERROR:${status().waiting || outcome.error.message}`),
-    );
+    probe.check((error) => done(error === null ? '' : `QGET ERROR:${status().waiting || error.message}`));
   };
   const health: GatewayPage = {
     needsName: false,

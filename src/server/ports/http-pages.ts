@@ -10,20 +10,18 @@ import { queueMetrics, queuesField } from '../metrics/queue-metrics.ts';
 import type { KvService, ReadOutcome } from '../service/kv-service.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import type { ServerStatus } from '../status/status.ts';
+import { PROBE_MS_MAX, ReadProbe } from './read-probe.ts';
 
 export interface HttpPagesContext {
   readonly replicator: Pick<Replicator<unknown>, 'readBarrier'>;
   readonly clock: Clock;
-  readonly service: Pick<KvService, 'read'>;
+  readonly service: Pick<KvService, 'read' | 'leader'>;
   readonly metrics: (principal: Principal) => string;
   readonly status: () => ServerStatus;
   readonly whyNotReady: () => string;
   readonly onReadiness: (isReady: boolean) => void;
   readonly config: Pick<ClusterConfig, 'publicMetrics'>;
 }
-
-/** The timeout of a readiness check. Probes usually give up after one second. */
-const READY_MS_MAX = 900;
 
 /** Options for health routes. Load balancers and probes know neither the server's host names nor any credentials. */
 const open = { method: 'GET', needs: 'nothing', isForAnyHost: true } as const;
@@ -46,12 +44,13 @@ export function httpPages({
   onReadiness,
   config,
 }: HttpPagesContext): readonly HttpRoute[] {
+  const probe = new ReadProbe({ replicator, clock, service });
   const answerReady = (exchange: HttpExchange): void =>
-    replicator.readBarrier(clock.monotonicMs() + READY_MS_MAX, (outcome) => {
+    probe.check((error) => {
       const reason = whyNotReady();
-      onReadiness(outcome.ok && reason === '');
-      if (!outcome.ok) {
-        const { code, message } = outcome.error;
+      onReadiness(error === null && reason === '');
+      if (error !== null) {
+        const { code, message } = error;
         return exchange.fail(new KvraftError(code, status().waiting || message), 503);
       }
       if (reason === '') exchange.answerJson({ ready: true });
@@ -90,7 +89,7 @@ export function httpPages({
         // A stale read, because metrics must be available without a quorum.
         const onView = (view: ReadOutcome): void =>
           exchange.orFail(() => send(view.ok ? queueMetrics(view, queues) : ''));
-        service.read(principal, clock.monotonicMs() + READY_MS_MAX, onView, true);
+        service.read(principal, clock.monotonicMs() + PROBE_MS_MAX, onView, true);
       },
     }),
   ];
