@@ -240,6 +240,11 @@ const codecs: Codecs = {
     fields: (m) => [SPACE_LEVELS.indexOf(m.level)],
     parse: (f) => ({ type: 'DiskSpace', level: f.choice(SPACE_LEVELS) }),
   },
+  ForwardOverdue: {
+    type: 28,
+    fields: (m) => [m.proposal],
+    parse: (f) => ({ type: 'ForwardOverdue', proposal: f.uint() }),
+  },
   FitnessRequest: { type: 26, fields: () => [], parse: () => ({ type: 'FitnessRequest' }) },
   FitnessReport: {
     type: 27,

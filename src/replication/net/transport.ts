@@ -24,6 +24,13 @@ export interface ForwardRefused {
   readonly detail: string;
 }
 
+/** Reports that the sender's forwards have had no result. Sent only to builds that support release 5. */
+export interface ForwardOverdue {
+  readonly type: 'ForwardOverdue';
+  /** The id of the last one. */
+  readonly proposal: number;
+}
+
 /** One chunk of a snapshot. The chunk with `seq` 0 opens the transfer, and the one with `last` ends it. */
 export interface SnapshotChunk {
   readonly type: 'SnapshotChunk';
@@ -119,6 +126,7 @@ export type PeerMessage =
   | ViewNotice
   | Forward
   | ForwardRefused
+  | ForwardOverdue
   | SnapshotChunk
   | SnapshotAck
   | Join

@@ -123,7 +123,11 @@ export class PeerHandler<Result> implements TransportHandler {
     loop.traces.times.heard(from, message);
     switch (message.type) {
       case 'Forward':
+        loop.fitness.lostForwards.onForward(from, message.proposal);
         loop.requests.onForward(from, message);
+        break;
+      case 'ForwardOverdue':
+        loop.fitness.lostForwards.onOverdue(from, message.proposal);
         break;
       case 'ForwardRefused':
         loop.requests.onRefused(from, message);

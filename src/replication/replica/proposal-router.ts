@@ -84,6 +84,10 @@ export class ProposalRouter<Result> {
   readonly #taken = new TakenForwards();
   readonly #slices: SliceSender;
   #slicedMs = -Infinity;
+  /** The last tick at which no forward was in flight. */
+  #idleMs = 0;
+  /** The number of the last forward, if no proposal has been applied for so long that they are presumed lost. */
+  overdueForward: number | null = null;
   /** The applied index, when it last changed, and the bytes received from the leader as of the last tick. */
   readonly #log = { appliedIndex: 0, appliedMs: 0, receivedBytes: 0, slowMs: -Infinity };
   /**
@@ -237,8 +241,12 @@ export class ProposalRouter<Result> {
 
   tick(nowMs: number, electionTimeoutMs: number, allowanceMs = 0): void {
     this.#proposals.expire(nowMs - allowanceMs);
-    if (this.#options.node.role === 'leader') return;
     const lostBeforeMs = nowMs - FORWARD_LOST_AFTER * electionTimeoutMs;
+    const leads = this.#options.node.role === 'leader';
+    if (leads || !this.#proposals.hasSent) this.#idleMs = nowMs;
+    const isOverdue = Math.max(this.#idleMs, this.#proposals.executedMs) < lostBeforeMs;
+    this.overdueForward = isOverdue ? this.#nextForward - 1 : null;
+    if (leads) return;
     this.#proposals.returnSentBefore(
       lostBeforeMs,
       this.#slowEntryMs(nowMs, electionTimeoutMs) >= lostBeforeMs,

@@ -91,6 +91,11 @@ export class Proposals<Result> {
     return this.#unsent.length > 0;
   }
 
+  /** When a proposal was last applied. */
+  get executedMs(): number {
+    return this.#executedMs;
+  }
+
   /** Whether any proposal is in flight. */
   get hasSent(): boolean {
     return this.#pending.size > this.#unsent.length + this.#held.length;

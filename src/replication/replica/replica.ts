@@ -536,6 +536,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#timeBroadcaster.tick(nowMs);
     this.#longWork.tick(nowMs, isFull(this.#parts));
     this.#requests.tick(nowMs, this.leaderContact.allowanceMs);
+    const { overdueForward } = this.#requests;
+    if (overdueForward !== null) this.fitness.reportOverdue(nowMs, overdueForward);
     // After the requests, because an outage must be reported before the engine appends anything.
     this.engine.poll?.(nowMs);
     this.#holds.tick(this.stalls.timeoutClockMs(nowMs));

@@ -269,6 +269,11 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#router.onRefused(from, refused);
   }
 
+  /** See `ProposalRouter.overdueForward`. */
+  get overdueForward(): number | null {
+    return this.#router.overdueForward;
+  }
+
   /** See `ProposalRouter.awaits`. */
   awaits(from: MemberId, index: number): void {
     this.#router.awaits(from, index);

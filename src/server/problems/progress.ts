@@ -56,6 +56,10 @@ export const commitStalled = perCluster((_, facts) => {
 /** The causes that a handover can hide. The others have rules that report them for as long as they last. */
 const HANDOVERS: Partial<Record<Impairment, { readonly cause: string; readonly nextStep: string }>> = {
   'entries-lost': { cause: 'its heartbeats arrived, but its log entries did not', nextStep: FIX_NETWORK },
+  'forwards-lost': {
+    cause: 'the writes that other servers forwarded did not reach it',
+    nextStep: FIX_NETWORK,
+  },
   throttled: { cause: 'it was paused most of the time', nextStep: FIX_CPU },
   'disk-stalled': { cause: 'its disk had stalled', nextStep: FIX_DISK },
   'disk-slow': { cause: 'its disk was slow', nextStep: FIX_DISK },
@@ -68,7 +72,7 @@ export const recentHandover = perServer(({ health }) => {
   if (known === undefined) return null;
   return {
     // Nothing else shows that the network loses large packets.
-    severity: reason === 'entries-lost' ? 'warning' : 'notice',
+    severity: reason === 'entries-lost' || reason === 'forwards-lost' ? 'warning' : 'notice',
     summary: `handed over its role ${ageText(ageMs)} ago, because ${known.cause}`,
     nextStep: `${known.nextStep}; this message stays for an hour`,
   };

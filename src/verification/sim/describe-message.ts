@@ -25,6 +25,7 @@ export function describePeerMessage(from: number, to: number, message: PeerMessa
       return `${from}->${to} Stalled for ${message.elapsedMs} ms`;
     case 'FitnessReport':
       return `${from}->${to} FitnessReport defect ${message.defect}, sync ${message.syncMs} ms, paused ${message.pausedPercent}%`;
+    case 'ForwardOverdue':
     case 'FitnessRequest':
     case 'Join':
       return `${from}->${to} ${message.type}`;

@@ -10,10 +10,11 @@ import type { DiskSpace } from '../disk-space.ts';
 import type { Damage } from '../integrity/damage.ts';
 import type { ReplicaOptions } from '../options.ts';
 import { CommitWait } from './commit-wait.ts';
+import { LostForwards } from './lost-forwards.ts';
 import { Vitals, type Slowdown } from './vitals.ts';
 
 /** Why a server does its job badly. `entries-lost`: the followers respond to a leader, but its entries do not reach them. */
-export type Impairment = Exclude<Defect, 'none'> | Slowdown | 'entries-lost';
+export type Impairment = Exclude<Defect, 'none'> | Slowdown | 'entries-lost' | 'forwards-lost';
 
 /** A successor must be this many times as fast, so that servers of similar speed never trade places. */
 const BETTER_FACTOR = 3;
@@ -60,6 +61,7 @@ interface Heard {
 /** A server that may be impaired asks its peers for their condition. Healthy servers exchange nothing. Times are monotonic. */
 export class Fitness {
   readonly vitals: Vitals;
+  readonly lostForwards: LostForwards;
   readonly commitWait: CommitWait;
   /** As of the last tick. */
   impairment: Impairment | null = null;
@@ -70,12 +72,14 @@ export class Fitness {
   readonly #hooks: FitnessHooks;
   readonly #heard = new Map<MemberId, Heard>();
   #askAtMs = 0;
+  #noticeAtMs = 0;
   #answeredMs = -Infinity;
   #resigned = { atMs: -Infinity, pausedPercent: 0 };
 
   constructor(parts: FitnessParts, hooks: FitnessHooks) {
     this.#parts = parts;
     this.#hooks = hooks;
+    this.lostForwards = new LostForwards(parts);
     this.vitals = new Vitals(parts, hooks.diskStalledMs);
     this.commitWait = new CommitWait(parts.node);
   }
@@ -100,6 +104,14 @@ export class Fitness {
     this.#askAtMs = nowMs + options.electionTimeoutMs / 4;
     for (const member of engine.members)
       if (member !== node.id && this.#reports(member)) transport.send(member, { type: 'FitnessRequest' });
+  }
+
+  /** Notifies the leader that this server's forwards, up to the number `proposal`, have had no result. */
+  reportOverdue(nowMs: number, proposal: number): void {
+    const { node, transport, options } = this.#parts;
+    if (nowMs < this.#noticeAtMs || !this.#reports(node.leaderId)) return;
+    this.#noticeAtMs = nowMs + options.electionTimeoutMs / 2;
+    transport.send(node.leaderId, { type: 'ForwardOverdue', proposal });
   }
 
   onRequest(from: MemberId): void {
@@ -134,6 +146,7 @@ export class Fitness {
     const report = this.#recent(member)?.report;
     if (report === undefined) return false;
     if (impairment === 'entries-lost') return this.isStarved(member);
+    if (impairment === 'forwards-lost') return report.defect === 'none';
     const isFaster = BETTER_FACTOR * delayMsOf(report) < delayMsOf(this.vitals);
     if (impairment === 'disk-stalled') return isFaster;
     if (isMild) return isFaster && report.defect === 'none';
@@ -154,6 +167,8 @@ export class Fitness {
     const { clock, logger } = this.#parts;
     const { syncMs, pausedPercent } = this.vitals;
     if (impairment === 'throttled') this.#resigned = { atMs: clock.monotonicMs(), pausedPercent };
+    // If all links lose large packets, this server must not help to depose its successor.
+    if (impairment === 'forwards-lost') this.#noticeAtMs = clock.monotonicMs() + REMEMBERED_MS;
     this.lastHandover = { reason: impairment, atMs: clock.monotonicMs() };
     logger.warn(
       { syncMs: Math.round(syncMs), pausedPercent },
@@ -166,7 +181,8 @@ export class Fitness {
     const { slowdown } = this.vitals;
     if (slowdown === 'disk-stalled') return slowdown;
     if (this.#isStuck && [...this.#heard.keys()].some((peer) => this.isStarved(peer))) return 'entries-lost';
-    return defect === 'none' ? slowdown : defect;
+    if (defect !== 'none') return defect;
+    return this.#parts.node.role === 'leader' && this.lostForwards.isOwnFault ? 'forwards-lost' : slowdown;
   }
 
   get #defect(): Defect {
@@ -203,5 +219,6 @@ const REASONS: Readonly<Record<Impairment, string>> = {
   'disk-stalled': 'a log write is taking too long',
   throttled: 'this process is paused most of the time',
   'disk-slow': 'the disk syncs slowly',
+  'forwards-lost': 'the writes that other servers forward do not arrive; check the MTU of the network',
   'entries-lost': 'heartbeats reach the other servers, but log entries do not; check the MTU of the network',
 };

@@ -99,6 +99,12 @@ const faultsOfOneServer = (role: 'leader' | 'follower'): LastingFault[] => [
     ...NORMAL,
   },
   {
+    name: `large packets to the ${role} are lost`,
+    inject: (scene) => limitLinks(scene, scene.machines, [scene[role]], WRONG_MTU),
+    excused: role,
+    ...NORMAL,
+  },
+  {
     name: `the ${role} cannot send`,
     inject: (scene) => cut(scene, [scene[role]], scene.machines),
     excused: role,
@@ -141,12 +147,6 @@ export const lastingFaults: readonly LastingFault[] = [
   ...[100, 500].flatMap(throttleFaults),
   ...faultsOfOneServer('leader'),
   ...faultsOfOneServer('follower'),
-  {
-    name: 'large packets to the follower are lost',
-    inject: (scene) => limitLinks(scene, scene.machines, [scene.follower], WRONG_MTU),
-    excused: 'follower',
-    ...NORMAL,
-  },
   {
     name: 'large packets from one server are lost, and all machines restart',
     inject: (scene) => {

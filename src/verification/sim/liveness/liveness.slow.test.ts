@@ -37,6 +37,8 @@ test('both engines serve under combined faults and restarts', () => {
   for (let seed = 1; seed <= COMBINATIONS; seed++) checkCombination(seed);
 });
 
+test('seeds that once failed pass', () => checkCombination(22));
+
 for (const [name, failure] of [
   ['the follower is quarantined, and the servers restart', /the damaged server answers no read/],
   ['a clone restarts while its original is down', /the clone refuses clients/],

@@ -132,6 +132,7 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
     reason: fc.constantFrom('not-leader', 'overloaded', 'no-space'),
     detail: fc.string({ maxLength: 1_000 }),
   }),
+  ForwardOverdue: of<Of<'ForwardOverdue'>>('ForwardOverdue', { proposal: uint }),
   Join: of<Of<'Join'>>('Join', {}),
   LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint, isContinuous: bool }),
   ClockRequest: of<Of<'ClockRequest'>>('ClockRequest', { term: uint, logTimeMs: uint }),
