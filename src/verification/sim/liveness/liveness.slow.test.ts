@@ -6,7 +6,7 @@ import { drawCombination } from './combinations.ts';
 import { lastingFaults } from './faults.ts';
 import type { LastingFault } from './lasting-fault.ts';
 import { enginesOf, runLastingFault } from './run.ts';
-import { byTier } from '#test/support/full.js';
+import { byTier, full } from '#test/support/full.js';
 
 const SEEDS = byTier(1, 1, 5);
 const COMBINATIONS = byTier(2, 4, 100);
@@ -25,8 +25,9 @@ function checkCombination(seed: number): void {
   for (const engine of enginesOf(fault)) check(fault, engine, seed);
 }
 
-for (const fault of lastingFaults) {
-  for (const engine of enginesOf(fault)) {
+for (const [row, fault] of lastingFaults.entries()) {
+  // Below the full tier, the rows alternate between the engines.
+  for (const engine of enginesOf(fault).filter((_, at, all) => full || at === row % all.length)) {
     test(`${engine} serves when ${fault.name}`, () => {
       for (let seed = 1; seed <= SEEDS; seed++) check(fault, engine, seed);
     });
