@@ -67,8 +67,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is full or not writable
           description: >-
-            Free space on the disk that holds the data directory, but do not delete anything in that directory. The
-            server recovers automatically.
+            `kvraft status` shows the cause and the next step. Do not delete anything in the data directory.
 
       - alert: KvraftDiskSpaceLow
         expr: kvraft_disk_space_low{job="kvraft"} == 1
@@ -77,7 +76,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is low on space
           description: >-
-            `kvraft du` shows what uses the space. Delete keys and run `kvraft compact`, or add disk space. When a
+            Add disk space, or delete keys and compact if `kvraft status` suggests that. When a
             majority of the servers lacks space, the cluster compacts its history, and then refuses new data.
 
       - alert: KvraftRefusesNewData
@@ -87,15 +86,15 @@ groups:
         annotations:
           summary: The cluster refuses writes that add data, because its disks are nearly full
           description: >-
-            `kvraft status` shows which servers lack space, and `kvraft du` what uses it. Delete keys, or add disk
+            `kvraft status` shows which servers lack space, and whether deleting keys can help. Otherwise add disk
             space. Writes resume automatically.
 
       - alert: KvraftFollowerBehind
-        expr: kvraft_follower_lag_entries{job="kvraft"} > 10000
+        expr: kvraft_follower_lag_seconds{job="kvraft"} > 0 and kvraft_follower_unhealthy{job="kvraft"} == 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Server {{ $labels.server }} is {{ $value }} log entries behind
+          summary: Server {{ $labels.server }} is {{ $value }} seconds behind
           description: >-
             Run `kvraft status` to see whether the server is running. If it is, compare its disk and network
             performance with the other servers. Do not restart another server until this one has caught up.

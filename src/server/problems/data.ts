@@ -41,13 +41,31 @@ export const serverWithoutData = perServer((server, facts) => {
   };
 });
 
+/** The next step for each obstacle to a repair, by a part of its text. */
+const OBSTACLE_STEPS: readonly (readonly [RegExp, string])[] = [
+  [/more disk space$/, 'add disk space'],
+  [/^its disk space is unknown|^it was repaired/, 'check or replace its disk'],
+  [
+    /has no other server$/,
+    'add the other servers to its configuration, or restore a backup if there are none',
+  ],
+  [
+    /another cluster$|has been removed|is a clone/,
+    'check its configuration, and stop it if it is no longer a member',
+  ],
+];
+
+const stepForObstacle = (obstacle: string): string =>
+  OBSTACLE_STEPS.find(([part]) => part.test(obstacle))?.[1] ??
+  'start the servers that are down, and fix the problems of the others';
+
 function stepForExcluded({ id, integrity }: ServerStatus, rebuild: string): string {
   if (integrity?.verdict === 'cloned') return stepForClone(`server ${id}`);
   if (integrity?.verdict === 'diverged')
     return `to keep its writes, see docs/recovery.md#a-server-has-diverged; to discard them, ${rebuild}`;
   const obstacle = integrity?.repairObstacle ?? '';
   if (obstacle === '') return 'wait until it has copied the data of the other servers';
-  return `it cannot rebuild itself yet: ${obstacle}; start the servers that are down, or see docs/recovery.md#a-server-is-stale`;
+  return `it cannot rebuild itself yet: ${obstacle}; ${stepForObstacle(obstacle)}, or see docs/recovery.md#a-server-is-stale`;
 }
 
 export const differentClusters: Rule = (facts) => {
@@ -77,7 +95,7 @@ export const dataDamaged = perServer((server) => {
     nextStep:
       repairObstacle === ''
         ? 'wait until it has copied the data of the other servers, then check its disk'
-        : 'start the servers that are down; take a backup before you restart this one, because it may not start again',
+        : `${stepForObstacle(repairObstacle)}; take a backup before you restart this one, because it may not start again`,
   };
 });
 

@@ -19,12 +19,12 @@ export const quotaNearlyUsed: Rule = (facts) =>
       severity: 'warning',
       servers: [],
       summary: `the storage quota for ${scope} is ${used < limit ? 'nearly ' : ''}used up: ${usage}`,
-      nextStep: `${facts.command('du')} shows what uses it: delete keys, or raise it with \`kvraft quota set\``,
+      nextStep: `${facts.command('du')} shows what uses it: delete keys, or raise it with ${facts.command(`quota set <prefix> --${unit} <limit>`)}, repeating its other limits`,
     };
   });
 
 /** The commands in a remedy, which is plain text because servers also log it. */
-const COMMAND = /kvraft (?:status|quota set(?: --\w+)?|settings set \w+)/g;
+const COMMAND = /kvraft ((?:status|du|quota set|settings set \w+)(?: --\w+| <\w+>)*)/g;
 
 export const requestsRefused: Rule = ({ running, command }) => {
   const refusals = running.flatMap(({ id, recentRefusals = [] }) =>
@@ -36,7 +36,7 @@ export const requestsRefused: Rule = ({ running, command }) => {
       severity: 'warning',
       servers: idsOf(group),
       summary: `${listed('server', idsOf(group))} last refused a request ${ageS} s ago because of the limit ${limit}`,
-      nextStep: `${command('top')} names the client; ${group[0]?.remedy.replaceAll(COMMAND, '`$&`')}; this message stays for ten minutes`,
+      nextStep: `${command('top')} names the client; ${group[0]?.remedy.replaceAll(COMMAND, (_, words: string) => command(words))}; this message stays for ten minutes`,
     };
   });
 };

@@ -162,6 +162,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster({}, { clusterId: 'old', waiting: 'to be rebuilt with --rebuild' }), /^critical \[1\]/],
   ],
   'data-damaged': [
+    [
+      cluster(integrity({ damage: 'x', repairObstacle: 'its configuration has no other server' })),
+      /restore a backup/,
+    ],
     [cluster({}, integrity({ damage: 'page 7' })), /^critical \[1\] server 1 is damaged: page 7 => wait/],
     [
       cluster(integrity({ damage: 'page 7', isQuarantined: true, repairObstacle: 'no quorum' })),

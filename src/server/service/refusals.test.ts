@@ -31,7 +31,11 @@ test('a limit is reported until ten minutes after its last refusal', () => {
   for (; nowMs <= 1_000; nowMs += 1_000) refusals.record('redisWorkMsMax', caller('ada'), { key: 'secret' });
   nowMs = 600_000;
   assert.deepEqual(refusals.recent, [
-    { limit: 'redisWorkMsMax', ageMs: 599_000, remedy: 'raise it with kvraft settings set redisWorkMsMax' },
+    {
+      limit: 'redisWorkMsMax',
+      ageMs: 599_000,
+      remedy: 'raise it with kvraft settings set redisWorkMsMax <value>',
+    },
   ]);
 });
 

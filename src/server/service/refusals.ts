@@ -19,7 +19,7 @@ const REMEDIES = {
     'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',
   storageQuota: 'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set',
   diskSpace: 'kvraft status shows the disks that lack space, or an etcd alarm, and what to do',
-  rateQuota: 'raise the quota with kvraft quota set --requests',
+  rateQuota: 'raise the quota with kvraft quota set <prefix> --requests <number>',
   watches: 'spread watches, subscriptions and blocked commands over more connections and servers',
   requestSize: 'send smaller requests; no setting raises this limit',
   replySize: 'request less at once; no setting raises this limit',
@@ -30,7 +30,9 @@ export type Limit = SettingName | keyof typeof REMEDIES;
 const LIMITING_SETTINGS = Object.entries(SETTINGS).flatMap(([name, row]) => ('isLimit' in row ? [] : name));
 
 const remedyFor = (limit: Limit): string =>
-  limit in REMEDIES ? REMEDIES[limit as keyof typeof REMEDIES] : `raise it with kvraft settings set ${limit}`;
+  limit in REMEDIES
+    ? REMEDIES[limit as keyof typeof REMEDIES]
+    : `raise it with kvraft settings set ${limit} <value>`;
 
 const LIMIT_OF_STATUS: Readonly<Partial<Record<OpStatus, Limit>>> = {
   'quota-exceeded': 'storageQuota',
