@@ -87,6 +87,8 @@ export class ProcessCluster {
   readonly #disks = new Map<number, SlowDisk>();
   /** The build directory of each server that does not run the current build. */
   readonly builds = new Map<number, string>();
+  /** The command, such as `env` or `prlimit`, through which each server is started. */
+  readonly launchers = new Map<number, readonly string[]>();
   /** The Node.js executable for newly started servers. */
   node: string = process.execPath;
   /** Where newly started servers log: to `logs`, or to a file descriptor. */
@@ -196,6 +198,7 @@ export class ProcessCluster {
     const kvraft = executableOf(this.builds.get(id) ?? THIS);
     const command = [this.node, kvraft, 'server', String(id), '--config', configFile, ...more];
     command.unshift(...(this.#disks.get(id)?.launcher ?? []));
+    command.unshift(...(this.launchers.get(id) ?? []));
     if (this.openFilesMax !== null)
       command.unshift('sh', '-c', `ulimit -n ${this.openFilesMax}; exec "$0" "$@"`);
     const [file = '', ...args] = command;

@@ -6,6 +6,10 @@ export interface Faults {
   readonly delayMsMax: number;
   /** The probability of resetting the connection, which loses the data in flight. */
   readonly resetChance: number;
+  /** The bandwidth of each connection. */
+  readonly bytesPerSecond?: number;
+  /** A larger chunk blocks its connection until `join`, as a packet above the MTU does. */
+  readonly chunkBytesMax?: number;
 }
 
 export const RELIABLE: Faults = { delayMsMax: 0, resetChance: 0 };
@@ -142,12 +146,14 @@ class Link {
 
   #take(chunk: Buffer): void {
     const { prng, faults, destroy } = this.#conditions;
-    const { delayMsMax, resetChance } = faults();
+    const { delayMsMax, resetChance, bytesPerSecond = Infinity, chunkBytesMax = Infinity } = faults();
     if (prng.chance(resetChance)) return destroy();
     this.#isBusy = true;
     this.#from.pause();
-    if (delayMsMax === 0) this.#pass(chunk);
-    else setTimeout(() => this.#pass(chunk), prng.float() * delayMsMax);
+    if (chunk.length > chunkBytesMax) this.hold();
+    const transferMs = (1_000 * chunk.length) / bytesPerSecond;
+    if (delayMsMax + transferMs === 0) this.#pass(chunk);
+    else setTimeout(() => this.#pass(chunk), transferMs + prng.float() * delayMsMax);
   }
 
   #pass(chunk: Buffer): void {

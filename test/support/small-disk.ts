@@ -40,6 +40,12 @@ export class SmallDisk {
     }
   }
 
+  /** Resizes the file system so that about this much is free. Unlike `fill`, this takes no time. */
+  resizeToLeave(freeBytes: number): void {
+    const { blocks, bfree, bsize } = statfsSync(this.folder);
+    this.remount(`size=${(blocks - bfree) * bsize + freeBytes}`);
+  }
+
   /** Frees the space that `fill` used. */
   free(): void {
     rmSync(join(this.folder, 'ballast'), { force: true });

@@ -38,6 +38,11 @@ export class ProxiedNetwork {
     return this.#clients.get(id)?.port ?? 0;
   }
 
+  /** The proxy for the connections that one server opens to another, which carry its messages. */
+  link(from: number, to: number): Proxy {
+    return this.#links.get(`${from}>${to}`) as Proxy;
+  }
+
   setFaults(faults: Faults): void {
     for (const proxy of [...this.#links.values(), ...this.#clients.values()]) proxy.faults = faults;
   }

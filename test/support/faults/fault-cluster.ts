@@ -1,0 +1,197 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import http from 'node:http';
+import https from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect, type Client } from 'kvraft/client';
+import type { Problem } from '#dist/api/http/problems.js';
+import { createPrng } from '#dist/base/prng.js';
+import { readConfig } from '#dist/server/config/config.js';
+import { openClusterKeys } from '#dist/server/security/cluster-secret.js';
+import { kvraft, type CommandResult } from '../command.ts';
+import { Authority } from '../common/tls/authority.ts';
+import { freePorts } from '../ports.ts';
+import { PrimaryBackupCluster } from '../primary-backup.ts';
+import { ProcessCluster, STATUS_MS_MAX, until } from '../processes.ts';
+import { ProxiedNetwork } from '../scenarios/proxied-network.ts';
+import { SmallDisk } from '../small-disk.ts';
+import type { ClockOffsets } from './shifted-clocks.ts';
+
+export interface Layout {
+  /** Default: 3. */
+  readonly size?: number;
+  readonly engine?: 'raft' | 'primary-backup';
+  readonly hasTls?: true;
+  readonly settings?: object;
+}
+
+const DISK_MEBIBYTES = 1_024;
+const REPEAT_MS = 200;
+
+/** Server processes, each on its own file system, with the means to plant faults and to observe them as an operator does. */
+export class FaultCluster implements AsyncDisposable {
+  readonly servers: ProcessCluster;
+  /** Null under Raft. */
+  readonly views: PrimaryBackupCluster | null;
+  readonly authority: Authority;
+  /** The credentials for HTTP, as `user:password`. */
+  login: string | null = null;
+  readonly #ports: readonly number[];
+  readonly #disks: readonly SmallDisk[];
+  readonly #cleanups: (() => unknown)[] = [];
+
+  private constructor(
+    servers: ProcessCluster,
+    views: PrimaryBackupCluster | null,
+    authority: Authority,
+    ports: readonly number[],
+  ) {
+    this.servers = servers;
+    this.views = views;
+    this.authority = authority;
+    this.#ports = ports;
+    this.#disks = servers.ids.map((id) =>
+      SmallDisk.mount(join(servers.folder, 'data', `server-${id}`), DISK_MEBIBYTES),
+    );
+  }
+
+  /** Writes the configuration without starting anything. */
+  static async create({ size = 3, engine = 'raft', hasTls, settings }: Layout): Promise<FaultCluster> {
+    const authority = await Authority.create(mkdtempSync(join(tmpdir(), 'kvraft-test-')));
+    const all = { ...settings, tls: hasTls && (await authority.issue('server', { hosts: ['127.0.0.1'] })) };
+    const ports = await freePorts(2 * size);
+    const portsOf = (id: number): object => ({ HttpPort: ports[2 * id], RedisPort: ports[2 * id + 1] });
+    const views = engine === 'raft' ? null : await PrimaryBackupCluster.create(size, 1, portsOf, all);
+    const servers = views?.servers ?? (await ProcessCluster.create(size, all, portsOf));
+    Object.assign(servers, await openClusterKeys(readConfig(servers.configFile)));
+    return new FaultCluster(servers, views, authority, ports);
+  }
+
+  /** Starts all processes, and waits until they are in sync. Returns the leader, a follower or the backup, and the third server. */
+  async start(): Promise<[number, number, number]> {
+    const { servers, views } = this;
+    await (views ?? servers).startAll();
+    await until('the cluster has its version and all its voters', async () => {
+      const all = await Promise.all(servers.ids.map((id) => servers.status(id)));
+      return all.every(
+        (status) =>
+          status?.upgrade === '' && status.waiting === '' && (views !== null || status.learners.length === 0),
+      );
+    });
+    await this.write();
+    const { leaderId, voters } = await servers.converged();
+    return [...new Set([leaderId, ...voters, ...servers.ids])] as [number, number, number];
+  }
+
+  /** Starts a single server. Returns a function that skips the time for which the advice says that a message stays. */
+  async startWithClocks(): Promise<(seconds: number) => void> {
+    const shift = this.controlClocks(0);
+    await this.start();
+    return (seconds) => shift({ wallMs: 1_000 * seconds, monotonicMs: 1_000 * seconds });
+  }
+
+  async restart(id: number, settings?: object): Promise<void> {
+    await this.servers.kill('SIGTERM', id);
+    if (settings !== undefined) this.servers.configure(id, settings);
+    this.servers.start(id);
+    await this.servers.up();
+  }
+
+  disk(id: number): SmallDisk {
+    return this.#disks[id] as SmallDisk;
+  }
+
+  redisPort(id: number): number {
+    return this.#ports[2 * id + 1] as number;
+  }
+
+  /** Call this before `start`. */
+  async proxyNetwork(): Promise<ProxiedNetwork> {
+    const network = await ProxiedNetwork.between(this.servers, createPrng(1));
+    this.defer(() => network.close());
+    return network;
+  }
+
+  /** Call this before `start`. Returns a function that shifts the clocks of the running server. */
+  controlClocks(id: number): (offsets: ClockOffsets) => void {
+    const file = join(this.servers.folder, `clocks-${id}.json`);
+    const preload = new URL('shifted-clocks.js', import.meta.url).href;
+    this.servers.launchers.set(id, [
+      'env',
+      `SHIFTED_CLOCKS_FILE=${file}`,
+      `NODE_OPTIONS=--import=${preload}`,
+    ]);
+    return (offsets) => {
+      writeFileSync(file, JSON.stringify(offsets));
+      this.servers.signal('SIGUSR2', id);
+    };
+  }
+
+  /** Connects to one server only. */
+  async connect(id: number, login: object = {}): Promise<Client> {
+    const servers = `127.0.0.1:${this.servers.address(id).ClientPort}`;
+    const client = await connect({ servers, learnServers: false, ...login });
+    this.defer(() => client.close());
+    return client;
+  }
+
+  /** Checks that a write succeeds. */
+  async write(): Promise<void> {
+    const { status, body } = await this.request(0, '/v1/keys/probe', 'x');
+    assert.ok(status === 201 || status === 204, `${status} ${body}`);
+  }
+
+  /** Writes through a server until the cluster ends, whether or not the writes succeed. */
+  keepWriting(id: number, value = 'x'): void {
+    const state = { isActive: true };
+    this.defer(() => (state.isActive = false));
+    void (async () => {
+      while (state.isActive) await Promise.all([this.request(id, '/v1/keys/load', value), sleep(REPEAT_MS)]);
+    })();
+  }
+
+  /** Sends a GET, or a PUT of `value`. The status is 0 if there is no response. */
+  async request(id: number, path: string, value?: string): Promise<{ status: number; body: string }> {
+    const request = (this.servers.tls === null ? http : https).request({
+      host: '127.0.0.1',
+      port: this.#ports[2 * id],
+      path,
+      method: value === undefined ? 'GET' : 'PUT',
+      agent: false,
+      auth: this.login,
+      ca: readFileSync(join(this.authority.directory, 'ca.pem')),
+      signal: AbortSignal.timeout(STATUS_MS_MAX),
+    });
+    request.on('error', () => undefined).end(value);
+    try {
+      const [response] = (await once(request, 'response')) as [http.IncomingMessage];
+      return { status: response.statusCode ?? 0, body: await text(response) };
+    } catch (error) {
+      return { status: 0, body: String(error) };
+    }
+  }
+
+  run(...args: string[]): Promise<CommandResult> {
+    return kvraft(...args, '--config', this.servers.configFile);
+  }
+
+  async status(): Promise<{ exitCode: number | null; problems: Problem[] }> {
+    const { code, stdout } = await this.run('status', '--json');
+    return { exitCode: code, problems: (JSON.parse(stdout) as { problems: Problem[] }).problems };
+  }
+
+  defer(cleanup: () => unknown): void {
+    this.#cleanups.push(cleanup);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await using _ = this.views ?? this.servers;
+    await Promise.allSettled(this.#cleanups.map(async (cleanup) => cleanup()));
+    for (const disk of this.#disks) disk[Symbol.dispose]();
+    rmSync(this.authority.directory, { recursive: true });
+  }
+}
