@@ -9,6 +9,7 @@ import { enginesOf, runLastingFault } from './run.ts';
 import { byTier, full } from '#test/support/full.js';
 
 const SEEDS = byTier(1, 1, 5);
+const LONG_RECOVERY_MS = 20_000;
 const COMBINATIONS = byTier(2, 4, 100);
 
 function check(fault: LastingFault, engine: EngineName, seed: number): void {
@@ -26,7 +27,8 @@ function checkCombination(seed: number): void {
 }
 
 for (const [row, fault] of lastingFaults.entries()) {
-  // Below the full tier, the rows alternate between the engines.
+  // Below the full tier, the longest rows are left out, and the others alternate between the engines.
+  if (!full && fault.recoveryMs >= LONG_RECOVERY_MS) continue;
   for (const engine of enginesOf(fault).filter((_, at, all) => full || at === row % all.length)) {
     test(`${engine} serves when ${fault.name}`, () => {
       for (let seed = 1; seed <= SEEDS; seed++) check(fault, engine, seed);
