@@ -84,7 +84,8 @@ export const primaryBackupSabotages: readonly Sabotage[] = [
   {
     name: 'serve reads without asking the backup',
     seedsMax: 40,
-    play: inWorld({ rates: { 'isolate-leader': 4 } }),
+    // Short timeouts keep the clients of a deposed primary reading, instead of waiting for their writes.
+    play: inWorld({ rates: { partition: 2 }, clients: 10, requestTimeoutMs: 100, clientTimeoutMs: 150 }),
     apply: () =>
       patch(Reading.prototype, 'startRound', (startRound) => {
         return function (this: Reading) {
