@@ -45,6 +45,8 @@ export interface TcpContext {
   readonly handler: TransportHandler;
   /** Starts connecting and returns the socket. `isUnbuffered` prepares it for `FramedSocket.sendUnbuffered`. */
   readonly dial: (address: Address, isUnbuffered: boolean) => Socket;
+  /** The servers that have acknowledged entries or snapshot chunks since the last tick. */
+  readonly acknowledgers: Set<number>;
   /** Whether the server id is in the configuration. */
   readonly knows: (serverId: number) => boolean;
 }

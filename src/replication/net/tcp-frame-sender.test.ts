@@ -164,3 +164,19 @@ test('any frame other than an expected heartbeat reply closes the connection', (
   chatty.sender.onFrame(Buffer.of(1));
   assert.match(chatty.socket.fault, /send-only connection/);
 });
+
+test('a long queue is written in large chunks, even if the socket accepts them at once while it is nearly full', () => {
+  const { socket, sender } = makeSender();
+  for (const bytes of [40, 16 * MIB]) {
+    sender.push([Buffer.alloc(bytes)]);
+    sender.send();
+  }
+  const pending = socket.writes.length;
+  socket.write = (buffers, done) => {
+    socket.writes.push([...buffers]);
+    done?.();
+  };
+  for (let i = 0; i < pending; i++) socket.take();
+  assert.equal(sender.unsentBytes, 0);
+  assert.equal(socket.writes.length, 1 + (16 * MIB) / netLimits.writeBytesMax);
+});

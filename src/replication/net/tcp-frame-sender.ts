@@ -64,9 +64,10 @@ export class FrameSender {
   send(): void {
     for (;;) {
       const capacity = netLimits.socketBytesMax - (this.#writtenBytes - this.#takenBytes);
-      const chunks = this.#queue.take(Math.min(capacity, netLimits.writeBytesMax));
-      if (chunks.length === 0) return;
-      const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+      const bytes = Math.min(this.#queue.bytes, netLimits.writeBytesMax);
+      // Wait until a whole write fits. A write that completes at once calls this method again, so tiny ones would overflow the stack.
+      if (bytes === 0 || bytes > capacity) return;
+      const chunks = this.#queue.take(bytes);
       this.#writtenBytes += bytes;
       this.#counters.bytesSent += bytes;
       this.#socket.write(chunks, () => this.#onTaken(bytes));

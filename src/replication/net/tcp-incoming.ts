@@ -21,6 +21,12 @@ export type OnAdmin = (
   guard: Guard,
 ) => void;
 
+/** Whether the message shows that something has arrived on the bulk channel in the other direction. */
+const acknowledgesBulk = (message: PeerMessage): boolean =>
+  (message.type === 'AppendEntriesResponse' && message.success) ||
+  (message.type === 'PrepareOk' && message.accepted) ||
+  message.type === 'SnapshotAck';
+
 /** The connection of an admitted peer. Delivers its messages and replies to its heartbeats. */
 export class PeerConversation {
   readonly #context: TcpContext;
@@ -36,12 +42,13 @@ export class PeerConversation {
   }
 
   onFrame(payload: Buffer): void {
-    const { counters, handler } = this.#context;
+    const { counters, handler, acknowledgers } = this.#context;
     counters.bytesReceived += FRAME_HEADER_BYTES + payload.length;
     if (payload.length === 0) return this.#sendHeartbeats();
     const message = decoded(() => this.#decode(payload));
     if (message instanceof KvraftError) return this.#socket.destroy(message);
     counters.messagesReceived++;
+    if (acknowledgesBulk(message)) acknowledgers.add(serverOf(this.#peer));
     handler.onMessage(this.#peer, message);
   }
 

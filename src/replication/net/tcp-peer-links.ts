@@ -100,7 +100,9 @@ export class PeerLinks {
     this.#links.bulk.sender?.excuseSilence();
   }
 
-  tick(): void {
+  tick(hasAcknowledged: boolean): void {
+    // On a slow link, a keepalive can wait behind megabytes that the kernel has accepted.
+    if (hasAcknowledged) this.#links.bulk.sender?.excuseSilence();
     this.#links.control.tick();
     this.#links.bulk.tick();
     this.standby?.tick();

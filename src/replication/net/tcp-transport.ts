@@ -130,6 +130,7 @@ export class TcpTransport implements Transport {
       handler,
       dial,
       knows: (serverId) => this.#peers.has(serverId),
+      acknowledgers: new Set(),
     };
     this.#context = context;
     this.#acceptor = new Acceptor({
@@ -267,7 +268,10 @@ export class TcpTransport implements Transport {
 
   readonly #tick = (): void => {
     this.#tickTimer = this.#options.clock.setTimer(netLimits.tickMs, this.#tick);
-    for (const links of [...this.#peers.values()].flat()) links.tick();
+    for (const [serverId, all] of this.#peers) {
+      const hasAcknowledged = this.#context?.acknowledgers.delete(serverId) === true;
+      for (const links of all) links.tick(hasAcknowledged);
+    }
     this.#acceptor?.tick();
     for (const [peer, links] of this.#peers) this.#reportConnection(peer, links);
   };

@@ -8,10 +8,12 @@ import type { Progress } from './tracker/progress.ts';
 import type { Entry, InstallSnapshot, MemberId } from './types.ts';
 
 /**
- * How many appends one Ready reads from the disk for a follower. Reads block the caller, so they are few. With two for each
+ * How many appends one Ready reads from the disk for a follower. Reads block the caller, so they are few. With several for each
  * response, the number in flight still grows.
  */
-const STORED_APPENDS_MAX = 2;
+const STORED_APPENDS_MAX = 4;
+/** These appends are small, so that even a slow link carries one in a few seconds. */
+const STORED_APPEND_BYTES_MAX = 256 * 1024;
 
 // The leader.
 
@@ -43,8 +45,10 @@ function sendAppendsTo(state: CoreState, peer: Progress): void {
       state.snapshotsWanted.push(peer.member);
       return;
     }
-    if (prevIndex < log.evictedIndex && ++reads > STORED_APPENDS_MAX) return;
-    const entries = log.sliceWithin(peer.nextIndex, config.appendEntriesMax, config.appendBytesMax);
+    const isStored = prevIndex < log.evictedIndex;
+    if (isStored && ++reads > STORED_APPENDS_MAX) return;
+    const bytesMax = isStored ? STORED_APPEND_BYTES_MAX : config.appendBytesMax;
+    const entries = log.sliceWithin(peer.nextIndex, config.appendEntriesMax, bytesMax);
     // The read has failed. The follower's next response causes another attempt.
     if (entries.length === 0) return;
     let bytes = 0;

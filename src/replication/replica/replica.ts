@@ -478,7 +478,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#hasWithdrawn = true;
     this.#requests.refuse(refusal);
     this.#holds.stop(refusal);
-    this.#snapshots.onLeaderChange();
+    this.#snapshots.withdraw();
   }
 
   #apply(): void {

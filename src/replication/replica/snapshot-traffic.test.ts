@@ -30,7 +30,6 @@ class Leader {
     const node: SnapshotNode = {
       id: 1,
       term: 1,
-      role: 'leader',
       leaderId: 1,
       commitIndex: 9,
       pendingSnapshotIndex: 0,
@@ -132,7 +131,6 @@ test('a new transfer does not abort a snapshot that the core has accepted', () =
   const node = {
     id: FOLLOWER,
     term: 1,
-    role: 'follower',
     leaderId: 1,
     commitIndex: 0,
     pendingSnapshotIndex: 0,

@@ -3,7 +3,7 @@ import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { CoreNode } from '../raft/core-node.ts';
-import { serverOf, type MemberId } from '../raft/types.ts';
+import { NO_MEMBER, serverOf, type MemberId } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk, Transport } from '../net/transport.ts';
 import type { Store, StoreInstall } from '../store/store.ts';
 import type { ClusterRelease } from './cluster-release.ts';
@@ -38,7 +38,6 @@ export type SnapshotNode = Pick<
   CoreNode,
   | 'id'
   | 'term'
-  | 'role'
   | 'leaderId'
   | 'commitIndex'
   | 'pendingSnapshotIndex'
@@ -88,6 +87,8 @@ export class SnapshotTraffic {
   readonly #pausesMs = new Map<MemberId, number>();
   readonly #receiver: SnapshotReceiver;
   readonly #failures: FailureLog;
+  /** The term of the latest incoming chunk. */
+  #receivedTerm = 0;
   #nextTransfer: number;
 
   constructor(options: SnapshotTrafficOptions) {
@@ -101,7 +102,7 @@ export class SnapshotTraffic {
       release,
       ack: (to, ack) => transport.send(to, ack),
       onStaged: (from, snapshot) => {
-        const taken = from === node.leaderId && node.role === 'follower' && snapshot.index > node.commitIndex;
+        const taken = this.#isLeader(from, this.#receivedTerm) && snapshot.index > node.commitIndex;
         if (taken) node.step({ type: 'InstallSnapshot', from, to: node.id, term: node.term, snapshot });
         if (!taken || node.pendingSnapshotIndex !== snapshot.index) this.#receiver.abort();
         onChange();
@@ -171,10 +172,20 @@ export class SnapshotTraffic {
 
   onChunk(from: MemberId, chunk: SnapshotChunk): void {
     const { node } = this.#options;
-    if (chunk.term !== node.term || from !== node.leaderId) return;
+    if (!this.#isLeader(from, chunk.term)) return;
     // A new transfer would abort the staged snapshot, which the core has accepted and the next turn installs. The sender retries.
     if (node.pendingSnapshotIndex !== 0) return;
+    this.#receivedTerm = chunk.term;
     this.#receiver.onChunk(from, chunk);
+  }
+
+  /**
+   * Whether the sender of a snapshot leads the current term. Only a leader sends one, so this server need not know its leader:
+   * the snapshot itself can delay the heartbeats on a slow link.
+   */
+  #isLeader(from: MemberId, term: number): boolean {
+    const { node } = this.#options;
+    return term === node.term && (from === node.leaderId || node.leaderId === NO_MEMBER);
   }
 
   onAck(from: MemberId, ack: SnapshotAck): void {
@@ -224,7 +235,14 @@ export class SnapshotTraffic {
     this.#pausesMs.clear();
     this.#failures.forget('snapshot-send');
     this.#failures.forget('snapshot-receive');
-    if (this.#options.node.pendingSnapshotIndex === 0) this.#receiver.abort();
+    const { term, pendingSnapshotIndex } = this.#options.node;
+    if (term !== this.#receivedTerm && pendingSnapshotIndex === 0) this.#receiver.abort();
+  }
+
+  /** Ends all transfers, because this server no longer uses its state. */
+  withdraw(): void {
+    this.#receivedTerm = 0;
+    this.onLeaderChange();
   }
 
   stop(): void {

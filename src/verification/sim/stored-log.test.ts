@@ -51,3 +51,26 @@ test('a leader reports a damaged entry, and sends a snapshot instead', () => {
   };
   assert.ok(needsSnapshot(damage));
 });
+
+test('a snapshot transfer continues while the heartbeats are late', () => {
+  const stage = new Stage(1, { servers: 3, mixesReleases: false, replica: SMALL_LOG }, null);
+  const { failure } = playOn(stage, () => {
+    const leader = stage.leader();
+    const behind = stage.others(leader)[0]!;
+    stage.clients.mustCall('c', behind, { kind: 'put', key: 'k', value: '' });
+    behind.crash();
+    while (leader.open!.replica.node.firstIndex < 30)
+      stage.clients.mustCall('c', leader, { kind: 'put', key: 'k', value: 'v' });
+    const transfers = new Set<number>();
+    const release = stage.hold((message, _from, to) => {
+      if (message.type !== 'SnapshotChunk') return to === behind.id && transfers.size > 0;
+      transfers.add(message.transfer);
+      return message.last && behind.open!.replica.node.role === 'follower';
+    });
+    behind.start();
+    stage.until('the snapshot is installed', () => behind.open!.store.position.index >= 29);
+    assert.equal(transfers.size, 1);
+    release('deliver');
+  });
+  assert.equal(failure, null);
+});

@@ -378,6 +378,7 @@ export const contextOf = (
   prng: createPrng(1),
   logger: FailureLog.of(silentLogger, clock),
   reasons: new ReasonLog(clock),
+  acknowledgers: new Set(),
   counters: newCounters(),
   process: { id: '0'.repeat(16), pid: 1 },
   handler: {
