@@ -26,6 +26,8 @@ const VALUE_BUFFER_BYTES = 8 * 1024 * 1024;
 /** The minimum number of keys per transaction. Transactions grow while they take less than `TRANSACTION_MS`. */
 const TRANSACTION_KEYS = 1_000;
 const TRANSACTION_MS = 8;
+/** Where even an empty transaction takes longer, the minimum rises in proportion, as far as the memory for dirty pages allows. */
+const SLOW_DISK_KEYS_MAX = 8_000;
 
 /**
  * Writes batches to one LMDB environment.
@@ -53,6 +55,7 @@ export class EnvWriter {
    */
   #lack: { readonly freeBytes: number; tries: number } | null = null;
   #buffer: Buffer<ArrayBuffer> = Buffer.alloc(0);
+  #keysMin = TRANSACTION_KEYS;
 
   constructor(directory: string, env: Env) {
     this.#directory = directory;
@@ -81,7 +84,10 @@ export class EnvWriter {
       assert(isSame, 'an interrupted write finishes before the next one starts');
     } else {
       writeJournal(this.#directory, chunks);
+      const startMs = nodeClock.monotonicMs();
       await this.#transact([], encodePosition({ ...record, hasJournal: true }));
+      const slowdown = Math.max(1, Math.floor((nodeClock.monotonicMs() - startMs) / (2 * TRANSACTION_MS)));
+      this.#keysMin = Math.min(slowdown * TRANSACTION_KEYS, SLOW_DISK_KEYS_MAX);
     }
     await this.writeInParts(records, position);
   }
@@ -115,13 +121,13 @@ export class EnvWriter {
 
   /** Writes sorted records in several transactions, which is not atomic. The last one includes the position. */
   async writeInParts(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
-    let size = TRANSACTION_KEYS;
+    let size = this.#keysMin;
     for (let from = 0; from < records.length;) {
       const to = Math.min(from + size, records.length);
       const startMs = nodeClock.monotonicMs();
       await this.#transact(records.slice(from, to), to === records.length ? position : null);
       const tookMs = nodeClock.monotonicMs() - startMs;
-      size = Math.max(TRANSACTION_KEYS, Math.round(size * Math.min(2, TRANSACTION_MS / tookMs)));
+      size = Math.max(this.#keysMin, Math.round(size * Math.min(2, TRANSACTION_MS / tookMs)));
       from = to;
     }
   }

@@ -45,6 +45,8 @@ const AUTOMATIC_SHRINK_BYTES_MIN = 64 * MIB;
 /** The number of checkpoints between automatic attempts, after one has failed. */
 const SHRINK_RETRY_CHECKPOINTS = 100;
 const SCRUB_STEP_BYTES = 64 * 1024;
+/** An incoming snapshot waits for its files only after this many bytes, or a slow disk would take a sync for each chunk. */
+const UNSETTLED_BYTES_MAX = 8 * MIB;
 /** Windows cannot replace a file that is mapped into memory. */
 const CAN_SHRINK = process.platform !== 'win32';
 
@@ -412,6 +414,9 @@ class LmdbInstall implements BackendInstall {
   #file: { readonly name: string; readonly file: StateFile } | null = null;
   /** The id of the latest request, whose callback must be suppressed on abort. */
   #requestId = 0;
+  #isAborted = false;
+  /** The bytes that were appended to files since they were last durable. */
+  #unsettledBytes = 0;
 
   constructor(
     directory: LmdbDirectory,
@@ -436,10 +441,8 @@ class LmdbInstall implements BackendInstall {
     const others = this.#takeFiles(records);
     const request = { type: 'stage', directory: this.#path, records: others } as const;
     this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
-      if (error !== null) return done(error);
-      this.#files.settle((failure) =>
-        done(failure === null ? null : errorOf(failureOf(failure, this.#path), 'cannot stage a state')),
-      );
+      if (error === null && this.#unsettledBytes >= UNSETTLED_BYTES_MAX) this.#settleFiles(done);
+      else done(error);
     });
   }
 
@@ -447,7 +450,8 @@ class LmdbInstall implements BackendInstall {
     const position = encodePosition(this.#record);
     const request = { type: 'write', directory: this.#path, position } as const;
     this.#requestId = this.#writer.request(request, 'cannot stage a state', (error) => {
-      done(error ?? this.#preparePointer());
+      if (error === null) this.#settleFiles((failure) => done(failure ?? this.#preparePointer()));
+      else done(error);
     });
   }
 
@@ -456,9 +460,18 @@ class LmdbInstall implements BackendInstall {
   }
 
   abort(): void {
+    this.#isAborted = true;
     this.#writer.forget(this.#requestId);
     this.#directory.discardPointer(this.#name);
     this.#events.onAbort(this.#name, this.#files);
+  }
+
+  #settleFiles(done: Done): void {
+    this.#unsettledBytes = 0;
+    this.#files.settle((failure) => {
+      if (this.#isAborted) return;
+      done(failure === null ? null : errorOf(failureOf(failure, this.#path), 'cannot stage a state'));
+    });
   }
 
   /** Appends file chunks to their files and returns the remaining entries. The records are sorted by key. */
@@ -475,6 +488,7 @@ class LmdbInstall implements BackendInstall {
         this.#file = { name, file };
       }
       this.#file.file.append(value);
+      this.#unsettledBytes += value.length;
     });
     const rest = Buffer.from(new ArrayBuffer(others.reduce((sum, entry) => sum + recordBytes(...entry), 0)));
     let offset = 0;
