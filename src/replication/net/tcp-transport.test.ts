@@ -105,7 +105,7 @@ test(
     const reported = a.log.filter(({ level, text }) => level === 'info' && text.includes('ECONNREFUSED'));
     assert.equal(reported.length, 1, 'logged once');
 
-    const again = await startServer(t, { serverId: 1, clock, port }, [[0, [a.address]]]);
+    const again = await startServer(t, { serverId: 1, clock, port }, [[0, a.address]]);
     clock.advance(2_000);
     await until(() => a.connections.length === 2);
     a.send(again.member, heartbeat(a.member, again.member, 7));
@@ -140,7 +140,7 @@ test('a peer that connects is dialed back at once', options, async (t) => {
   clock.advance(50);
   await until(() => a.disconnections.length === 2);
   // The clock no longer advances, so only the connection from server 1 can make server 0 redial.
-  await startServer(t, { serverId: 1, clock, port }, [[0, [a.address]]]);
+  await startServer(t, { serverId: 1, clock, port }, [[0, a.address]]);
   await until(() => a.connections.length === 2 && a.transport.connected(1));
 });
 
@@ -172,7 +172,7 @@ test(
 test('peers may be removed, added and given another address while running', options, async (t) => {
   const clock = new ManualClock();
   const [a, b] = await startPair(t, clock);
-  const c = await startServer(t, { serverId: 2, clock }, [[0, [a.address]]]);
+  const c = await startServer(t, { serverId: 2, clock }, [[0, a.address]]);
 
   a.transport.setPeers(new Map([[2, [c.address]]]));
   assert.equal(a.transport.connected(1), false);
@@ -183,7 +183,7 @@ test('peers may be removed, added and given another address while running', opti
   a.send(b.member, heartbeat(a.member, b.member));
   assert.equal(a.transport.counters.messagesDroppedUnconnected, 1);
 
-  const moved = await startServer(t, { serverId: 2, clock }, [[0, [a.address]]]);
+  const moved = await startServer(t, { serverId: 2, clock }, [[0, a.address]]);
   await c.close();
   a.transport.setPeers(new Map([[2, [moved.address]]]));
   await until(() => a.connections.length === 3);
@@ -197,8 +197,8 @@ test(
   async (t) => {
     const clock = new ManualClock();
     const a = await startServer(t, { serverId: 0, clock });
-    const old = await startServer(t, { serverId: 1, clock }, [[0, [a.address]]]);
-    const next = await startServer(t, { serverId: 1, clock, identity: identityOf(1, 1) }, [[0, [a.address]]]);
+    const old = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
+    const next = await startServer(t, { serverId: 1, clock, identity: identityOf(1, 1) }, [[0, a.address]]);
     a.transport.setPeers(new Map([[1, [old.address, next.address]]]));
     await until(
       () => a.connections.length === 2 && establishedCount(old) === 2 && establishedCount(next) === 2,
@@ -218,7 +218,7 @@ test(
 test('two addresses of the same process settle on one connection', options, async (t) => {
   const clock = new ManualClock();
   const a = await startServer(t, { serverId: 0, clock });
-  const b = await startServer(t, { serverId: 1, clock }, [[0, [a.address]]]);
+  const b = await startServer(t, { serverId: 1, clock }, [[0, a.address]]);
   // A real lookup runs on another thread, and could finish at any time.
   const lookups = holdLookups(t);
   const advance = async (ms: number): Promise<void> => {

@@ -51,10 +51,10 @@ function send(chunkMs: number, isLost: (sent: number) => boolean = () => false) 
 }
 
 test('a snapshot completes over a link that takes seconds per chunk, with few retransmissions', () => {
-  for (const chunkMs of [100, 900, 1_500, 4_000]) {
+  for (const chunkMs of [100, 900, 1_500, 4_000, 10_000]) {
     const { end, sent } = send(chunkMs);
     assert.equal(end, null, `${chunkMs} ms`);
-    assert.ok(sent < 1.5 * CHUNKS, `${sent} chunks of ${chunkMs} ms`);
+    assert.ok(sent < 1.2 * CHUNKS, `${sent} chunks of ${chunkMs} ms`);
   }
 });
 

@@ -10,6 +10,8 @@ const WINDOW_CHUNKS = 4;
 const RESEND_AFTER_MS = 1_000;
 const GIVE_UP_AFTER_MS = 30_000;
 
+const doubled = (ms: number): number => Math.min(Math.max(RESEND_AFTER_MS, 2 * ms), GIVE_UP_AFTER_MS / 2);
+
 export interface SnapshotSenderOptions {
   readonly to: MemberId;
   readonly transfer: number;
@@ -35,7 +37,11 @@ export class SnapshotSender {
   #exhausted = false;
   /** When the last acknowledgement arrived. */
   #heardMs: number;
+  /** When a new chunk was last acknowledged. */
+  #advancedMs: number;
   #sentMs: number;
+  /** The whole window is repeated only once after progress. More could fill a slow link for minutes. */
+  #resendChunks = 1;
   #resendAfterMs = RESEND_AFTER_MS;
   #ended = false;
   #sentBytes = 0;
@@ -43,6 +49,7 @@ export class SnapshotSender {
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
     this.#heardMs = options.nowMs;
+    this.#advancedMs = options.nowMs;
     this.#sentMs = options.nowMs;
     this.#fill();
   }
@@ -64,12 +71,14 @@ export class SnapshotSender {
   onAck(ack: SnapshotAck, nowMs: number): void {
     if (ack.transfer !== this.#options.transfer || this.#ended) return;
     if (ack.failed) return this.stop('the follower aborted the snapshot');
-    // Adapt the timeout: a slow link takes seconds per chunk, and retransmissions would only delay the
-    // following chunks.
-    const silentMs = nowMs - this.#heardMs;
-    this.#resendAfterMs = Math.min(Math.max(RESEND_AFTER_MS, 2 * silentMs), GIVE_UP_AFTER_MS / 2);
     this.#heardMs = nowMs;
     this.#sentMs = nowMs;
+    if (ack.next <= (this.#unacked[0]?.seq ?? 0)) return;
+    // Adapt the timeout: a slow link takes seconds per chunk, and retransmissions would only delay the
+    // following chunks.
+    this.#resendAfterMs = doubled(nowMs - this.#advancedMs);
+    this.#advancedMs = nowMs;
+    this.#resendChunks = WINDOW_CHUNKS;
     this.#unacked = this.#unacked.filter((chunk) => chunk.seq >= ack.next);
     this.#fill();
     if (this.#exhausted && this.#unacked.length === 0) this.stop(null);
@@ -80,10 +89,9 @@ export class SnapshotSender {
     if (nowMs - this.#heardMs > GIVE_UP_AFTER_MS) return this.stop('the follower is not responding');
     if (nowMs - this.#sentMs < this.#resendAfterMs) return;
     this.#sentMs = nowMs;
-    // Until the first acknowledgement, the speed of the link is unknown, and repeating the window could fill it for minutes.
-    const isStarting = this.#unacked[0]?.seq === 0;
-    if (isStarting) this.#resendAfterMs *= 2;
-    for (const chunk of isStarting ? this.#unacked.slice(0, 1) : this.#unacked) this.#options.send(chunk);
+    for (const chunk of this.#unacked.slice(0, this.#resendChunks)) this.#options.send(chunk);
+    this.#resendAfterMs = doubled(this.#resendAfterMs);
+    this.#resendChunks = 1;
   }
 
   stop(error: string | null): void {
