@@ -9,7 +9,16 @@ import {
 import { describeLag } from '../status/lag.ts';
 import { absenceOf, type ServerStatus } from '../status/status.ts';
 import { hasLostData, isRestoring } from './data.ts';
-import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
+import {
+  groupBy,
+  idsOf,
+  listed,
+  perCluster,
+  perServer,
+  secondsText,
+  type Facts,
+  type Rule,
+} from './facts.ts';
 import { hasExpiredCertificate } from './maintenance.ts';
 import { diskStep } from './progress.ts';
 
@@ -91,9 +100,27 @@ export const noLeader = perCluster((_, facts) => {
   };
 });
 
+/** The lag of a follower that still responds to its leader. A backlog that fills its link can keep others from reaching it. */
+function lagOfResponsive(server: number, { leader }: Facts): number | undefined {
+  if (leader?.connectedServers?.includes(server) !== true) return undefined;
+  return leader.health?.followers.find(({ id, condition }) => id === server && condition === 'lagging')
+    ?.lagMs;
+}
+
+const LAG_STEP =
+  'stop no other server until it has caught up; if the lag grows, check its disk, and the bandwidth and MTU of its network';
+
 export const serverDown: Rule = (facts) =>
   facts.servers.flatMap((row) => {
     if (row.up || row.refused || hasExpiredCertificate(row) || isOutsider(row.id, facts)) return [];
+    const lagMs = lagOfResponsive(row.id, facts);
+    if (lagMs !== undefined)
+      return {
+        severity: 'warning',
+        servers: [row.id],
+        summary: `${absenceOf('server', row)}; it still responds to the leader, and is ${secondsText(lagMs)} behind`,
+        nextStep: LAG_STEP,
+      };
     const evidence = evidenceOfRunning(row.id, facts);
     if (evidence !== null)
       return {
@@ -204,8 +231,7 @@ export const serverLagging = perServer((server, facts) => {
   return {
     severity: 'warning',
     summary: `is ${lag}`,
-    nextStep:
-      'stop no other server until it has caught up; if the lag grows, check its disk, and the bandwidth and MTU of its network',
+    nextStep: LAG_STEP,
   };
 });
 

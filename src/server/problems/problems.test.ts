@@ -180,6 +180,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'server-down': [
     [cluster('down', { connectedServers: [0] }, {}), /still follow it/],
+    [cluster({ ...seesFollower('lagging'), connectedServers: [1] }, 'silent', {}), /behind => .*bandwidth/],
     [
       cluster({ ...seesFollower('ok'), connectedServers: [1] }, 'silent', {}),
       /has heard from it .* => check the network/,
