@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { KvraftError } from '../../common/errors.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { readRecords } from './batch-format.ts';
@@ -17,11 +18,17 @@ import { Generation } from './generation.ts';
  */
 
 const HEADER_BYTES = 8;
+/**
+ * The bytes between two syncs: a minimum, and an amount per millisecond that the last sync took. The rate is below any disk's
+ * bandwidth, so only a high latency makes the steps larger.
+ */
+const STEP_BYTES_MIN = 128 * 1024;
+const STEP_BYTES_PER_MS = 4 * 1024;
 
 const pathOf = (directory: string): string => `${directory}/journal`;
 
 /**
- * Writes the journal, syncing after each chunk so that other writers do not wait long for the disk. It
+ * Writes the journal, syncing in steps so that other writers do not wait long for the disk. It
  * overwrites the previous journal, which must no longer be needed, because a new file costs more I/O. On
  * failure the file is removed, so that it does not hold the last free space.
  */
@@ -29,10 +36,14 @@ export function writeJournal(directory: string, chunks: readonly Uint8Array[]): 
   const file = fs.openSync(pathOf(directory), fs.constants.O_WRONLY | fs.constants.O_CREAT, PRIVATE_FILE);
   try {
     let at = 0;
+    let syncAt = STEP_BYTES_MIN;
     for (const chunk of chunks) {
       at = writeWhole(file, headerOf(chunk), at);
       at = writeWhole(file, chunk, at);
+      if (at < syncAt) continue;
+      const startMs = nodeClock.monotonicMs();
       fs.fdatasyncSync(file);
+      syncAt = at + Math.max(STEP_BYTES_MIN, STEP_BYTES_PER_MS * (nodeClock.monotonicMs() - startMs));
     }
     writeWhole(file, headerOf(NOTHING), at);
     fs.fsyncSync(file);

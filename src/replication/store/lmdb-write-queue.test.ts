@@ -7,6 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
+import { EnvWriter } from './env-writer.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
 import { openEnv } from './lmdb-env.ts';
 import { LmdbWriteQueue } from './lmdb-write-queue.ts';
@@ -15,10 +16,12 @@ import {
   at,
   checkpointAt,
   contents,
+  encoded,
   realClock,
   snapshotOf,
   stage,
 } from '#test/support/replication/store/store.js';
+import { encodePosition } from './position-record.ts';
 import type { VfsFiles } from './vfs-files.ts';
 
 async function until(condition: () => boolean): Promise<void> {
@@ -87,4 +90,19 @@ test('a checkpoint keeps its entries while it waits a long time for the state fi
   settle.mock.calls[0]?.arguments[0]?.(null);
   await checkpoint;
   assert.deepEqual(contents(store), [['ka', 'a']]);
+});
+
+test('a large checkpoint takes few syncs on a disk with a high latency', async (t) => {
+  const directory = fs.mkdtempSync(`${os.tmpdir()}/kvraft-slow-`);
+  const env = openEnv(directory, false);
+  const writer = new EnvWriter(directory, env);
+  t.after(() => writer.close().then(() => fs.rmSync(directory, { recursive: true })));
+  const calls = [t.mock.method(fs, 'fdatasyncSync').mock, t.mock.method(env, 'batch').mock];
+  const syncs = (): number => calls.reduce((sum, mock) => sum + mock.callCount(), 0);
+  t.mock.method(nodeClock, 'monotonicMs', () => 1_000 * syncs());
+  const chunks = Array.from({ length: 16 }, (_, chunk) =>
+    encoded(Array.from({ length: 1_000 }, (_, key) => [`k${chunk}-${key}`, Buffer.alloc(150)])),
+  );
+  await writer.write(chunks, encodePosition({ position: at(1), installedIndex: 0, hasJournal: false }));
+  assert.equal(syncs(), 4);
 });
