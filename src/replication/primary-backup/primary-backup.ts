@@ -61,7 +61,13 @@ export class PrimaryBackup extends CoreNode<ServerMessage> {
   }
 
   progress(): readonly FollowerProgress[] {
-    return this.#primacy === null ? [] : [...this.#server.others.values()];
+    if (this.#primacy === null) return [];
+    return Array.from(this.#server.peers, ({ member, state, matchIndex, isActive }) => ({
+      member,
+      state,
+      matchIndex,
+      recentActive: isActive,
+    }));
   }
 
   /** The contents of the next ping. The caller adds `leaving` and `answer`. */

@@ -89,7 +89,7 @@ export class Primacy {
     if (this.#ticks % config.heartbeatTicks !== 0) return;
     for (const peer of others.values()) {
       peer.beat();
-      peer.recentActive = peer.recentActive && this.#ticks % (config.heartbeatTicks * 16) !== 0;
+      if (this.#ticks % (config.heartbeatTicks * 8) === 0) peer.forgetContact();
     }
     this.#beat();
   }

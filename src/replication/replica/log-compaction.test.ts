@@ -16,6 +16,8 @@ function serverWith(change: {
   dirtyBytes?: number;
   replayMs?: number;
   wantedCut?: number;
+  isNearlyFull?: boolean;
+  refusal?: string;
   archived?: number;
   follower?: { matchIndex: number; recentActive: boolean };
   snapshot?: { index: number; bytes: number };
@@ -58,6 +60,8 @@ function serverWith(change: {
         indexBefore: (bytes: number) => node.lastIndex - bytes,
       },
     },
+    space: { refusal: change.refusal ?? '' },
+    isNearlyFull: () => change.isNearlyFull,
     snapshots: { sentTo: () => change.snapshot },
     machine: { replayMs: change.replayMs, archived: archived === undefined ? null : { index: archived } },
     prng: createPrng(1),
@@ -150,9 +154,12 @@ for (const [reader, allowed, change] of [
     );
   });
 
-  test(`a log that conserves disk space keeps half a segment for ${reader}`, () => {
-    assert.deepEqual(stepsOf({ ...change, last: 550, wantedCut: 520 }), [500]);
-    assert.deepEqual(stepsOf({ ...change, last: 551, wantedCut: 520 }), [520]);
+  test(`the less space a disk has, the less log it keeps for ${reader}`, () => {
+    const cutAt = (last: number, disk = {}) => stepsOf({ ...change, last, wantedCut: 520, ...disk })[0];
+    const isCatchingUp = allowed > 800;
+    assert.deepEqual([cutAt(550), cutAt(551)], [500, isCatchingUp ? 500 : 520]);
+    assert.deepEqual([cutAt(550, { isNearlyFull: true }), cutAt(551, { isNearlyFull: true })], [500, 520]);
+    assert.equal(cutAt(521, { refusal: 'ENOSPC' }), 520);
   });
 
   test(`damaged entries are compacted although ${reader} lacks them`, () => {

@@ -4,6 +4,7 @@ import type { StateMachine } from '../../common/state-machine.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
+import type { DiskSpace } from './disk-space.ts';
 import type { ReplicaOptions } from './options.ts';
 import type { SnapshotTraffic } from './snapshot-traffic.ts';
 
@@ -16,6 +17,8 @@ interface CompactionParts {
   readonly machine: Pick<StateMachine, 'replayMs' | 'archived'>;
   readonly wal: Wal;
   readonly snapshots: Pick<SnapshotTraffic, 'sentTo'>;
+  readonly space: Pick<DiskSpace, 'refusal'>;
+  readonly isNearlyFull: () => boolean;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
 }
@@ -94,8 +97,7 @@ export class LogCompaction {
       store.checkpoint();
     this.#compact(this.#damagedIndex);
     const { wantedCut } = wal;
-    // Half a segment takes no more space, because the log needs two segments anyway.
-    if (wantedCut !== null) this.#compact(Math.min(wantedCut, this.#neededAfter(wal.segmentBytes / 2)));
+    if (wantedCut !== null) this.#compact(Math.min(wantedCut, this.#neededAfter()));
     if (this.logBytes > this.#bytesMin) this.#limitSize();
   }
 
@@ -128,12 +130,13 @@ export class LogCompaction {
 
   /**
    * Returns the lowest index from which a follower or a continuous backup will continue, or Infinity. One that lags by more than
-   * its allowance, or by more than `lagBytesMax`, does not count.
+   * its allowance does not count.
    */
-  #neededAfter(lagBytesMax = Infinity): number {
+  #neededAfter(): number {
     const { node, wal, machine, snapshots, options } = this.#parts;
-    const within = (index: number, allowedBytes: number): number =>
-      index + 1 >= node.firstIndex && wal.entries.bytesAfter(index) <= Math.min(allowedBytes, lagBytesMax)
+    const within = (index: number, allowedBytes: number, isCatchingUp = false): number =>
+      index + 1 >= node.firstIndex &&
+      wal.entries.bytesAfter(index) <= Math.min(allowedBytes, this.#affordableBytes(isCatchingUp))
         ? index
         : Infinity;
     let lowest = within(machine.archived?.index ?? -1, options.logBytesMax);
@@ -144,9 +147,21 @@ export class LogCompaction {
         sent === undefined
           ? (recentActive ? 2 : 1) * options.logBytesMax
           : 3 * options.logBytesMax + KEPT_PER_SNAPSHOT_BYTE * sent.bytes;
-      lowest = Math.min(lowest, within(Math.max(matchIndex, sent?.index ?? 0), allowedBytes));
+      lowest = Math.min(
+        lowest,
+        within(Math.max(matchIndex, sent?.index ?? 0), allowedBytes, recentActive || sent !== undefined),
+      );
     }
     return lowest;
+  }
+
+  /** How much log the disk can keep for a reader. Only a follower that is catching up is worth space that is short. */
+  #affordableBytes(isCatchingUp: boolean): number {
+    const { wal, space, isNearlyFull } = this.#parts;
+    if (wal.wantedCut === null) return Infinity;
+    if (space.refusal !== '') return 0;
+    // Half a segment takes no more space, because the log needs two segments anyway.
+    return isCatchingUp && !isNearlyFull() ? Infinity : wal.segmentBytes / 2;
   }
 
   /** Compacts the log up to `index`, or starts the checkpoint that must come first. */

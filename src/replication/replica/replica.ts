@@ -172,7 +172,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#release = release;
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
-    this.#compaction = new LogCompaction({ ...parts, snapshots: this.#snapshots });
+    const isNearlyFull = (): boolean => this.diskSpace === 'nearly-full';
+    this.#compaction = new LogCompaction({ ...parts, snapshots: this.#snapshots, isNearlyFull });
     parts.storedLog.onDamage = (error, lastIndex) => {
       damage.report(error);
       this.#compaction.discardDamaged(lastIndex);
