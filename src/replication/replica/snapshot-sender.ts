@@ -9,6 +9,8 @@ import type { StoreSnapshot } from '../store/store.ts';
 const WINDOW_CHUNKS = 4;
 const RESEND_AFTER_MS = 1_000;
 const GIVE_UP_AFTER_MS = 30_000;
+/** The same for a follower that responds, but whose disk stores nothing. */
+const STALLED_MS_MAX = 180_000;
 
 const doubled = (ms: number): number => Math.min(Math.max(RESEND_AFTER_MS, 2 * ms), GIVE_UP_AFTER_MS / 2);
 
@@ -87,6 +89,7 @@ export class SnapshotSender {
   tick(nowMs: number): void {
     if (this.#ended) return;
     if (nowMs - this.#heardMs > GIVE_UP_AFTER_MS) return this.stop('the follower is not responding');
+    if (nowMs - this.#advancedMs > STALLED_MS_MAX) return this.stop("the follower's disk makes no progress");
     if (nowMs - this.#sentMs < this.#resendAfterMs) return;
     this.#sentMs = nowMs;
     for (const chunk of this.#unacked.slice(0, this.#resendChunks)) this.#options.send(chunk);

@@ -194,3 +194,9 @@ test('a follower answers a repeated chunk while its disk is still writing that c
   receiver.onChunk(1, leader.chunks[0]!);
   assert.deepEqual(acks, [{ next: 0, failed: false }]);
 });
+
+test('a transfer to a follower with a hung disk fails', () => {
+  const leader = new Leader();
+  leader.traffic.sendTo(FOLLOWER);
+  assert.deepEqual([leader.startsWithin(170_000, 'busy'), leader.startsWithin(20_000, 'busy')], [0, 1]);
+});
