@@ -138,3 +138,14 @@ test('a peer without the secret cannot mark a server as a clone', options, async
   await until(() => server.warnings.length > 0);
   assert.equal(server.identity().isClone, undefined);
 });
+
+test('a process at an address that it has only announced makes no other one a clone', options, async (t) => {
+  const { judge, startOne } = await setUp(t);
+  const silent = await listenRaw(t, () => undefined);
+  const copy = await startOne();
+  judge.transport.setPeers(new Map([[1, [silent.address, copy.address]]]));
+  await until(() => judge.transport.connected(1));
+  const original = await startOne();
+  await until(() => original.warnings.length > 0);
+  assert.deepEqual([original.connections, original.identity().isClone], [[], undefined]);
+});

@@ -26,6 +26,8 @@ export interface Claimant {
 export interface Incumbent extends Claimant {
   /** Calls back with true once the process has answered a new keepalive, or with false once the connection has closed. */
   readonly confirm: (done: (isAlive: boolean) => void) => void;
+  /** True unless it was reached at the member's main address. It may then be the copy, and the caller the original. */
+  readonly isElsewhere?: boolean;
 }
 
 export interface Rejection {
@@ -91,7 +93,7 @@ export class CloneCheck {
     rival.confirm((isAlive) => {
       if (!isAlive) return this.check(caller, done);
       const original = describeProcess(locationOf(rival));
-      if (rival.identity.incarnation === caller.identity.incarnation)
+      if (rival.identity.incarnation === caller.identity.incarnation && rival.isElsewhere !== true)
         reject({ kind: 'cloned', reason: `its data directory is a copy of that of ${original}` });
       else reject({ kind: 'refused', reason: `${original} is already running with the same id` });
     });

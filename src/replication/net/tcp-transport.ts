@@ -189,7 +189,10 @@ export class TcpTransport implements Transport {
 
   /** If a member is connected at several addresses, the first one counts, as it does for sending. */
   #incumbentOf(member: MemberId): Incumbent | null {
-    return this.#linksTo(serverOf(member)).find((links) => links.member === member)?.incumbent ?? null;
+    const all = this.#linksTo(serverOf(member));
+    const position = all.findIndex((links) => links.member === member);
+    const incumbent = all[position]?.incumbent ?? null;
+    return incumbent && { ...incumbent, isElsewhere: position > 0 };
   }
 
   #senderTo(to: MemberId, message: PeerMessage): FrameSender | null {
