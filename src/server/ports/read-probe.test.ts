@@ -31,6 +31,8 @@ test('on a slow disk, a check responds in time with the outcome of the last read
     return inTime;
   };
   assert.deepEqual([isReady(), isReady()], [false, true]);
+  clock.advance(60_000);
+  assert.deepEqual([isReady(), isReady()], [false, true], 'an old success does not count');
   readMs = Infinity;
   assert.deepEqual([isReady(), isReady()], [true, false]);
   readMs = 1;

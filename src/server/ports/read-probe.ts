@@ -5,6 +5,8 @@ import type { LeaderView } from '../service/kv-service.ts';
 
 /** The time in which a health check responds. Probes usually give up after one second. */
 export const PROBE_MS_MAX = 900;
+/** How long the outcome of a read stands in for later ones. It exceeds the usual intervals of probes. */
+const REMEMBERED_MS_MAX = 40_000;
 
 interface ProbeParts {
   readonly replicator: Pick<Replicator<unknown>, 'readBarrier'>;
@@ -18,7 +20,8 @@ interface ProbeParts {
  */
 export class ReadProbe {
   readonly #parts: ProbeParts;
-  #lastError: KvraftError | null = new KvraftError('TIMEOUT', 'no read has completed yet');
+  #lastError: KvraftError | null = null;
+  #lastMs = -Infinity;
 
   constructor(parts: ProbeParts) {
     this.#parts = parts;
@@ -31,11 +34,13 @@ export class ReadProbe {
     const report = (): void => {
       if (isReported) return;
       isReported = true;
-      done(this.#lastError);
+      const isRecent = clock.monotonicMs() - this.#lastMs <= REMEMBERED_MS_MAX;
+      done(isRecent ? this.#lastError : new KvraftError('TIMEOUT', 'no read has completed recently'));
     };
     const timer = allowanceMs > 0 ? clock.setTimer(PROBE_MS_MAX, report) : null;
     replicator.readBarrier(clock.monotonicMs() + PROBE_MS_MAX + allowanceMs, (outcome) => {
       this.#lastError = outcome.ok ? null : outcome.error;
+      this.#lastMs = clock.monotonicMs();
       timer?.cancel();
       report();
     });

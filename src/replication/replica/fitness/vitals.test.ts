@@ -66,3 +66,10 @@ test('timeouts allow for a slow disk, but not for a fast or a hung one', () => {
   );
   assert.deepEqual([allowanceMs(100, 0), allowanceMs(1, 15_000)], [0, 0]);
 });
+
+test('a single slow sync extends the timeouts of an idle server only for a while', () => {
+  const vitals = new Vitals({ clock: {}, wal: { lastSyncMs: 6_000, syncCount: 1 }, options }, () => 0);
+  assert.equal(vitals.allowanceMs, 60_000);
+  for (let nowMs = 0; nowMs < 35_000; nowMs += options.tickMs) vitals.tick(nowMs, 1);
+  assert.equal(vitals.allowanceMs, 0);
+});

@@ -12,6 +12,8 @@ const SLOW_SYNC_SHARE = 1 / 8;
 const LASTING_WINDOWS = 3;
 /** A disk is slow after this many slow syncs in a row, however rarely an idle server syncs. */
 const SLOW_SYNCS = 3;
+/** Fewer slow syncs than that extend timeouts only for this many windows. */
+const HICCUP_WINDOWS = 30;
 const THROTTLED_PERCENT = 50;
 /** An idle server sleeps through most of a pause, so it measures at every tick from this share on. */
 const SUSPECT_PERCENT = 15;
@@ -52,7 +54,8 @@ export class Vitals {
 
   /** The time to add to a timeout that is meant for fast disks. It is 0 for a hung disk, because waiting would not help. */
   get allowanceMs(): number {
-    const { syncMs } = this;
+    const isOver = this.#slow.syncs < SLOW_SYNCS && this.#slow.windows > HICCUP_WINDOWS;
+    const syncMs = isOver ? this.#diskStalledMs() : this.syncMs;
     return this.#isSlow(syncMs) && !this.isDiskHung ? Math.min(FAILOVER_SYNCS * syncMs, ALLOWANCE_MS_MAX) : 0;
   }
 
