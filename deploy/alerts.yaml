@@ -90,11 +90,14 @@ groups:
             space. Writes resume automatically.
 
       - alert: KvraftFollowerBehind
-        expr: kvraft_follower_lag_seconds{job="kvraft"} > 0 and kvraft_follower_unhealthy{job="kvraft"} == 1
+        # A leader before version 0.5.0 reports the lag only in entries.
+        expr: >-
+          (kvraft_follower_lag_seconds{job="kvraft"} > 0 and kvraft_follower_unhealthy{job="kvraft"} == 1)
+          or (kvraft_follower_lag_entries{job="kvraft"} > 10000 unless kvraft_follower_lag_seconds{job="kvraft"})
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Server {{ $labels.server }} is {{ $value }} seconds behind
+          summary: Server {{ $labels.server }} does not keep up with the leader
           description: >-
             Run `kvraft status` to see whether the server is running. If it is, compare its disk and network
             performance with the other servers. Do not restart another server until this one has caught up.
