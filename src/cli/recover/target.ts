@@ -115,7 +115,7 @@ function stoppedTarget(server: StoppedServer): Target {
 /** The addresses in the state, and in the log entries that follow it. */
 function addressesIn({ store, initial }: StoppedServer): KnownAddress[] {
   const logged = initial.entries.flatMap((entry) => {
-    const record = entry.index > initial.appliedIndex ? recordOf(entry) : null;
+    const record = recordOf(entry);
     return record?.record === 'servers' ? Object.entries(record.entries) : [];
   });
   return [...new AddressBook(store).entries, ...logged].flatMap(([id, entry]) =>

@@ -99,7 +99,11 @@ export function openDataDirectory<Machine extends StateMachine>(
   const { index, term, stampMs } = store.position;
   const storedLog = new StoredLog(wal, FailureLog.of(logger, clock));
   const initial = {
-    ...{ hardState, baseIndex: index, baseTerm: term, appliedIndex: index, appliedStampMs: stampMs },
+    hardState,
+    baseIndex: index,
+    baseTerm: term,
+    appliedIndex: index,
+    appliedStampMs: stampMs,
     entries: [...wal.entries.read(index + 1, lastIndex + 1)],
     stored: { storage: storedLog, baseIndex, baseTerm },
   };
