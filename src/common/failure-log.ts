@@ -56,7 +56,7 @@ const TASKS = {
   'audit-log': { ...LASTING, level: 'error' },
   'audit-close': INCIDENT,
   'log-output': { ...LASTING, level: 'debug' },
-  'client-thread': LASTING,
+  'client-thread': { ...LASTING, level: 'error' },
   'thread-exit': INCIDENT,
   'password-thread': { ...LASTING, level: 'error', quietMs: MINUTE_MS },
   'prefetch-thread': { ...REPEATING, quietMs: MINUTE_MS },
