@@ -46,7 +46,6 @@ export class EnvWriter {
   readonly #directory: string;
   readonly #env: Env;
   readonly #states: EnvStates;
-  #tree: EntryTree | null = null;
   /** True if the last write failed, which may have broken the environment permanently. */
   #suspect = false;
   /**
@@ -135,8 +134,7 @@ export class EnvWriter {
   #readLatest<T>(read: (tree: EntryTree) => T): T {
     this.#env.resetReadTxn();
     try {
-      this.#tree = this.#states.uncached(this.#tree);
-      return read(this.#tree);
+      return read(this.#states.current());
     } finally {
       // Reset the read transaction, or it would pin pages for as long as this thread is idle.
       this.#env.resetReadTxn();

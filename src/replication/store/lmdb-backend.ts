@@ -203,7 +203,7 @@ class LmdbBackend implements StoreBackend {
     fs.statSync(this.#dataFile);
     let tree: EntryTree | null = null;
     for (let from: StateKey | null = ''; from !== null && !this.#isClosed;) {
-      tree = this.#states.uncached(tree);
+      tree = this.#states.forPass(tree);
       const verified: VerifiedPages = verifyPages(tree, from, SCRUB_STEP_BYTES);
       from = verified.next;
       yield verified.bytes;
@@ -256,7 +256,7 @@ class LmdbBackend implements StoreBackend {
   /** The state may be newer than the last write reported to this thread, so this returns its position too. */
   #holdLatest(): PositionRecord & { readonly reader: EnvReader; readonly release: () => void } {
     try {
-      const tree = this.#states.uncached(null);
+      const tree = this.#states.forPass(null);
       const reader = this.#readerOf(() => tree);
       return { ...reader.positionRecord(this.#path), reader, release: this.#states.hold() };
     } catch (error) {

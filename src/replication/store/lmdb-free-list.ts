@@ -4,8 +4,8 @@
  * starts at the next item. All numbers are little-endian.
  */
 import type { Meta } from './lmdb-layout.ts';
-import { viewOf, type PageFile } from './lmdb-page-file.ts';
-import { Frame, readInt64, type Page } from './lmdb-page.ts';
+import type { PageFile } from './lmdb-page-file.ts';
+import { readInt64, viewOf, type Page } from './lmdb-page.ts';
 
 const ITEM_BYTES = 8;
 const META_PAGES = 2;
@@ -55,7 +55,8 @@ export class FreePages {
 
   *#leaves(meta: Meta, number: number, depth: number): Generator<Page, void> {
     if (depth === 0) return;
-    const page = this.#file.page(meta, number, depth === 1, meta.transaction, new Frame(meta.pageSize));
+    const page = this.#file.page(meta, number, depth === 1, meta.transaction);
+    if (!page.isWellFormed()) throw this.#file.damaged(number);
     if (page.isLeaf) return yield page;
     for (let index = 0; index < page.count; index++)
       yield* this.#leaves(meta, page.childNumber(index), depth - 1);

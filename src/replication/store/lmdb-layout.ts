@@ -1,4 +1,4 @@
-/** The layout of LMDB's data file, for code that reads it without mapping it. All numbers are little-endian. */
+/** The layout of LMDB's data file, for code that reads it without LMDB. All numbers are little-endian. */
 
 /**
  * The layout of a page (`MDB_page`). The header is followed by the offsets of the nodes (u16), and the nodes fill the

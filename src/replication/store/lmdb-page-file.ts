@@ -4,24 +4,46 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import { stateClosed } from './backend.ts';
 import { BRANCH_PAGE, BOOKKEEPING_FLAG, LEAF_PAGE, OVERFLOW_PAGE, PAGE } from './lmdb-layout.ts';
 import { INTEGER_KEYS, META, META_MAGIC, TREE_FLAGS, type Meta, type Tree } from './lmdb-layout.ts';
-import { Page, readInt64, type Frame, type Overflow } from './lmdb-page.ts';
+import { FileMap, WINDOW_BYTES } from './lmdb-map.ts';
+import { memoryOf, Page, readInt64, viewOf, type Memory, type Overflow } from './lmdb-page.ts';
 
-/**
- * Reads pages from LMDB's data file, and checks each one on its own. Reads throw `STORE_DAMAGED`, also for a bad sector,
- * where an access to LMDB's map would kill the process.
- */
+interface Descriptor {
+  readonly number: number;
+  isClosed: boolean;
+}
+
+/** Reads pages from LMDB's data file, and checks their headers. Reads throw `STORE_DAMAGED`, also for a bad sector. */
 export class PageFile {
   readonly path: string;
-  readonly #file: number;
-  #isClosed = false;
+  readonly #descriptor: Descriptor;
+  readonly #map: FileMap | null;
+  /** The size that the file had at some time. LMDB never truncates it. */
+  #knownBytes = 0;
 
-  constructor(path: string) {
+  static open(path: string): PageFile {
+    return new PageFile(path, { number: fs.openSync(path, 'r'), isClosed: false }, null);
+  }
+
+  private constructor(path: string, descriptor: Descriptor, map: FileMap | null) {
     this.path = path;
-    this.#file = fs.openSync(path, 'r');
+    this.#descriptor = descriptor;
+    this.#map = map;
+  }
+
+  /**
+   * Returns a faster reader of the same file, in which a bad sector kills the process. Closing either closes both, and the
+   * caller must keep the file's environment open until then.
+   */
+  mapped(): PageFile {
+    return new PageFile(this.path, this.#descriptor, FileMap.of(this.#descriptor.number));
+  }
+
+  get isClosed(): boolean {
+    return this.#descriptor.isClosed;
   }
 
   get bytes(): number {
-    return fs.fstatSync(this.#file).size;
+    return fs.fstatSync(this.#descriptor.number).size;
   }
 
   /** Reads the newer of the two meta pages. */
@@ -47,11 +69,15 @@ export class PageFile {
   }
 
   /** `transactionMax` is that of the parent, which LMDB rewrites whenever it writes a child. */
-  page(meta: Meta, number: number, isLeaf: boolean, transactionMax: number, frame: Frame): Page {
-    this.#readPages(meta, number, isLeaf ? LEAF_PAGE : BRANCH_PAGE, frame.bytes, frame.view);
-    const page = new Page(frame, isLeaf);
-    if (page.transaction < 0 || page.transaction > transactionMax || !page.isWellFormed())
-      throw this.damaged(number);
+  page(meta: Meta, number: number, isLeaf: boolean, transactionMax: number): Page {
+    const { pageSize } = meta;
+    const offset = this.#offsetOf(meta, number);
+    const window = this.#windowOf(offset, pageSize);
+    const memory = window ?? this.#copyOf(number, offset, pageSize);
+    const start = window === null ? 0 : offset % WINDOW_BYTES;
+    this.#checkHeader(memory.view, start, number, isLeaf ? LEAF_PAGE : BRANCH_PAGE);
+    const page = new Page(this, memory, start, pageSize, isLeaf);
+    if (page.transaction < 0 || page.transaction > transactionMax) throw this.damaged(number);
     return page;
   }
 
@@ -59,15 +85,15 @@ export class PageFile {
   overflow(meta: Meta, { firstPage, transaction, pages, bytes }: Overflow, length = bytes): Buffer {
     if (pages > meta.lastPage || PAGE.headerBytes + bytes > pages * meta.pageSize)
       throw this.damaged(firstPage);
-    const target = Buffer.allocUnsafe(PAGE.headerBytes + length);
-    const view = viewOf(target);
-    this.#readPages(meta, firstPage, OVERFLOW_PAGE, target, view);
+    const copy = this.#copyOf(firstPage, this.#offsetOf(meta, firstPage), PAGE.headerBytes + length);
+    const { view } = copy;
+    this.#checkHeader(view, 0, firstPage, OVERFLOW_PAGE);
     if (
       readInt64(view, PAGE.transaction) !== transaction ||
       view.getUint32(PAGE.overflowPages, true) !== pages
     )
       throw this.damaged(firstPage);
-    return target.subarray(PAGE.headerBytes);
+    return copy.bytes.subarray(PAGE.headerBytes);
   }
 
   damaged(number: number): KvraftError {
@@ -76,33 +102,43 @@ export class PageFile {
   }
 
   close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
-    fs.closeSync(this.#file);
+    if (this.isClosed) return;
+    this.#descriptor.isClosed = true;
+    fs.closeSync(this.#descriptor.number);
   }
 
-  #readPages(
-    { pageSize, lastPage }: Meta,
-    number: number,
-    type: number,
-    target: Buffer,
-    view: DataView,
-  ): void {
-    const isValid =
-      number > 0 &&
-      number <= lastPage &&
-      this.#read(target, number * pageSize) &&
-      readInt64(view, PAGE.number) === number &&
-      (view.getUint16(PAGE.flags, true) & ~BOOKKEEPING_FLAG) === type;
-    if (!isValid) throw this.damaged(number);
+  #offsetOf({ pageSize, lastPage }: Meta, number: number): number {
+    if (number <= 0 || number > lastPage) throw this.damaged(number);
+    return number * pageSize;
+  }
+
+  #checkHeader(view: DataView, start: number, number: number, type: number): void {
+    const flags = view.getUint16(start + PAGE.flags, true) & ~BOOKKEEPING_FLAG;
+    if (readInt64(view, start + PAGE.number) !== number || flags !== type) throw this.damaged(number);
+  }
+
+  #copyOf(number: number, offset: number, length: number): Memory {
+    const target = Buffer.allocUnsafe(length);
+    if (!this.#read(target, offset)) throw this.damaged(number);
+    return memoryOf(target);
+  }
+
+  /** Returns null if the range must be read from the file. */
+  #windowOf(offset: number, length: number): Memory | null {
+    // The map may be gone, and the descriptor may belong to another file by now.
+    if (this.isClosed) throw stateClosed();
+    if (this.#map === null) return null;
+    if (offset + length > this.#knownBytes) this.#knownBytes = this.bytes;
+    return offset + length > this.#knownBytes ? null : this.#map.windowOf(offset, length);
   }
 
   /** Returns false if the file ends too early. */
   #read(target: Buffer, offset: number): boolean {
-    // The descriptor may belong to another file by now.
-    if (this.#isClosed) throw stateClosed();
+    const window = this.#windowOf(offset, target.length);
+    const start = offset % WINDOW_BYTES;
+    if (window !== null) return window.bytes.copy(target, 0, start, start + target.length) === target.length;
     try {
-      return fs.readSync(this.#file, target, 0, target.length, offset) === target.length;
+      return fs.readSync(this.#descriptor.number, target, 0, target.length, offset) === target.length;
     } catch (error) {
       if (damageOfRead(error) === null) throw error;
       // With EIO as its cause, a checkpoint would take this error for a full disk.
@@ -158,11 +194,8 @@ export class PageFile {
   }
 }
 
-export const viewOf = (bytes: Uint8Array): DataView =>
-  new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-
 export function withPageFile<Result>(path: string, use: (file: PageFile) => Result): Result {
-  const file = new PageFile(path);
+  const file = PageFile.open(path);
   try {
     return use(file);
   } finally {

@@ -9,6 +9,11 @@ const LARGE_VALUE_BYTES = 64 * 1024;
 
 type Entries = Generator<[StateKey, Uint8Array], undefined>;
 
+interface Cursor {
+  readonly leaf: TreePage;
+  readonly index: number;
+}
+
 /** Reads the entries of an environment. Every value is a copy. Keys and bounds can have any length. */
 export class EnvReader {
   readonly #tree: () => EntryTree;
@@ -50,27 +55,23 @@ export class EnvReader {
     const direction = reverse ? -1 : 1;
     if (start >= end) return undefined;
     try {
-      // Each iteration scans one leaf, or stops early if other reads or a write have evicted it.
-      for (let from = reverse ? end : start; ;) {
-        const tree = this.#tree();
-        const first = firstEntry(tree, from, direction);
-        if (first === null) return undefined;
-        const { leaf } = first;
-        let { index } = first;
-        let key: StateKey;
-        do {
-          key = leaf.page.key(index);
-          if (key < start || key >= end) {
-            tree.verifyKey(leaf, index, key);
-            return undefined;
-          }
-          const isLeftOut = mayLeaveOut && leaf.page.valueBytes(index) >= LARGE_VALUE_BYTES;
-          if (isLeftOut) tree.verifyKey(leaf, index, key);
-          yield [key, isLeftOut ? UNREAD : tree.value(leaf, index, key)];
-          index += direction;
-        } while (index >= 0 && index < leaf.page.count && this.#tree().isCached(leaf));
-        from = reverse ? key : `${key}\0`;
+      let tree = this.#tree();
+      for (let at = firstEntry(tree, reverse ? end : start, direction); at !== null;) {
+        const { leaf, index } = at;
+        const key = leaf.page.key(index);
+        if (key < start || key >= end) {
+          tree.verifyKey(leaf, index, key);
+          break;
+        }
+        const isLeftOut = mayLeaveOut && leaf.page.valueBytes(index) >= LARGE_VALUE_BYTES;
+        if (isLeftOut) tree.verifyKey(leaf, index, key);
+        yield [key, isLeftOut ? UNREAD : tree.value(leaf, index, key)];
+        tree = this.#tree();
+        at = tree.isCurrent(leaf)
+          ? entryAt(tree, leaf, index + direction, direction)
+          : firstEntry(tree, reverse ? key : `${key}\0`, direction);
       }
+      return undefined;
     } catch (error) {
       return this.#fail(error);
     }
@@ -83,17 +84,18 @@ export class EnvReader {
 }
 
 /** Finds the first entry from a key on or, in reverse, the last one below it. Verifies the entry on the key's other side. */
-function firstEntry(
-  tree: EntryTree,
-  key: StateKey,
-  direction: Direction,
-): { leaf: TreePage; index: number } | null {
+function firstEntry(tree: EntryTree, key: StateKey, direction: Direction): Cursor | null {
   const leaf = tree.leafOf(key);
   if (leaf === null) return null;
   const found = leaf.page.search(key);
   const below = found >= 0 && leaf.page.compare(found, key) === 0 ? found - 1 : found;
   const index = direction > 0 ? below + 1 : below;
   tree.verifyKey(leaf, index - direction);
+  return entryAt(tree, leaf, index, direction);
+}
+
+/** An index just outside the leaf stands for the nearest entry of the adjacent leaf. */
+function entryAt(tree: EntryTree, leaf: TreePage, index: number, direction: Direction): Cursor | null {
   if (index >= 0 && index < leaf.page.count) return { leaf, index };
   const next = tree.sibling(leaf, direction);
   return next && { leaf: next, index: direction > 0 ? 0 : next.page.count - 1 };

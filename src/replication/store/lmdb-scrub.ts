@@ -1,10 +1,9 @@
 /** Verifies all pages and entries of LMDB's data file, in steps. */
 import { damageOfRead } from '../../common/damage.ts';
-import { LAST_KEY } from './keys.ts';
 import { LmdbDirectory } from './lmdb-directory.ts';
 import { DATA_FILE } from './lmdb-file.ts';
 import { withPageFile } from './lmdb-page-file.ts';
-import { endOf, EntryTree } from './lmdb-tree.ts';
+import { EntryTree } from './lmdb-tree.ts';
 import type { StateKey } from './store.ts';
 
 export interface VerifiedPages {
@@ -13,12 +12,12 @@ export interface VerifiedPages {
   readonly next: StateKey | null;
 }
 
-/** Verifies about `bytesMax` of a tree that has no cached pages, starting at a key. Throws `STORE_DAMAGED`. */
+/** Verifies about `bytesMax` of a tree, starting at a key. Throws `STORE_DAMAGED`. */
 export function verifyPages(tree: EntryTree, from: StateKey, bytesMax: number): VerifiedPages {
   const sorted = new Set<number>();
   let valueBytes = 0;
   const bytes = (): number => valueBytes + sorted.size * tree.meta.pageSize;
-  for (let leaf = tree.leafOf(from); leaf !== null; leaf = tree.leafOf(endOf(leaf))) {
+  for (let leaf = tree.leafOf(from); leaf !== null; leaf = tree.sibling(leaf, 1)) {
     const { page } = leaf;
     tree.verifyOrder(leaf, sorted);
     for (let index = Math.max(0, page.search(from)); index < page.count; index++) {
@@ -27,7 +26,6 @@ export function verifyPages(tree: EntryTree, from: StateKey, bytesMax: number): 
       tree.value(leaf, index, key);
       valueBytes += page.overflow(index)?.bytes ?? 0;
     }
-    if (endOf(leaf) === LAST_KEY) break;
   }
   return { bytes: bytes(), next: null };
 }

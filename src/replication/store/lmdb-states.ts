@@ -17,6 +17,7 @@ export class EnvStates {
   readonly env: RenewingEnv;
   /** Stays open, because a shrink puts another file at its path. */
   readonly #file: PageFile;
+  readonly #mapped: PageFile;
   #tree: EntryTree | null = null;
   /** Whether `#tree` has been brought up to date since the read transaction began. */
   #isProtected = false;
@@ -26,11 +27,12 @@ export class EnvStates {
   /** Takes over the environment, and closes it if this throws. */
   constructor(directory: string, env: Env) {
     try {
-      this.#file = new PageFile(`${directory}/${DATA_FILE}`);
+      this.#file = PageFile.open(`${directory}/${DATA_FILE}`);
     } catch (error) {
       void env.close();
       throw diskError(error, `cannot open the state in ${directory}`);
     }
+    this.#mapped = this.#file.mapped();
     this.env = env as RenewingEnv;
     // The library overrides `on` with a method that fails for this event.
     this.env.addListener('begin-transaction', () => (this.#isProtected = false));
@@ -41,22 +43,25 @@ export class EnvStates {
     this.env.ensureReadTxn();
     if (this.#isProtected && this.#tree !== null) return this.#tree;
     this.#beginTransaction();
-    if (this.#tree === null) this.#tree = new EntryTree(this.#file);
-    else if (!this.#file.isLatest(this.#tree.meta)) this.#tree.reload();
+    if (this.#tree === null) this.#tree = new EntryTree(this.#mapped);
+    else if (!this.#mapped.isLatest(this.#tree.meta)) this.#tree.reload();
     this.#verifyWrite(this.#tree);
     this.#isProtected = true;
     return this.#tree;
   };
 
-  /** Returns the latest state without cached pages, in `reused` if that is of this file. It is valid until the caller yields. */
-  uncached(reused: EntryTree | null): EntryTree {
+  /**
+   * Returns the latest state for a pass over all of it, in `reused` if that is of this file. It is valid until the caller
+   * yields. It does not use the map, so that the pass survives a bad sector and does not fill the process's memory.
+   */
+  forPass(reused: EntryTree | null): EntryTree {
     this.#beginTransaction();
     if (reused?.file !== this.#file) return new EntryTree(this.#file);
     reused.reload();
     return reused;
   }
 
-  /** Keeps the state that `uncached` has just returned valid, until the returned function is called. */
+  /** Keeps the state that `forPass` has just returned valid, until the returned function is called. */
   hold(): () => void {
     const transaction = this.env.useReadTransaction();
     return () => transaction.done();

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
+import { dirname } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { flipBit, offsetsOf } from '#test/support/damage.js';
@@ -9,10 +11,15 @@ import { startLocalWriter } from '#test/support/replication/store/local-writer.j
 import { at, realClock } from '#test/support/replication/store/store.js';
 import { createPrng } from '../../base/prng.ts';
 import { isDamage } from '../../common/damage.ts';
+import { stateClosed } from './backend.ts';
+import { LAST_KEY } from './keys.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
+import { openEnv } from './lmdb-env.ts';
 import { META, PAGE, type Meta } from './lmdb-layout.ts';
+import { FileMap, WINDOW_BYTES } from './lmdb-map.ts';
 import { withPageFile } from './lmdb-page-file.ts';
 import { EnvReader } from './lmdb-reader.ts';
+import { EnvStates } from './lmdb-states.ts';
 import { EntryTree } from './lmdb-tree.ts';
 import type { Store } from './store.ts';
 
@@ -52,6 +59,7 @@ async function filled(t: TestContext, keys = KEYS, value = VALUE): Promise<{ sto
   return { store, path: `${directory}/state-1/data.mdb` };
 }
 
+const openStates = (path: string): EnvStates => new EnvStates(dirname(path), openEnv(dirname(path), false));
 const metaOf = (path: string): Meta => withPageFile(path, (file) => file.meta());
 const offsetOf = (path: string, role: string, index = 0): number =>
   fieldsOf(path).get(role)?.[index]?.[0] ?? assert.fail(role);
@@ -152,11 +160,73 @@ test('a shrink does not copy a state without the entries that damage hides', asy
   await assert.rejects(promisify(store.shrink.bind(store))(), DAMAGED);
 });
 
-test('a scan continues after other reads have evicted its pages', async (t) => {
-  const keys = keysOf(3_000, '-'.repeat(1_800));
-  const { store } = await filled(t, keys, Buffer.from('v'));
+test('a scan continues after writes have reused its pages', async (t) => {
+  const keys = keysOf(100);
+  const { store, path } = await filled(t, keys);
+  const states = openStates(path);
   const scanned = [];
-  for (const [key] of store.range({ start: 'k', end: 'l' }))
-    if (scanned.push(key) === 1) assert.ok(keys.every((other) => store.get(other) !== undefined));
+  for (const [key] of new EnvReader(states.current).range({ start: 'k', end: 'l' })) {
+    if (scanned.push(key) > 3) continue;
+    states.env.resetReadTxn();
+    for (const length of [100, 200, 300]) await write(store, keys, Buffer.alloc(length));
+  }
+  await states.close();
   assert.deepEqual(scanned, keys);
+});
+
+test('a key that is damaged between two lookups does not become absent', async (t) => {
+  const { store, path } = await filled(t);
+  assert.equal(store.get('k10003'), undefined);
+  flipKey(path, 'k10002');
+  assert.throws(() => store.get('k10002'), DAMAGED);
+});
+
+test('the last key bounds a scan at every position in a word', async (t) => {
+  const prefixes = ['k', 'kk', 'kkk', 'kkkk'];
+  const keys = prefixes.flatMap((prefix) => [`${prefix}\0\0\0\0\0`, `${prefix}\xff\xff\xff\xff`]).sort();
+  const { store } = await filled(t, keys);
+  for (const prefix of prefixes) {
+    const end = prefix + LAST_KEY;
+    assert.deepEqual(
+      Array.from(store.range({ start: 'k', end, reverse: true }), ([key]) => key).reverse(),
+      keys.filter((key) => key < end),
+    );
+  }
+});
+
+const skip = process.platform !== 'linux' && 'only Linux shows where a file is mapped';
+
+test('lookups and the checks of a checkpoint take no system call for a page', { skip }, async (t) => {
+  const keys = keysOf(1_000);
+  const { store } = await filled(t, keys);
+  const reads = t.mock.method(fs, 'readSync');
+  for (const key of keys) assert.deepEqual([store.get(key), store.get(`${key}x`)], [VALUE, undefined]);
+  await write(store, keys, null);
+  assert.ok(reads.mock.callCount() < 10, `${reads.mock.callCount()} reads`);
+});
+
+test('a map has each part of a file that is larger than a window', { skip }, async (t) => {
+  const { path } = await filled(t);
+  const file = fs.openSync(path, 'r+');
+  t.after(() => fs.closeSync(file));
+  const map = FileMap.of(file) ?? assert.fail();
+  for (const offset of [2 ** 20, WINDOW_BYTES - 4, WINDOW_BYTES, 5 * WINDOW_BYTES + 8]) {
+    const bytes = randomBytes(4);
+    fs.writeSync(file, bytes, 0, 4, offset);
+    const start = offset % WINDOW_BYTES;
+    assert.deepEqual(map.windowOf(offset, 4)?.bytes.subarray(start, start + 4), bytes);
+  }
+  assert.equal(map.windowOf(WINDOW_BYTES - 4, 8), null);
+});
+
+test('a scan that outlasts its environment fails instead of reading the map', async (t) => {
+  const { path } = await filled(t);
+  const copy = `${dirname(path)}-copy/data.mdb`;
+  fs.cpSync(path, copy);
+  const states = openStates(copy);
+  const tree = states.current();
+  const scan = new EnvReader(() => tree).range({ start: 'k', end: 'l' });
+  scan.next();
+  await states.close();
+  assert.throws(() => scan.next(), stateClosed());
 });

@@ -9,22 +9,18 @@
  *                             are then outside the range that the branch gives them.
  *     a page number           the page must not be free, and its keys must be in that range.
  *
- * Results come from the copy of the page that was checked, so later damage to the file cannot change them.
+ * Each read checks only what its result depends on. An entry with a valid seal in a page that is in use proves a hit, however
+ * it was found. A miss depends on its leaf, and on the branches only if it is at the leaf's edge. No check is remembered from one
+ * lookup to the next, because a page can be damaged at any time.
  */
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { FreePages } from './lmdb-free-list.ts';
 import type { Meta } from './lmdb-layout.ts';
 import type { PageFile } from './lmdb-page-file.ts';
-import { Frame, type Overflow, type Page } from './lmdb-page.ts';
+import type { Overflow, Page } from './lmdb-page.ts';
 import { decodePosition } from './position-record.ts';
 import { openValue, SEAL_BYTES, verifySeal } from './sealed-value.ts';
 import type { StateKey } from './store.ts';
-
-/** The size of the cached leaves, and of the cached branches. */
-const LEAF_BYTES_MAX = 1024 * 1024;
-const BRANCH_BYTES_MAX = 4 * 1024 * 1024;
-/** A leaf that the tree returns stays readable while it reads this many others. */
-const SPARE_LEAVES = 4;
 
 /** The keys of values of this size are remembered once verified, so that misses next to them stay fast. */
 const REMEMBERED_VALUE_BYTES = 16 * 1024;
@@ -37,10 +33,10 @@ export interface TreePage {
   readonly indexInParent: number;
   /** 1 for a leaf. */
   readonly height: number;
-  /** The children that are cached. */
-  readonly children: (TreePage | undefined)[];
-  /** The number of leaves that were read before this page. */
-  readonly serial: number;
+  /** The state to which the page belongs. */
+  readonly meta: Meta;
+  /** Whether the page has been found to be well formed, and its keys in range. */
+  isVerified: boolean;
 }
 
 export type Direction = 1 | -1;
@@ -50,15 +46,6 @@ export class EntryTree {
   readonly file: PageFile;
   readonly #free: FreePages;
   #meta: Meta;
-  #root: TreePage | null = null;
-  /** A ring, in which a new leaf takes the frame of the oldest. */
-  readonly #leaves: TreePage[] = [];
-  readonly #leavesMax: number;
-  #leavesRead = 0;
-  /** Leaves with a lower serial number are no longer cached. */
-  #serialMin = 0;
-  readonly #branchFrames: Frame[] = [];
-  #branches = 0;
   readonly #rememberedKeys = new Set<string>();
 
   /** Opens the latest state of the file. */
@@ -66,43 +53,42 @@ export class EntryTree {
     this.file = file;
     this.#meta = file.meta();
     this.#free = new FreePages(file).load(this.#meta);
-    this.#leavesMax = LEAF_BYTES_MAX / this.#meta.pageSize;
   }
 
   get meta(): Meta {
     return this.#meta;
   }
 
-  /** Switches to the latest state, and discards the cached pages. */
+  /** Switches to the latest state. */
   reload(): void {
     const meta = this.file.meta();
     if (meta.transaction < this.#meta.transaction) throw this.file.damaged(this.#meta.transaction % 2);
     this.#free.load(meta);
     this.#meta = meta;
-    this.#discardPages();
   }
 
   /** Returns the leaf to which a key belongs, or null if the tree is empty. */
   leafOf(key: StateKey): TreePage | null {
     if (this.#meta.entries.depth === 0) return null;
-    if (this.#hasTooManyBranches()) this.#discardPages();
-    let at = (this.#root ??= this.#readRoot());
-    while (at.height > 1) at = this.#child(at, at.page.search(key));
+    let at = this.#read(null, 0);
+    // Every transaction rewrites the root.
+    if (at.page.transaction !== this.#meta.transaction) throw this.file.damaged(at.page.number);
+    while (at.height > 1) at = this.#read(at, at.page.search(key));
     return at;
   }
 
-  /** Whether a leaf can still be used. Otherwise the caller must search for it again. */
-  isCached({ serial }: TreePage): boolean {
-    return serial >= this.#serialMin && !this.#hasTooManyBranches();
+  /** Whether a leaf can still be read. Otherwise the caller must search for it again. */
+  isCurrent({ meta }: TreePage): boolean {
+    return meta === this.#meta && !this.file.isClosed;
   }
 
-  /** Returns the adjacent page of the same height, or null at the end of the tree. */
+  /** Returns the adjacent page of the same height, or null at the end of the tree. Verifies the pages that connect them. */
   sibling({ parent, indexInParent }: TreePage, direction: Direction): TreePage | null {
     if (parent === null) return null;
     const index = indexInParent + direction;
-    if (index >= 0 && index < parent.page.count) return this.#child(parent, index);
-    const other = this.sibling(parent, direction);
-    return other && this.#child(other, direction > 0 ? 0 : other.page.count - 1);
+    if (index >= 0 && index < this.#verify(parent).page.count) return this.#verify(this.#read(parent, index));
+    const other = this.sibling(this.#verify(parent), direction);
+    return other && this.#verify(this.#read(other, direction > 0 ? 0 : other.page.count - 1));
   }
 
   /** Returns the index of a key in its leaf, whose entry the caller must verify, or -1 if the key is certainly absent. */
@@ -114,19 +100,21 @@ export class EntryTree {
     return -1;
   }
 
-  /** An index just outside the leaf stands for the nearest entry of the adjacent leaf. `knownKey` saves decoding the key. */
+  /**
+   * Verifies a key and its leaf. An index just outside the leaf stands for the nearest entry of the adjacent leaf. `knownKey`
+   * saves decoding the key.
+   */
   verifyKey(leaf: TreePage, index: number, knownKey?: StateKey): void {
-    const { page } = leaf;
+    const { page } = this.#verify(leaf);
     if (index < 0 || index >= page.count) {
       const other = this.sibling(leaf, index < 0 ? -1 : 1);
       if (other !== null) this.verifyKey(other, index < 0 ? other.page.count - 1 : 0);
-    } else if (page.frame.verified[index] === 0) {
+    } else {
       const overflow = page.overflow(index);
       const key = knownKey ?? page.key(index);
       if (overflow !== null && this.#rememberedKeys.has(idOf(overflow, key)))
         this.file.overflow(this.#meta, overflow, 0);
       else this.#open(page, index, key);
-      page.frame.verified[index] = 1;
     }
   }
 
@@ -140,10 +128,10 @@ export class EntryTree {
     return copy;
   }
 
-  /** Verifies the order of the keys in a page and its ancestors, except for those in `verified`, and adds them to it. */
+  /** Verifies a page and its ancestors, with the order of their keys, except for those in `verified`, and adds them to it. */
   verifyOrder(start: TreePage, verified: Set<number>): void {
     for (let at: TreePage | null = start; at !== null && !verified.has(at.page.number); at = at.parent) {
-      if (!at.page.isSorted()) throw this.file.damaged(at.page.number);
+      if (!this.#verify(at).page.isSorted()) throw this.file.damaged(at.page.number);
       verified.add(at.page.number);
     }
   }
@@ -173,51 +161,19 @@ export class EntryTree {
     return value;
   }
 
-  #hasTooManyBranches(): boolean {
-    return this.#branches * this.#meta.pageSize > BRANCH_BYTES_MAX;
-  }
-
-  #discardPages(): void {
-    this.#root = null;
-    this.#branches = 0;
-    this.#serialMin = this.#leavesRead;
-  }
-
-  #readRoot(): TreePage {
-    const root = this.#read(null, 0);
-    // Every transaction rewrites the root.
-    if (root.page.transaction !== this.#meta.transaction) throw this.file.damaged(root.page.number);
-    return root;
-  }
-
-  #child(parent: TreePage, index: number): TreePage {
-    return (parent.children[index] ??= this.#read(parent, index));
+  #verify(at: TreePage): TreePage {
+    at.isVerified ||= at.page.isWellFormed() && isInRange(at);
+    if (!at.isVerified) throw this.file.damaged(at.page.number);
+    return at;
   }
 
   #read(parent: TreePage | null, indexInParent: number): TreePage {
     const meta = this.#meta;
     const number = parent === null ? meta.entries.root : parent.page.childNumber(indexInParent);
     const height = parent === null ? meta.entries.depth : parent.height - 1;
-    const isLeaf = height === 1;
-    const frame = isLeaf
-      ? this.#leafFrame()
-      : (this.#branchFrames[this.#branches++] ??= new Frame(meta.pageSize));
-    const page = this.file.page(meta, number, isLeaf, (parent?.page ?? meta).transaction, frame);
-    frame.verified.fill(0, 0, page.count);
-    const children = isLeaf ? [] : Array<undefined>(page.count);
-    const read = { page, parent, indexInParent, height, children, serial: this.#leavesRead };
-    if (this.#free.has(number) || !isInRange(read)) throw this.file.damaged(number);
-    if (isLeaf) this.#leaves[this.#leavesRead++ % this.#leavesMax] = read;
-    return read;
-  }
-
-  /** Returns the frame for the next leaf, and evicts the leaves whose frames will follow. */
-  #leafFrame(): Frame {
-    while (this.#serialMin <= this.#leavesRead - this.#leavesMax + SPARE_LEAVES) {
-      const { parent, indexInParent } = this.#leaves[this.#serialMin++ % this.#leavesMax] as TreePage;
-      if (parent !== null) parent.children[indexInParent] = undefined;
-    }
-    return this.#leaves[this.#leavesRead % this.#leavesMax]?.page.frame ?? new Frame(this.#meta.pageSize);
+    const page = this.file.page(meta, number, height === 1, (parent?.page ?? meta).transaction);
+    if (this.#free.has(number)) throw this.file.damaged(number);
+    return { page, parent, indexInParent, height, meta, isVerified: false };
   }
 }
 

@@ -1,5 +1,7 @@
 import type { StoredRecord } from './batch-format.ts';
+import type { Page } from './lmdb-page.ts';
 import { endOf, type Direction, type EntryTree, type TreePage } from './lmdb-tree.ts';
+import type { StateKey } from './store.ts';
 
 /** LMDB refills a leaf from its siblings when a deletion leaves it less than a quarter full. This adds a margin. */
 const FILL_MIN = 1 / 3;
@@ -14,12 +16,13 @@ export function verifyBeforeWrite(tree: EntryTree, records: readonly StoredRecor
   const sorted = new Set<number>();
   const changes = new Map<number, LeafChange>();
   let leaf: TreePage | null = null;
-  let [start, end] = ['', ''];
+  // The keys from `start` to `end` belong to the leaf, and those up to `absentUntil` are known to be absent.
+  let [start, absentUntil, end] = ['', '', ''];
   for (const { key, value } of records) {
-    if (leaf === null || !tree.isCached(leaf) || key < start || key >= end) {
+    if (leaf === null || key < start || key >= end) {
       leaf = tree.leafOf(key);
       if (leaf === null) return;
-      start = key;
+      absentUntil = key;
       end = endOf(leaf);
     }
     const { page } = leaf;
@@ -29,8 +32,13 @@ export function verifyBeforeWrite(tree: EntryTree, records: readonly StoredRecor
       change = { keptBytes: page.usedBytes, areSiblingsVerified: false };
       changes.set(page.number, change);
     }
-    const index = tree.find(leaf, key);
-    if (index >= 0) tree.verifyKey(leaf, index, key);
+    let index = -1;
+    if (key >= absentUntil) {
+      index = tree.find(leaf, key);
+      if (index >= 0) tree.verifyKey(leaf, index, key);
+      else absentUntil = keyAfter(page, key) ?? end;
+    }
+    start = key;
     // A put can split the leaf into parts of any size.
     if (value !== null) change.keptBytes = 0;
     else if (index >= 0) {
@@ -41,6 +49,11 @@ export function verifyBeforeWrite(tree: EntryTree, records: readonly StoredRecor
       verifySiblings(tree, leaf, 1, sorted);
     }
   }
+}
+
+function keyAfter(page: Page, key: StateKey): StateKey | null {
+  const index = page.search(key) + 1;
+  return index < page.count ? page.key(index) : null;
 }
 
 interface LeafChange {
