@@ -51,7 +51,8 @@ export function httpPages({
       onReadiness(error === null && reason === '');
       if (error !== null) {
         const { code, message } = error;
-        return exchange.fail(new KvraftError(code, status().waiting || message), 503);
+        const { waiting } = status();
+        return exchange.fail(new KvraftError(code, waiting === '' ? message : `waiting: ${waiting}`), 503);
       }
       if (reason === '') exchange.answerJson({ ready: true });
       else exchange.fail(new KvraftError('UNREACHABLE', reason), 503);

@@ -118,7 +118,7 @@ export const serverDown: Rule = (facts) =>
       return {
         severity: 'warning',
         servers: [row.id],
-        summary: `${absenceOf('server', row)}; it still responds to the leader, and is ${secondsText(lagMs)} behind`,
+        summary: `${absenceOf('server', row)}; the leader still hears from it, and it is ${secondsText(lagMs)} behind`,
         nextStep: LAG_STEP,
       };
     const evidence = evidenceOfRunning(row.id, facts);
@@ -235,15 +235,16 @@ export const serverLagging = perServer((server, facts) => {
   };
 });
 
-export const serverClosed = perServer(({ id, closed = '' }, { leader }) =>
-  closed === '' || leader === undefined
-    ? null
-    : {
-        severity: id === leader.id ? 'critical' : 'warning',
-        summary: `refuses all clients: ${closed}`,
-        nextStep: "the leader's log says why it cannot create the users: correct their file or secret",
-      },
-);
+export const serverClosed = perServer(({ id, closed = '', waiting, lastApplied }, { leader }) => {
+  if (closed === '' || leader === undefined) return null;
+  // A new or rebuilt server gets the users with the rest of the state.
+  if ((leader.closed ?? '') === '' && (waiting !== '' || lastApplied === 0)) return null;
+  return {
+    severity: id === leader.id ? 'critical' : 'warning',
+    summary: `refuses all clients: ${closed}`,
+    nextStep: "the leader's log says why it cannot create the users: correct their file or secret",
+  };
+});
 
 /** A voter that is missing from the configuration is no longer started, but still counts towards the quorum. */
 export const voterUnlisted: Rule = ({ engine, servers, newest, command }) => {

@@ -21,7 +21,7 @@ export const cloneRunning: Rule = (facts) => {
       severity: 'warning',
       servers: isServer ? [id] : [],
       summary: `the cluster refuses a clone of ${name}: ${processes}; the original is ${original}`,
-      nextStep: stepForClone(name),
+      nextStep: `${stepForClone(name)}; this message stays for five seconds`,
     };
   });
 };

@@ -112,10 +112,11 @@ export const statesDiffer = perServer(({ integrity }) => {
 export const dataRepaired = perServer(({ integrity }, { nowMs }) => {
   const repair = integrity?.lastRepair ?? null;
   if (repair === null || nowMs - repair.at >= REPAIR_SHOWN_MS) return null;
+  const wasStale = repair.damage.includes('is an older copy');
   return {
     severity: 'notice',
-    summary: `replaced its damaged data ${ageText(nowMs - repair.at)} ago`,
-    nextStep: 'check its disk and memory; repairs.json in its data directory describes the damage',
+    summary: `replaced its ${wasStale ? 'stale' : 'damaged'} data ${ageText(nowMs - repair.at)} ago`,
+    nextStep: `${wasStale ? 'unless it was restored from a copy, ' : ''}check its disk and memory; repairs.json in its data directory gives the cause, and you can delete the replaced-<n> directories there`,
   };
 });
 

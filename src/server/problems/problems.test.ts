@@ -365,6 +365,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'data-repaired': [
     [cluster(integrity({ lastRepair: { at: NOW - 3 * HOUR, damage: '' } })), /^notice \[0\] .* 3 hours ago/],
+    [cluster(integrity({ lastRepair: { at: NOW, damage: 'its directory is an older copy' } })), /stale data/],
   ],
   'import-active': [
     [cluster({ importedDatabases: [0, 2] }), /^notice \[\] .* keeps databases 0, 2 read-only/],
@@ -425,6 +426,15 @@ test('servers that are about to bootstrap a cluster have not lost their data', (
     'server-waiting',
     'server-waiting',
   ]);
+});
+
+test('a server that has yet to receive the users is not reported as closed', () => {
+  const rebuilding = { closed: 'no users', waiting: "for the leader to send it the cluster's state" };
+  assert.deepEqual(codesOf(cluster({}, {}, rebuilding)), ['server-waiting']);
+  assert.deepEqual(
+    codesOf(primaryBackup([{ voters: [0, 1] }, {}, { closed: 'no users', lastApplied: 0 }], {})),
+    [],
+  );
 });
 
 test('without a leader, the most up-to-date server speaks for the cluster', () => {

@@ -18,7 +18,7 @@ const REMEDIES = {
   keyBytesMax:
     'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',
   storageQuota: 'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set',
-  diskSpace: 'kvraft status shows the disks that lack space, or an etcd alarm, and what to do',
+  diskSpace: 'follow the advice for the disks or the etcd alarm in kvraft status',
   rateQuota: 'raise the quota with kvraft quota set <prefix> --requests <number>',
   watches: 'spread watches, subscriptions and blocked commands over more connections and servers',
   requestSize: 'send smaller requests; no setting raises this limit',
