@@ -13,7 +13,7 @@ import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { askDescription, type Described } from './ask-description.ts';
 import { findCredentials, tryLogin } from '../client/credentials.ts';
 import { findCluster, findConfig, tlsOf, type ServerOptions } from '../client/servers.ts';
-import { explainRefusal, refusalIn } from './refusals.ts';
+import { completesTls, explainRefusal, refusalIn } from './refusals.ts';
 import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 type MemberAddress = Address & { readonly id: number };
@@ -161,6 +161,8 @@ export async function reachPeerPorts(
   throw new KvraftError('UNREACHABLE', reasons === '' ? message : `${message} (${reasons})`);
 }
 
+const NOT_SERVING = 'it is running, but does not serve this client: it may be rebuilding, or be overloaded';
+
 /** The responses of the specified servers, and the means to query the others. */
 interface Asked {
   readonly first: Described;
@@ -183,15 +185,14 @@ async function askServer(
   const response = address && (await ask(address).catch((error: unknown) => messageOf(error)));
   if (typeof response === 'object' && response.status.id === server.id)
     return { ...response.status, up: true };
+  const notServing: StatusRow = { id: server.id, up: false, reason: NOT_SERVING };
+  const isUnexplained = address !== undefined && typeof response === 'string' && !namesTlsFault(response);
+  const tls = outgoingTls(keys.tls);
+  // The peer port would refuse a client without a certificate, and report that as a problem.
+  if (isUnexplained && tls?.expiresAtMs === null && (await completesTls(address))) return notServing;
   const [row = { id: server.id, up: false as const }] = await askStatus([server], keys);
-  if (row.up || row.reason === undefined || typeof response !== 'string' || namesTlsFault(response))
-    return row;
+  if (row.up || row.reason === undefined || !isUnexplained) return row;
   // A client needs no credentials for the peer port, so a refusal there shows only that the process runs.
-  const attempt = { addresses: [serverAddress(server, keys)], usesTls: outgoingTls(keys.tls) !== null };
-  return (await refusalIn(row.reason, attempt)) === null
-    ? row
-    : {
-        ...row,
-        reason: 'it is running, but does not serve this client: it may be rebuilding, or be overloaded',
-      };
+  const attempt = { addresses: [serverAddress(server, keys)], usesTls: tls !== null };
+  return (await refusalIn(row.reason, attempt)) === null ? row : notServing;
 }

@@ -43,8 +43,7 @@ export async function refusalIn(
   if (!CLOSED.test(failure)) return null;
   const diagnose = async (address: ServerAddress): Promise<string | null> => {
     const server = `the server at ${addressText(address)}`;
-    if (!usesTls)
-      return (await probeTls(address, false)) === 'secured' ? `${server} requires TLS: ${tlsAdvice}` : null;
+    if (!usesTls) return (await completesTls(address)) ? `${server} requires TLS: ${tlsAdvice}` : null;
     if (await speaksPlaintext(address))
       return `${server} does not use TLS: remove the TLS files from the options, the environment or the configuration`;
     return (await probeTls(address, true)) === 'needs-certificate'
@@ -61,6 +60,10 @@ export async function explainRefusal(error: unknown, attempt: Attempt): Promise<
   const refusal = await refusalIn(error.message, attempt);
   return refusal === null ? error : new KvraftError('INVALID_CONFIG', refusal, { cause: error });
 }
+
+/** Whether a running process is behind a TLS port. The kernel also accepts connections for one that is frozen. */
+export const completesTls = async (address: ServerAddress): Promise<boolean> =>
+  (await probeTls(address, false)) === 'secured';
 
 /**
  * Connects with TLS but without a certificate, and returns how far that gets. Nothing is sent, so the server's

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { encodeWelcome } from '#dist/api/rpc/rpc-handshake.js';
@@ -6,6 +7,7 @@ import { encodeReply } from '#dist/api/rpc/rpc-replies.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
+import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
 
 interface Shown {
   readonly servers: readonly { readonly id: number; readonly up: boolean; readonly clusterId?: string }[];
@@ -68,6 +70,24 @@ test('status does not blame the credentials of a client for a server that cannot
   occupant.close();
   assert.match(shown, /server 2 is not responding: it is running, but does not serve this client/);
   assert.doesNotMatch(shown, /secret/);
+});
+
+test('status without a certificate causes no TLS failure on a server that cannot serve it', async () => {
+  await using cluster = await SecureCluster.create();
+  await cluster.start();
+  const { servers } = cluster;
+  await servers.kill('SIGKILL', 2);
+  cluster.wipe('server-2');
+  servers.start(2);
+  await servers.up();
+  const { tls } = JSON.parse(readFileSync(servers.configFile, 'utf8')) as { tls: { ca: string } };
+  const options = ['--servers', `127.0.0.1:${servers.address(0).ClientPort}`, '--ca', tls.ca];
+  await until('status shows the server as running', async () => {
+    const { stdout } = await kvraftIn({ env: asAdmin }, 'status', ...options);
+    return stdout.includes('server 2 is not responding: it is running, but');
+  });
+  await servers.kill('SIGTERM', 2);
+  assert.doesNotMatch(servers.logs.get(2) ?? '', /refused a TLS connection/);
 });
 
 test('leader transfer and its released spelling both move the leadership', async () => {
