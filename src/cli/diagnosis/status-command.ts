@@ -1,7 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { Problem, Severity } from '../../api/http/problems.ts';
-import { KvraftError } from '../../common/errors.ts';
 import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
 import { unreachableLeader } from '../../server/problems/availability.ts';
 import type { Observation } from '../../server/problems/facts.ts';
@@ -23,6 +21,7 @@ import {
 } from '../admin/status-rows.ts';
 import { tableOf } from '../terminal/table.ts';
 import { programOf } from '../admin/upgrade-check.ts';
+import { waitUntilSettled } from './settled.ts';
 
 /** The indexes of the left-aligned text columns. All other columns are numeric. */
 const textColumns = new Set([1, 8, 9]);
@@ -47,9 +46,9 @@ export function registerStatus(program: Command): void {
       ).preset('1m'),
     )
     .action(async (options: ServerOptions & { readonly json?: true; readonly wait?: number }) => {
-      const observation = await (options.wait === undefined
-        ? observe(options)
-        : waitUntilSettled(options, options.wait));
+      const settled =
+        options.wait === undefined ? null : await waitUntilSettled(() => observe(options), options.wait);
+      const observation = settled ?? (await observe(options));
       const { servers: rows, monitors } = observation;
       const problems = findProblems(observation);
       if (options.json)
@@ -66,7 +65,9 @@ export function registerStatus(program: Command): void {
           ].join('\n'),
         );
       const exitCode = exitCodeFor(observation, problems);
-      const hasTimedOut = options.wait !== undefined && !isSettled(observation);
+      const hasTimedOut = options.wait !== undefined && settled === null;
+      if (hasTimedOut && !options.json)
+        console.log('\n--wait timed out before all members were up and in sync');
       process.exitCode = hasTimedOut && exitCode === exitCodes.done ? exitCodes.failed : exitCode;
     });
 }
@@ -80,43 +81,6 @@ async function observe(options: ServerOptions): Promise<Observation> {
     nowMs: Date.now(),
     optionsText: clusterOptionsText(options),
   };
-}
-
-const POLL_MS = 500;
-
-/** The warnings that `--wait` waits for, because it is not safe to stop a server while they last. */
-const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
-  'connection-refused',
-  'server-down',
-  'monitor-down',
-  'monitor-excluded',
-  'single-copy',
-  'server-closed',
-  'server-waiting',
-  'server-isolated',
-  'server-unheard',
-  'server-lagging',
-  'voter-unlisted',
-  'disk-stalled',
-  'disk-unwritable',
-]);
-
-const isSettled = (observation: Observation): boolean =>
-  findProblems(observation).every(({ code, severity }) => severity !== 'critical' && !UNSETTLED.has(code));
-
-/** Returns the first observation of a settled cluster, or one from after the timeout. */
-async function waitUntilSettled(options: ServerOptions, timeoutMs: number): Promise<Observation> {
-  const deadlineMs = performance.now() + timeoutMs;
-  while (performance.now() < deadlineMs) {
-    try {
-      const observation = await observe(options);
-      if (isSettled(observation)) return observation;
-    } catch (error) {
-      if (!(error instanceof KvraftError && error.retryable)) throw error;
-    }
-    await sleep(POLL_MS);
-  }
-  return observe(options);
 }
 
 const DATA_PROBLEMS: ReadonlySet<string> = new Set<ProblemCode>([

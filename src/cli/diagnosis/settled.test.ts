@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { KvraftError } from '../../common/errors.ts';
+import type { Observation } from '../../server/problems/facts.ts';
+import { waitUntilSettled } from './settled.ts';
+
+/** A cluster without problems, in which server 1 has applied the log up to `lastApplied`. */
+function observation(commitIndex: number, lastApplied: number): Observation {
+  const common = { up: true, term: 1, leaderId: 0, clusterId: 'c', waiting: '', refusal: '', commitIndex };
+  const servers = [commitIndex, lastApplied].map((applied, id) => ({
+    id,
+    lastApplied: applied,
+    voters: [0, 1],
+    learners: [],
+    ...common,
+  }));
+  return { engine: 'raft', servers, monitors: [], nowMs: 0, optionsText: '' } as unknown as Observation;
+}
+
+const inTurn =
+  (...results: (Observation | Error)[]) =>
+  (): Promise<Observation> => {
+    const result = results.shift() ?? assert.fail('the wait continues');
+    return result instanceof Error ? Promise.reject(result) : Promise.resolve(result);
+  };
+
+test('the wait ends once every member has applied what was committed, although writes continue', async () => {
+  const caughtUp = observation(900, 800);
+  assert.equal(await waitUntilSettled(inTurn(observation(800, 400), caughtUp), 60_000), caughtUp);
+  assert.equal(await waitUntilSettled(inTurn(observation(800, 400)), 0), null);
+});
+
+test('the wait outlasts a new cluster that has no users yet, but not wrong credentials', async () => {
+  const rejection = (message: string): Error => new KvraftError('UNAUTHENTICATED', message);
+  const early = rejection('invalid or expired token (waiting for the leader to create the initial users)');
+  assert.notEqual(await waitUntilSettled(inTurn(early, observation(1, 1)), 60_000), null);
+  await assert.rejects(waitUntilSettled(inTurn(rejection('invalid or expired token')), 60_000), /invalid/);
+});
