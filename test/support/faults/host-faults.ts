@@ -24,10 +24,11 @@ export const HOST_FAULTS: readonly Fault[] = [
     advice: /delete keys and run `kvraft compact/,
     exitCode: 1,
     async plant(cluster) {
-      cluster.disk(0).remount('size=256m');
       await cluster.start();
       const client = await cluster.connect(0);
       for (let key = 0; key < 60; key++) await client.put(`bulk/${key}`, randomBytes(MIB));
+      // The size is reduced afterwards, because a pending checkpoint would count twice and stop the writes early.
+      await checkpointed(cluster);
       cluster.disk(0).remount('size=208m');
       return {
         blamed: [],
