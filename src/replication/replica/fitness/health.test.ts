@@ -11,7 +11,7 @@ class Bench {
   readonly clock = { monotonicMs: () => this.nowMs };
   readonly wal = { lastSyncMs: 1 };
   readonly options = { electionTimeoutMs: 300, diskStallMsMax: 2_000 };
-  readonly vitals = { slowdown: null as string | null };
+  readonly vitals = { slowdown: null as string | null, pausedPercent: 0 };
   readonly commitWait = new CommitWait(this.node as never);
   readonly health = new Health(this as never, {
     vitals: this.vitals as never,
@@ -81,9 +81,28 @@ test('a handover is reported for an hour', () => {
 test('throttling is reported only if it lasts', () => {
   const bench = new Bench();
   bench.run(60_000);
-  bench.vitals.slowdown = 'throttled';
+  Object.assign(bench.vitals, { slowdown: 'throttled', pausedPercent: 80 });
   bench.run(10_000);
   assert.equal(bench.health.status().slowdown, null);
   bench.run(10_000);
   assert.equal(bench.health.status().slowdown, 'throttled');
+  Object.assign(bench.vitals, { slowdown: null, pausedPercent: 0 });
+  bench.run(3_000);
+  assert.equal(bench.health.status().slowdown, null);
+});
+
+test('short breaks do not hide throttling, and occasional pauses do not add up to it', () => {
+  for (const [pausedSeconds, expected] of [
+    [9, 'throttled'],
+    [5, null],
+  ] as const) {
+    const bench = new Bench();
+    const pause = (): number =>
+      (bench.vitals.pausedPercent = bench.nowMs % 10_000 < 1_000 * pausedSeconds ? 80 : 0);
+    bench.run(30_000, pause);
+    bench.run(600_000, () => {
+      assert.equal(bench.health.status().slowdown, expected);
+      pause();
+    });
+  }
 });

@@ -5,7 +5,7 @@ import type { Wal } from '../../wal/wal-types.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { Core } from '../replica-engine.ts';
 import type { Fitness, Impairment } from './fitness.ts';
-import type { Slowdown } from './vitals.ts';
+import { THROTTLED_PERCENT, type Slowdown } from './vitals.ts';
 
 export interface FollowerHealth {
   readonly id: number;
@@ -50,6 +50,10 @@ const SAMPLES_MAX = 256;
 const PATIENCE_FACTOR = 3;
 /** A busy machine pauses a process now and then, so throttling must last for this multiple of `diskStallMsMax`. */
 const THROTTLED_FACTOR = 8;
+/** A quota binds only while there is work, so a break does not restart that time. It takes off this multiple of its length. */
+const BREAK_WEIGHT = 2;
+/** The time accumulates up to this multiple of `diskStallMsMax`, so the report ends soon after the throttling. */
+const THROTTLED_FACTOR_MAX = 10;
 const HANDOVER_SHOWN_MS = 3_600_000;
 
 /** Ages are lower bounds: they are sampled, and start again with each leader. */
@@ -63,7 +67,7 @@ export class Health {
   /** When the log was first seen to reach each index, oldest first. */
   #growth: { readonly index: number; readonly atMs: number }[] = [];
   readonly #heardMs = new Map<MemberId, number>();
-  #unthrottledMs = 0;
+  #throttledMs = 0;
 
   constructor(parts: HealthParts, fitness: Pick<Fitness, 'vitals' | 'commitWait' | 'lastHandover'>) {
     this.#parts = parts;
@@ -72,9 +76,10 @@ export class Health {
 
   tick(nowMs: number): void {
     const { node, options } = this.#parts;
-    if (this.#fitness.vitals.slowdown !== 'throttled') this.#unthrottledMs = nowMs;
     if (nowMs - this.#sampledMs < SAMPLE_EVERY_MS) return;
-    this.#observedMs += Math.min(nowMs - this.#sampledMs, SAMPLE_EVERY_MS + options.electionTimeoutMs);
+    const elapsedMs = Math.min(nowMs - this.#sampledMs, SAMPLE_EVERY_MS + options.electionTimeoutMs);
+    this.#observedMs += elapsedMs;
+    this.#sampleThrottling(elapsedMs);
     this.#sampledMs = nowMs;
     const atMs = this.#observedMs;
     const { term, leaderId } = node;
@@ -112,10 +117,18 @@ export class Health {
   #slowdown(): HealthStatus['slowdown'] {
     const { slowdown, isDiskHung } = this.#fitness.vitals;
     if (isDiskHung) return 'disk-hung';
-    const throttledMs = this.#sampledMs - this.#unthrottledMs;
-    const isBrief =
-      slowdown === 'throttled' && throttledMs < THROTTLED_FACTOR * this.#parts.options.diskStallMsMax;
-    return isBrief ? null : slowdown;
+    if (slowdown === 'disk-stalled') return slowdown;
+    if (this.#throttledMs >= THROTTLED_FACTOR * this.#parts.options.diskStallMsMax) return 'throttled';
+    return slowdown === 'throttled' ? null : slowdown;
+  }
+
+  #sampleThrottling(elapsedMs: number): void {
+    const isPaused = this.#fitness.vitals.pausedPercent >= THROTTLED_PERCENT;
+    const totalMs = this.#throttledMs + (isPaused ? elapsedMs : -BREAK_WEIGHT * elapsedMs);
+    this.#throttledMs = Math.min(
+      Math.max(0, totalMs),
+      THROTTLED_FACTOR_MAX * this.#parts.options.diskStallMsMax,
+    );
   }
 
   #followers(): FollowerHealth[] {

@@ -14,7 +14,7 @@ const LASTING_WINDOWS = 3;
 const SLOW_SYNCS = 3;
 /** Fewer slow syncs than that extend timeouts only for this many windows. */
 const HICCUP_WINDOWS = 30;
-const THROTTLED_PERCENT = 50;
+export const THROTTLED_PERCENT = 50;
 /** An idle server sleeps through most of a pause, so it measures at every tick from this share on. */
 const SUSPECT_PERCENT = 15;
 /** A write counts as hung after this multiple of both `diskStallMsMax` and the previous sync. */
