@@ -30,12 +30,7 @@ export class EnvReader {
 
   get(key: StateKey): Uint8Array | undefined {
     try {
-      const stored = valueKeyOf(key);
-      const tree = this.#tree();
-      const leaf = tree.leafOf(stored);
-      if (leaf === null) return undefined;
-      const index = tree.find(leaf, stored);
-      return index < 0 ? undefined : tree.value(leaf, index, stored);
+      return this.#tree().get(valueKeyOf(key));
     } catch (error) {
       return this.#fail(error);
     }

@@ -181,6 +181,15 @@ test('a key that is damaged between two lookups does not become absent', async (
   assert.throws(() => store.get('k10002'), DAMAGED);
 });
 
+test('a miss is searched for once, until the state changes', async (t) => {
+  const { store } = await filled(t);
+  const searches = t.mock.method(EntryTree.prototype, 'find');
+  assert.deepEqual([store.get('k10003'), store.get('k10003')], [undefined, undefined]);
+  assert.equal(searches.mock.calls.filter(({ arguments: [, key] }) => key === 'k10003').length, 1);
+  await write(store, ['k10003'], VALUE);
+  assert.deepEqual(store.get('k10003'), VALUE);
+});
+
 test('the last key bounds a scan at every position in a word', async (t) => {
   const prefixes = ['k', 'kk', 'kkk', 'kkkk'];
   const keys = prefixes.flatMap((prefix) => [`${prefix}\0\0\0\0\0`, `${prefix}\xff\xff\xff\xff`]).sort();

@@ -10,7 +10,7 @@
  *     a page number           the page must not be free, and its keys must be in that range.
  *
  * Each read checks only what its result depends on. An entry with a valid seal in a page that is in use proves a hit, however
- * it was found. A miss depends on its leaf, and on the branches only if it is at the leaf's edge. No check is remembered from one
+ * it was found. A miss depends on its leaf, and on the branches only if it is at the leaf's edge. No page is trusted from one
  * lookup to the next, because a page can be damaged at any time.
  */
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
@@ -25,6 +25,8 @@ import type { StateKey } from './store.ts';
 /** The keys of values of this size are remembered once verified, so that misses next to them stay fast. */
 const REMEMBERED_VALUE_BYTES = 16 * 1024;
 const REMEMBERED_KEYS_MAX = 4_096;
+/** Polls and scripts ask for the same few absent keys again and again, and the read cache holds only keys that have existed. */
+const ABSENT_KEYS_MAX = 256;
 
 /** A page, and its position in the tree. */
 export interface TreePage {
@@ -47,6 +49,8 @@ export class EntryTree {
   readonly #free: FreePages;
   #meta: Meta;
   readonly #rememberedKeys = new Set<string>();
+  /** Keys that are proven to be absent from this state. Later damage cannot change that. */
+  readonly #absentKeys = new Set<StateKey>();
 
   /** Opens the latest state of the file. */
   constructor(file: PageFile) {
@@ -65,6 +69,18 @@ export class EntryTree {
     if (meta.transaction < this.#meta.transaction) throw this.file.damaged(this.#meta.transaction % 2);
     this.#free.load(meta);
     this.#meta = meta;
+    this.#absentKeys.clear();
+  }
+
+  /** Returns a copy of a key's value. */
+  get(key: StateKey): Uint8Array | undefined {
+    const leaf = this.#absentKeys.has(key) ? null : this.leafOf(key);
+    if (leaf === null) return undefined;
+    const index = this.find(leaf, key);
+    if (index >= 0) return this.value(leaf, index, key);
+    if (this.#absentKeys.size >= ABSENT_KEYS_MAX) this.#absentKeys.clear();
+    this.#absentKeys.add(key);
+    return undefined;
   }
 
   /** Returns the leaf to which a key belongs, or null if the tree is empty. */
