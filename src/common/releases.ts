@@ -136,7 +136,7 @@ const FEATURES = {
   fitnessReports: 5,
   /** The state records that the cluster's clock was set back, so that its correction does not count as downtime. */
   clockSetbacks: 5,
-  /** Peers name their processes in the handshake, which tells a clone from its original. */
+  /** Peers name their processes in the handshake, which distinguishes a clone from its original. */
   processIds: 5,
 } as const;
 

@@ -1,5 +1,5 @@
 /*
- * Tells a second process of a member from a restart. The process that counts is the one that this server reaches at the member's
+ * Distinguishes a second process of a member from a restart. The process that counts is the one that this server reaches at the member's
  * address. Any other caller waits until that process has answered a keepalive, or its connection has closed. The wait costs a
  * restarted server nothing, because messages for it would go into that connection anyway.
  */
