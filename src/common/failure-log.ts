@@ -57,6 +57,7 @@ const TASKS = {
   'audit-close': INCIDENT,
   'log-output': { ...LASTING, level: 'debug' },
   'client-thread': { ...LASTING, level: 'error' },
+  'thread-port': LASTING,
   'thread-exit': INCIDENT,
   'password-thread': { ...LASTING, level: 'error', quietMs: MINUTE_MS },
   'prefetch-thread': { ...REPEATING, quietMs: MINUTE_MS },

@@ -69,6 +69,7 @@ const ADVICE: Readonly<Record<Task, Advice>> = {
     'check the program that reads its standard error, or free space on the disk of its log',
   ],
   'client-thread': ['lacks a client thread', `${FIX_THREADS}, or lower clientThreads`],
+  'thread-port': ['serves a port without a client thread', `${FIX_THREADS}, or lower clientThreads`],
   'thread-exit': [
     'has lost a client thread',
     `check its memory limit, or report this bug with its log; ${STAYS}`,

@@ -149,9 +149,10 @@ export class ClientThreads {
       } catch (error) {
         if (this.#descriptorsOf(number) === undefined) throw error;
         if (this.#isStopping || !this.#threads.has(thread)) return;
-        this.#failed(
-          thread.number,
+        this.#failures.failed(
+          'thread-port',
           `port ${listen.port} is served without client thread ${thread.number}, which will retry in ${retryMs} ms: ${messageOf(error)}`,
+          { step: `thread ${thread.number}` },
         );
         thread.retry?.cancel();
         thread.retry = clock.setTimer(
@@ -162,7 +163,8 @@ export class ClientThreads {
     };
     await Promise.all(lacking.map(([number, { listen }]) => listenAt(number, listen)));
     if ([...this.#ports.keys()].every((number) => link.descriptorsOf(number) !== undefined))
-      this.#failures.succeeded('client-thread', { step: `thread ${thread.number}` });
+      for (const task of ['client-thread', 'thread-port'] as const)
+        this.#failures.succeeded(task, { step: `thread ${thread.number}` });
   }
 
   #failed(thread: number, message: string): void {
