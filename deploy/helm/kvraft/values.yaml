@@ -33,7 +33,7 @@ storage:
   # Prefer local SSDs. The default is the cluster's default storage class.
   className: ''
 
-# A server needs at least 512Mi of memory.
+# A server needs at least 256Mi of memory. The request is lowered to the limit if it exceeds it.
 resources:
   requests: { cpu: 500m, memory: 2Gi }
   limits: { memory: 2Gi }

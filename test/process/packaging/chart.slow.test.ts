@@ -125,9 +125,6 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       [{ commonLabels: { app: 'web' } }, /commonLabels cannot set the label app/],
       [{ fullnameOverride: 'db.prod' }, /the name db.prod must start with a letter/],
       [{ image: { digest: 'abc' } }, /image\/digest/],
-      [{ resources: { limits: { memory: '256Mi' } } }, /memory is 256Mi, but a server needs at least 512Mi/],
-      [{ resources: { limits: { memory: '0.5G' } } }, /needs at least 512Mi/],
-      [{ resources: { limits: { memory: '1Gi' } } }, /requests.memory \(2Gi\) must not exceed/],
       [{ config: { heartbeatIntervalMs: 200 } }, /\(500\) must be at least four times.*\(200\)/],
       [{ extraEnv: [{ name: 'KVRAFT_PATH', value: '/tmp' }] }, /extraEnv cannot set KVRAFT_PATH/],
       [{ extraVolumes: [{ name: 'data', emptyDir: {} }] }, /extraVolumes cannot have the name data/],
@@ -298,6 +295,17 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       [server.env.at(-1), server.volumeMounts.at(-1), spec.volumes.at(-1), other],
       [variable, mount, volume, sidecar],
     );
+  });
+
+  test('accepts any memory limit, and lowers the request to it', async () => {
+    for (const memory of ['128Mi', '384Mi', '0.5G']) {
+      const manifests = await manifestsOf({ resources: { limits: { memory } } });
+      const [server] = manifests.find(({ kind }) => kind === 'StatefulSet')!.spec.template.spec.containers;
+      assert.deepEqual(server, {
+        ...server,
+        resources: { limits: { memory }, requests: { cpu: '500m', memory } },
+      });
+    }
   });
 
   test('gives the volume template the type that the API server reports, so that Argo CD sees no difference', async () => {

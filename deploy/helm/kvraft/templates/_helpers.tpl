@@ -180,6 +180,17 @@ topologySpreadConstraints:
 {{- mulf (regexFind "[0-9.]+" .) (get $units (regexFind "[A-Za-z]+" .)) | int64 }}
 {{- end }}
 
+{{/* A server's resources. Kubernetes rejects a request above its limit, so a lower limit also lowers the default request. */}}
+{{- define "kvraft.resources" -}}
+{{- $resources := deepCopy . }}
+{{- $limit := (.limits).memory }}
+{{- $request := (.requests).memory }}
+{{- if and $limit $request (gt (include "kvraft.bytes" $request | int64) (include "kvraft.bytes" $limit | int64)) }}
+{{- $_ := set $resources.requests "memory" $limit }}
+{{- end }}
+{{- toYaml $resources }}
+{{- end }}
+
 {{/* The spec of a volume claim, given its storage values. */}}
 {{- define "kvraft.claim" -}}
 accessModes: [ReadWriteOnce]

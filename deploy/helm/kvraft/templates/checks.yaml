@@ -31,17 +31,6 @@
 {{- fail (printf "config.electionTimeoutMs (%d) must be at least four times config.heartbeatIntervalMs (%d)" $election $heartbeat) }}
 {{- end }}
 
-{{- with ((.Values.resources).limits).memory }}
-{{- $limit := include "kvraft.bytes" . | int64 }}
-{{- if lt $limit (include "kvraft.bytes" "512Mi" | int64) }}
-{{- fail (printf "resources.limits.memory is %s, but a server needs at least 512Mi" .) }}
-{{- end }}
-{{- $request := ($.Values.resources.requests).memory | default . }}
-{{- if gt (include "kvraft.bytes" $request | int64) $limit }}
-{{- fail (printf "resources.requests.memory (%s) must not exceed resources.limits.memory (%s)" $request .) }}
-{{- end }}
-{{- end }}
-
 {{- range .Values.extraEnv }}
 {{- if has .name (list "POD_NAME" "POD_NAMESPACE" "KVRAFT_PATH" "KVRAFT_CONFIG" "KVRAFT_LOG_LEVEL" "KVRAFT_HTTP_HOSTS") }}
 {{- fail (printf "extraEnv cannot set %s, which the chart sets" .name) }}

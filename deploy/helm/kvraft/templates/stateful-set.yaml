@@ -87,7 +87,7 @@ spec:
             terminationGracePeriodSeconds: 30
           {{- with .Values.resources }}
           resources:
-            {{- toYaml . | nindent 12 }}
+            {{- include "kvraft.resources" . | nindent 12 }}
           {{- end }}
           volumeMounts:
             - { name: config, mountPath: /etc/kvraft, readOnly: true }
