@@ -23,5 +23,32 @@ export const RAISE_OPEN_FILES =
 export const anonymousMemoryBytes = (): number =>
   1_024 * Number(/^RssAnon:\s+(\d+)/m.exec(textOf('/proc/self/status'))?.[1] ?? 0);
 
-/** The memory limit of this process's control group, which containers and systemd set, or else the machine's memory. */
-export const memoryLimitBytes = (): number => Math.min(process.constrainedMemory() || Infinity, totalmem());
+/** Where each version of control groups has its memory limits. The second field of a line in `/proc/self/cgroup` names the controllers. */
+const GROUP_FILES = [
+  { line: /^0::(.*)$/m, root: '/sys/fs/cgroup', names: ['memory.max', 'memory.high'] },
+  {
+    line: /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m,
+    root: '/sys/fs/cgroup/memory',
+    names: ['memory.limit_in_bytes'],
+  },
+];
+
+/**
+ * The lowest memory limit of this process's control group and of its ancestors, such as a systemd slice or an ECS task. Node.js reads
+ * only the group itself. Returns Infinity if there is none.
+ */
+export function groupLimitBytes(read = textOf): number {
+  const own = read('/proc/self/cgroup');
+  const found = GROUP_FILES.flatMap(({ line, root, names }) => {
+    const parts = line.exec(own)?.[1]?.split('/') ?? [];
+    const groups = parts.map((_, at) => root + parts.slice(0, at + 1).join('/'));
+    return groups.flatMap((group) => names.map((name) => Number(read(`${group}/${name}`)) || Infinity));
+  });
+  // In version 1, the kernel also reports the limit of ancestors that a container cannot see.
+  const inherited = /^hierarchical_memory_limit (\d+)/m.exec(read('/sys/fs/cgroup/memory/memory.stat'))?.[1];
+  return Math.min(...found, Number(inherited ?? Infinity));
+}
+
+/** The memory limit that a container or systemd has set for this process, or else the machine's memory. */
+export const memoryLimitBytes = (): number =>
+  Math.min(groupLimitBytes(), process.constrainedMemory() || Infinity, totalmem());

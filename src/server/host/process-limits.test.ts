@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { groupLimitBytes } from './process-limits.ts';
+
+const limitWith = (own: string, files: Record<string, string>): number =>
+  groupLimitBytes((path) =>
+    path === '/proc/self/cgroup' ? own : (files[path.replace('/sys/fs/cgroup', '')] ?? ''),
+  );
+
+test('the lowest memory limit on the path of a control group applies', () => {
+  const own = '0::/outer/inner\n';
+  assert.equal(limitWith(own, { '/outer/inner/memory.max': 'max\n' }), Infinity);
+  for (const group of ['', '/outer', '/outer/inner'])
+    for (const name of ['memory.max', 'memory.high']) {
+      const files = {
+        '/outer/memory.max': '900\n',
+        '/other/memory.max': '1\n',
+        [`${group}/${name}`]: '400\n',
+      };
+      assert.equal(limitWith(own, files), 400, `${group}/${name}`);
+    }
+  assert.equal(limitWith('0::/\n', { '/memory.max': '400\n' }), 400);
+  assert.equal(limitWith('', {}), Infinity);
+});
+
+test('version 1 of control groups also reports the limit of an ancestor outside the container', () => {
+  const own = '5:cpu:/other\n4:memory:/ecs/task/container\n0::/\n';
+  assert.equal(limitWith(own, { '/memory/ecs/task/memory.limit_in_bytes': '400\n' }), 400);
+  assert.equal(limitWith(own, { '/memory/memory.stat': 'rss 1\nhierarchical_memory_limit 300\n' }), 300);
+});
