@@ -3,6 +3,7 @@ import { assert } from '../../base/assert.ts';
 import type { Scrub } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
+import { limits } from '../../common/limits.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { FILES, nameOfChunk, type StateFile } from '../../common/state-files.ts';
 import {
@@ -44,6 +45,8 @@ const SHRINK_SHARE_MIN = 1 / 8;
 const AUTOMATIC_SHRINK_BYTES_MIN = 64 * MIB;
 /** The number of checkpoints between automatic attempts, after one has failed. */
 const SHRINK_RETRY_CHECKPOINTS = 100;
+/** As much can wait for the value files as a checkpoint writes, but at least this. */
+const WAITING_BYTES_MIN = 8 * MIB;
 const SCRUB_STEP_BYTES = 64 * 1024;
 /** An incoming snapshot waits for its files only after this many bytes, or a slow disk would take a sync for each chunk. */
 const UNSETTLED_BYTES_MAX = 8 * MIB;
@@ -57,7 +60,12 @@ export function openLmdbStore(
   startThread = startWriterThread,
   prefetcher = newPrefetcher(options),
 ): Store {
-  return new OverlayStore(new LmdbBackend(directory, startThread, prefetcher), options);
+  const backend = new LmdbBackend(directory, startThread, prefetcher);
+  backend.files.waitingBytesMax = Math.max(
+    options.checkpointBytes ?? limits.checkpointBytes,
+    WAITING_BYTES_MIN,
+  );
+  return new OverlayStore(backend, options);
 }
 
 const newPrefetcher = ({ clock, prefetchThreadsMax, logger }: StoreOptions): DiskPrefetcher =>
@@ -351,6 +359,7 @@ class LmdbBackend implements StoreBackend {
     this.files = files;
     files.prefetcher = this.prefetcher;
     files.reportDamage = old.files.reportDamage;
+    files.waitingBytesMax = old.files.waitingBytesMax;
     if (this.#writeId !== null) this.#writer.forget(this.#writeId);
     this.#writeId = null;
     this.#directory.switchPointer(name);

@@ -157,6 +157,26 @@ test('the cache never returns a stale value, whether a checkpoint succeeds or fa
   assert.equal(backend.get('k'), undefined);
 });
 
+test('the cache gives up its memory once the data has been deleted', () => {
+  const { backend, scheduler, store, finish } = makeStore(18_000_000);
+  const keys = Array.from({ length: 100 }, (_, number) => `k${number}`);
+  const checkpoint = (index: number): void => {
+    store.advance(at(index));
+    store.checkpoint();
+    scheduler.runFor(1_000);
+    finish();
+  };
+  store.setLogDurable(2);
+  for (const key of keys) store.put(key, new Uint8Array(100_000));
+  backend.entryBytesOnDisk = 10_000_000;
+  checkpoint(1);
+  assert(store.cachedBytes > 10_000_000);
+  for (const key of keys) store.delete(key);
+  backend.entryBytesOnDisk = 0;
+  checkpoint(2);
+  assert(store.cachedBytes < 5_000_000, `${store.cachedBytes} bytes`);
+});
+
 test('a value on disk is read from the backend only once', () => {
   const { backend, store, finish, fill } = makeStore();
   store.setLogDurable(100);

@@ -52,6 +52,9 @@ const SAVED_PER_WRITTEN = 2;
 const SCANNED_AT_ONCE_MAX = 10_000;
 /** Longer than a snapshot sender waits for an unresponsive follower. */
 const SNAPSHOT_IDLE_MS_MAX = 60_000;
+/** A read cache that is much larger than the stored entries holds mostly deleted ones. */
+const CACHED_PER_STORED = 4;
+const CACHED_BYTES_MIN = 4 * MIB;
 /** Checkpoint after this much idle time: it disturbs few requests and leaves little to replay. */
 const QUIET_MS = 1_000;
 
@@ -470,6 +473,7 @@ export class OverlayStore implements Store {
     this.#checkpoint = null;
     this.#checkpointError = null;
     this.#durable = this.#frozenPosition;
+    this.#cache.clearAbove(CACHED_PER_STORED * this.entryBytesOnDisk + CACHED_BYTES_MIN);
     this.#scanDelay.durable(this.#durable.index);
     this.#waiters.durable();
     this.onCheckpoint();

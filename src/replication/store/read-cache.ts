@@ -42,6 +42,13 @@ export class ReadCache {
     while (entries.usedBytes > this.#bytesMax && entries.retireOldest(false)) this.#generation = null;
   }
 
+  /** Drops everything if the cache is larger than this, as after the data that filled it has been deleted. */
+  clearAbove(bytes: number): void {
+    if (this.bytes <= bytes) return;
+    this.#entries = new ByteMap(new Slabs());
+    this.#generation = null;
+  }
+
   /**
    * True if a generation should be adopted whole: it would evict most of the cache anyway, and fits in twice the limit.
    */

@@ -3,6 +3,7 @@ import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import { damageOfRead, type Scrub } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import {
   FILES,
@@ -21,12 +22,6 @@ import type { RangeOptions, StateKey } from './store.ts';
 
 /** Sync after this many bytes. A larger sync would delay the log's syncs: 16 MiB takes 50 ms or more. */
 const SYNC_BYTES = 1024 * 1024;
-
-/**
- * While this much is waiting to be written, appends block. The queue only advances between turns of the event loop, and one log entry
- * can append gigabytes.
- */
-const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 const DIRECTORY = 'files';
 
@@ -100,6 +95,11 @@ export class VfsFiles implements StateFiles {
   readonly #operations = new InFlight();
   /** Bytes in memory that are waiting to be written. */
   waitingBytes = 0;
+  /**
+   * While this much is waiting to be written, appends block. The queue only advances between turns of the event loop, and one log entry
+   * can append gigabytes.
+   */
+  waitingBytesMax: number = limits.checkpointBytes;
   /** The size of the removed files whose blocks are being freed. */
   #freeingBytes = 0;
   reportDamage: (error: Error) => void = () => undefined;
@@ -320,7 +320,7 @@ interface Write {
 }
 
 class WrittenFile implements StateFile {
-  readonly #all: Pick<VfsFiles, 'waitingBytes' | 'prefetcher'>;
+  readonly #all: Pick<VfsFiles, 'waitingBytes' | 'waitingBytesMax' | 'prefetcher'>;
   readonly #operations: InFlight;
   readonly #path: string;
   /**
@@ -341,7 +341,7 @@ class WrittenFile implements StateFile {
   #settling: Done[] = [];
 
   constructor(
-    all: Pick<VfsFiles, 'waitingBytes' | 'prefetcher'>,
+    all: Pick<VfsFiles, 'waitingBytes' | 'waitingBytesMax' | 'prefetcher'>,
     operations: InFlight,
     path: string,
     file: VfsFile | (() => VfsFile),
@@ -362,7 +362,7 @@ class WrittenFile implements StateFile {
   append(bytes: Uint8Array, written = (): void => undefined): void {
     const offset = this.bytes;
     this.bytes += bytes.length;
-    if (this.#all.waitingBytes >= WAITING_BYTES_MAX && this.#writeNow(bytes, offset)) written();
+    if (this.#all.waitingBytes >= this.#all.waitingBytesMax && this.#writeNow(bytes, offset)) written();
     else {
       this.#writes.push({ bytes, offset, written });
       if (!this.#isClosed) this.#all.waitingBytes += bytes.length;
