@@ -12,12 +12,19 @@ const GROWTH = 1.25;
  * A slab that took longer to fill was too large. On a quiet cluster, its last allocation could otherwise pin
  * it for hours.
  */
-const FILLED_MS_MAX = 30_000;
+const FILLED_MS_MAX = 3_000;
 /**
  * Slabs do not shrink below this size, because the C library returns only large blocks to the operating
  * system and keeps the holes left by small ones.
  */
 const SLOW_BYTES_MAX = 512 * 1024;
+
+let slabBytesMax = SLAB_BYTES;
+
+/** Lowers the size of all slabs in this thread. One live allocation keeps its whole slab in memory. */
+export function limitSlabs(bytesMax: number): void {
+  slabBytesMax = Math.min(Math.max(bytesMax, 2 * SHARED_BYTES_MAX), SLAB_BYTES);
+}
 
 /**
  * An allocator for data that is freed in allocation order, such as log entries and state chunks. Consecutive
@@ -56,7 +63,7 @@ export class Slabs {
   #begin(length: number): void {
     const nowMs = this.#clock.monotonicMs();
     const paceMax = (this.#bytes * FILLED_MS_MAX) / (nowMs - this.#sinceMs);
-    this.#bytes = Math.min(GROWTH * this.#bytes, Math.max(SLOW_BYTES_MAX, paceMax), SLAB_BYTES);
+    this.#bytes = Math.min(GROWTH * this.#bytes, Math.max(SLOW_BYTES_MAX, paceMax), slabBytesMax);
     this.#slab = Buffer.allocUnsafeSlow(Math.max(length, Math.floor(this.#bytes)));
     this.#sinceMs = nowMs;
     this.#used = 0;

@@ -2,20 +2,47 @@
  * This directory has all settings of a server process for V8's heap and glibc's allocator (`allocator.ts`). They affect the whole
  * process, so an embedded server uses none of them. See docs/adr/0016-state-off-the-heap.md.
  */
-import { getHeapSpaceStatistics } from 'node:v8';
+import { setFlagsFromString } from 'node:v8';
 import { beginCollection } from '../../base/begin-collection.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import { raiseHeapLimits } from './heap-limits.ts';
+import { limitSlabs } from '../../base/slabs.ts';
+import { longWork } from '../../common/long-work.ts';
+import { anonymousMemoryBytes } from '../../server/host/process-limits.ts';
+import { raiseHeapLimits, youngGeneration } from './heap-limits.ts';
 import { collectWhenIdle } from './idle-collector.ts';
+import { collectUnderPressure } from './pressure-collector.ts';
 
-/** The size of the young generation, which V8 collects continuously. */
-const youngBytes = (): number =>
-  getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_used_size ?? 0;
+/** The heap size at which a server with little live data runs a full collection, as a share of its memory and at most. */
+const UNCOLLECTED_SHARE = 1 / 4;
+const UNCOLLECTED_BYTES_MAX = 256 * 1024 * 1024;
+const SLAB_SHARE = 1 / 128;
 
-/** Makes full collections rare under load, and runs them when idle. Call this once the server listens. */
-export function manageHeap(uncollectedBytesMax: number, heldBytes: () => number): void {
-  raiseHeapLimits(uncollectedBytesMax);
+let gc: (() => void) | undefined;
+
+/** Blocks for a full collection, and discards optimized code. */
+function collectNow(): void {
+  if (gc === undefined) {
+    setFlagsFromString('--expose-gc');
+    gc = process.getBuiltinModule('node:vm').runInNewContext('gc') as () => void;
+  }
+  gc();
+}
+
+/** Makes full collections rare under load, and runs them when idle or short of memory. `bytesMax` is the server's memory. Call this once it listens. */
+export function manageHeap(bytesMax: number, heldBytes: () => number): void {
+  limitSlabs(SLAB_SHARE * bytesMax);
+  const adjustLimits = raiseHeapLimits(Math.min(UNCOLLECTED_SHARE * bytesMax, UNCOLLECTED_BYTES_MAX));
+  const checkPressure = collectUnderPressure({
+    clock: nodeClock,
+    bytesMax,
+    usedBytes: anonymousMemoryBytes,
+    collect: collectNow,
+  });
+  longWork.onStep = () => {
+    adjustLimits();
+    checkPressure();
+  };
   let last = performance.eventLoopUtilization();
   collectWhenIdle({
     clock: nodeClock,
@@ -26,7 +53,8 @@ export function manageHeap(uncollectedBytesMax: number, heldBytes: () => number)
     },
     bytes: () => {
       const { heapUsed, arrayBuffers } = memoryUsage();
-      return heapUsed + arrayBuffers - youngBytes();
+      // V8 collects the young generation continuously.
+      return heapUsed + arrayBuffers - youngGeneration().space_used_size;
     },
     heldBytes,
     collect: beginCollection,

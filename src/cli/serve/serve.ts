@@ -20,5 +20,5 @@ export async function serve(
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });
   runs(server);
-  manageHeap(server.memory.uncollectedBytesMax, () => server.heldBytes);
+  manageHeap(server.memory.bytesMax, () => server.heldBytes);
 }

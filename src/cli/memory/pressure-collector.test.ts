@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ManualClock } from '#test/support/replication/net/transport.js';
+import { collectUnderPressure } from './pressure-collector.ts';
+
+const MIB = 2 ** 20;
+
+function server(liveMib: number) {
+  const clock = new ManualClock();
+  const state = { clock, garbageMib: 0, collections: 0, measurements: 0, peakMib: 0 };
+  collectUnderPressure({
+    clock,
+    bytesMax: 256 * MIB,
+    usedBytes() {
+      state.measurements++;
+      return (liveMib + state.garbageMib) * MIB;
+    },
+    collect() {
+      state.collections++;
+      state.garbageMib = 0;
+    },
+  });
+  const run = (ms: number, mibPerMs: number): void => {
+    for (let at = 0; at < ms; at++) {
+      state.garbageMib += mibPerMs;
+      state.peakMib = Math.max(state.peakMib, liveMib + state.garbageMib);
+      clock.advance(1);
+    }
+  };
+  return { state, run };
+}
+
+test('garbage is collected before it takes the memory, and not earlier', () => {
+  const { state, run } = server(100);
+  run(1_000, 0.05);
+  assert.equal(state.collections, 0);
+  run(10_000, 1);
+  assert(state.peakMib < 180, `${state.peakMib} MiB`);
+  assert(state.collections <= 10_000 / 60, `${state.collections} collections`);
+});
+
+test('live data above the threshold is not collected again and again', () => {
+  const { state, run } = server(200);
+  run(10_000, 0);
+  assert.equal(state.collections, 1);
+  assert(state.measurements < 120, `${state.measurements} measurements`);
+});
