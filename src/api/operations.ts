@@ -30,6 +30,7 @@ import {
 import type { Op } from './ops.ts';
 import { decodeRequest, encodeRequest } from './redis/request.ts';
 import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
+import { releaseOfChanges } from './settings.ts';
 
 export type OpName = Op['op'];
 
@@ -355,11 +356,11 @@ export function leavesNothing(op: Op): boolean {
   return fields.some(({ kind, name }) => kind === 'ttl' && values[name] === EXPIRED);
 }
 
-const newestRelease = Math.max(releaseOf('replicatedSettings'), ...table.map(({ release }) => release));
+const newestRelease = Math.max(releaseOf('requestMemory'), ...table.map(({ release }) => release));
 
 function needOf(op: Op): { readonly name: string; readonly release: number } {
   if (op.op === 'access' && op.change?.action === 'set-settings')
-    return { name: 'changing a replicated setting', release: releaseOf('replicatedSettings') };
+    return { name: 'changing this replicated setting', release: releaseOfChanges(op.change.settings) };
   if (op.op === 'access' && op.change?.action === 'set-alarm')
     return { name: 'changing an alarm', release: releaseOf('alarms') };
   if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.backup === true)

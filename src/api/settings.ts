@@ -3,6 +3,7 @@
  * To add one, add a row here and to the table in docs/configuration.md. Defaults and bounds are replicated behavior.
  */
 import { limits } from '../common/limits.ts';
+import { releaseOf, type Feature } from '../common/releases.ts';
 
 const MIB = 1024 * 1024;
 
@@ -14,7 +15,12 @@ export interface SettingDefinition {
   readonly description: string;
   /** False if no request is refused because of this setting. */
   readonly isLimit?: false;
+  /** Absent if the setting is as old as replicated settings. */
+  readonly feature?: Feature;
 }
+
+/** The default of a setting that the cluster derives by itself. Until it has done so, the setting limits nothing. */
+export const AUTOMATIC = Number.MAX_SAFE_INTEGER;
 
 export const SETTINGS = {
   redisWorkMsBase: {
@@ -30,6 +36,14 @@ export const SETTINGS = {
     min: 500,
     max: 3_600_000,
     description: 'the work of one Redis request, however much data it uses',
+  },
+  redisRequestMemoryBytesMax: {
+    unit: 'bytes',
+    default: AUTOMATIC,
+    min: 16 * MIB,
+    max: 262_144 * MIB,
+    description: 'all memory of one Redis request; by default, what the smallest member has for it',
+    feature: 'requestMemory',
   },
   redisScriptBytesMax: {
     unit: 'bytes',
@@ -49,7 +63,7 @@ export const SETTINGS = {
     unit: 'bytes',
     default: 96 * MIB,
     min: MIB,
-    // Unanswered requests share `limits.serverInFlightBytesMax`.
+    // Unanswered requests share a third of `limits.clientBytesMax`.
     max: 192 * MIB,
     description: 'a Redis command or MULTI block, counting 32 bytes more for each argument',
   },
@@ -132,6 +146,16 @@ export function settingFault(name: string, value: unknown): string | null {
   const isValid = value === null || (Number.isInteger(value) && Number(value) >= min && Number(value) <= max);
   return isValid ? null : `${name} must be an integer from ${min} to ${max}`;
 }
+
+/** The cluster version that these changes need. */
+export const releaseOfChanges = (changes: SettingChanges): number =>
+  Math.max(
+    releaseOf('replicatedSettings'),
+    ...Object.keys(changes).map((name) => {
+      const { feature = 'replicatedSettings' }: SettingDefinition = SETTINGS[name as SettingName];
+      return releaseOf(feature);
+    }),
+  );
 
 export const isSettingChanges = (value: unknown): value is SettingChanges =>
   typeof value === 'object' &&

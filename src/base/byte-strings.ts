@@ -29,6 +29,11 @@ export const textOfPart = (bytes: Uint8Array, start: number, end: number): strin
 
 export const bytesOf = (byteString: string): Buffer => Buffer.from(byteString, 'latin1');
 
+export const asText = (data: string | Uint8Array): string => (typeof data === 'string' ? data : textOf(data));
+
+export const asBytes = (data: string | Uint8Array): Uint8Array =>
+  typeof data === 'string' ? bytesOf(data) : data;
+
 /** Returns the byte string of a text's UTF-8 encoding. */
 export const encodeUtf8 = (text: string): string => textOf(Buffer.from(text));
 

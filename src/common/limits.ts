@@ -29,8 +29,8 @@ export const limits = {
   connectionInFlightBytesMax: 4 * MIB,
   /** The same for a client that sends a whole pipeline before it reads any reply. Beyond it, the connection is closed. */
   pipelineBytesMax: 64 * MIB,
-  /** The size of unanswered requests across all connections of a server. */
-  serverInFlightBytesMax: 256 * MIB,
+  /** A server's memory for connections, responses, watches and the caches of its clients (`memory-account.ts`). */
+  clientBytesMax: 768 * MIB,
   /** The size of a leader's uncommitted entries. Beyond it, proposals are rejected. */
   uncommittedBytesMax: 64 * MIB,
   /** The maximum data size of one log entry. */
@@ -56,8 +56,6 @@ export const limits = {
   checkpointBytes: 52 * MIB,
   /** The threads that read from the disk ahead of the serving thread. Each has one read in flight, and takes about 10 MiB. */
   prefetchThreadsMax: 4,
-  /** The heap size at which a server with little live data runs a full garbage collection. */
-  uncollectedBytesMax: 256 * MIB,
   /** Size of a segment file of the write-ahead log. */
   segmentBytes: 64 * MIB,
   /** Sessions per cluster, and the replies that each session may retain. */
@@ -66,8 +64,6 @@ export const limits = {
   sessionReplyBytesMax: 8 * MIB,
   /** Watches plus clients waiting for a lock or an election, per server across all protocols. */
   watchesMax: 32_768,
-  /** The changes that all watches of a server hold back until their transactions are complete. */
-  watchHeldBytesMax: 256 * MIB,
   /** Leases per cluster. They are held in memory. */
   leasesMax: 100_000,
   /** Users, roles, quotas and alarms. The state machine enforces these, so changing one needs a new release. */
@@ -105,8 +101,6 @@ export const limits = {
    */
   etcdRequestBytesMax: 1.5 * MIB,
   transactionOpsMax: 128,
-  /** The memory for the etcd responses that one server is collecting, and therefore the limit of each. */
-  etcdResponseBytesMax: 512 * MIB,
   /** The size of a Redis channel name, which can contain a key, and of a pattern. The state machine enforces these too. */
   redisChannelBytesMax: 9 * KIB,
   redisChannelBytesMaxOfRelease3: 1_024,
@@ -120,11 +114,8 @@ export const limits = {
   /** The distinct patterns that the clients of a server subscribe to, and the size of all distinct channel names and patterns. */
   redisPatternsMax: 1_024,
   redisTopicBytesMax: 4 * MIB,
-  /** A server's memory for the keys that its Redis clients may have cached, and the prefixes that one client can track. */
-  redisTrackedBytesMax: 128 * MIB,
+  /** The prefixes that one Redis client can track. */
   redisTrackedPrefixesMax: 1_024,
-  /** A server's memory for the positions of SCAN cursors. */
-  redisCursorBytesMax: 32 * MIB,
   /** The history from which watches can resume. A few large values may take several times this size. */
   changeLogBytesMax: 16 * MIB,
   /** The size and age of the retained key history. Older versions are compacted. */
@@ -173,10 +164,6 @@ assert(limits.entryBytesMax + 64 * KIB <= limits.segmentBytes, 'a segment holds 
 assert(
   limits.entryBytesMax + limits.appendBytesMax <= limits.frameBytesMax,
   'a frame holds the largest append',
-);
-assert(
-  limits.connectionInFlightBytesMax <= limits.serverInFlightBytesMax,
-  'one connection within the server',
 );
 assert(3 * (limits.transactionDepthMax + 1) < limits.jsonDepthMax, 'JSON holds the deepest transaction');
 assert(

@@ -138,6 +138,8 @@ const FEATURES = {
   clockSetbacks: 5,
   /** Peers name their processes in the handshake, which distinguishes a clone from its original. */
   processIds: 5,
+  /** The members record their memory in the state, and a Redis request is limited by that of the smallest. */
+  requestMemory: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -41,6 +41,14 @@ export interface SpaceUser {
   reclaim(): void;
 }
 
+/** The replicated record of the members' memory. Each method returns null if the record needs no change. */
+export interface MemoryRecord {
+  /** Returns the command that records the memory of this server, which has this id. */
+  reportCommand(server: number): Uint8Array | null;
+  /** Returns the command that removes a server other than these. */
+  removalCommand(servers: readonly number[]): Uint8Array | null;
+}
+
 /**
  * A state machine driven by the log. It must be deterministic, with no clock, randomness or I/O of its own.
  * All its state is in its storage, or is written there by `save`.
@@ -77,6 +85,7 @@ export interface StateMachine<Result = unknown> {
   /** The last entry that a continuous backup has stored. Later entries stay in the log for as long as they fit into its limit. */
   readonly archived?: { readonly index: number } | null;
   readonly space?: SpaceUser;
+  readonly memory?: MemoryRecord;
   /** Loads the in-memory state from the storage, after opening it and after installing a snapshot. */
   load(): void;
   /** Digest of the whole state, as 16 hexadecimal digits; equal on all replicas at the same index. */

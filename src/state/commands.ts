@@ -82,6 +82,8 @@ export type Command =
   | ({ readonly command: 'resume' } & Outage)
   /** Sets the cluster's wall clock. From release 4. */
   | ({ readonly command: 'clock' } & ClockReading)
+  /** Records the memory that a member has for one request, or removes the member if `bytes` is 0. From release 5. */
+  | { readonly command: 'note-memory'; readonly server: number; readonly bytes: number }
   /** Removes whatever has expired by the entry's timestamp. */
   | {
       readonly command: 'expire';
@@ -122,6 +124,7 @@ const CODE = {
   noteArchive: 22,
   /** Like `noteBackup`, with `everyMs`. */
   noteScheduledBackup: 23,
+  noteMemory: 30,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -162,6 +165,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return packer.pack([CODE.resume, command.lastStampMs, command.durationMs]);
     case 'clock':
       return packer.pack([CODE.clock, command.epochMsMin, command.epochMsMax, command.isAfterDowntime]);
+    case 'note-memory':
+      return packer.pack([CODE.noteMemory, command.server, command.bytes]);
     case 'restore-begin': {
       const { backup, attempt, version, logTimeMs, takenAtMs } = command;
       const fields = [idBytes(backup), attempt, version, logTimeMs];
@@ -254,6 +259,7 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
   )
     return null;
   if (command?.command === 'note-archive' && !supports(clusterRelease, 'continuousBackups')) return null;
+  if (command?.command === 'note-memory' && !supports(clusterRelease, 'requestMemory')) return null;
   const needsClock =
     command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
   if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
@@ -294,6 +300,8 @@ function parseCommand(fields: readonly unknown[]): Command | null {
       return parseResume(fields);
     case CODE.clock:
       return parseClock(fields);
+    case CODE.noteMemory:
+      return parseMemory(fields);
     case CODE.restoreBegin:
     case CODE.restoreBeginAt:
     case CODE.restoreBlock:
@@ -331,6 +339,9 @@ const parseResume = ([, lastStampMs, durationMs, ...more]: readonly unknown[]): 
   isUint(lastStampMs) && isUint(durationMs) && more.length === 0
     ? { command: 'resume', lastStampMs, durationMs }
     : null;
+
+const parseMemory = ([, server, bytes, ...more]: readonly unknown[]): Command | null =>
+  isUint(server) && isUint(bytes) && more.length === 0 ? { command: 'note-memory', server, bytes } : null;
 
 function parseClock([
   ,

@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import { supports, type Feature } from '../common/releases.ts';
 import type { AccessView } from './access/access.ts';
 import type { Alarms } from './alarms.ts';
-import type { ClockReading, Outage, StateMachine } from '../common/state-machine.ts';
+import type { ClockReading, MemoryRecord, Outage, StateMachine } from '../common/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
@@ -36,7 +36,7 @@ import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
 import type { OpResult, Reply } from '../api/replies.ts';
-import type { SettingValues } from '../api/settings.ts';
+import type { SettingName, SettingValues } from '../api/settings.ts';
 import { runBatch, type OperationGate, type OperationTimer } from './txn/batch.ts';
 import type { SessionVerdict } from './sessions/sessions.ts';
 import { type UsageQuery, UsageScan } from './usage/usage-scan.ts';
@@ -90,6 +90,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly revisions: Revisions;
   /** The disk space of the history and the value files. */
   readonly space: FileSpace;
+  readonly memory: MemoryRecord;
   /** Null if the storage never waits for a disk. */
   readonly prefetch: StatePrefetch | null;
 
@@ -108,6 +109,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.revisions = new Revisions(parts.past, this);
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
     this.space = parts.space;
+    this.memory = parts.settings.memberMemory;
     this.prefetch = storage.prefetcher === undefined ? null : new StatePrefetch(storage.prefetcher, parts);
     this.pubsub = parts.redis.pubsub;
   }
@@ -176,6 +178,10 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The replicated settings, as of the last applied entry. */
   get settings(): SettingValues {
     return this.#parts.settings.values;
+  }
+
+  isSet(setting: SettingName): boolean {
+    return this.#parts.settings.isSet(setting);
   }
 
   /** True while records from an earlier release are being migrated to the current format. */
@@ -558,6 +564,9 @@ export class KvStateMachine implements StateMachine<Reply> {
       case 'resume':
         this.#parts.leases.resume(command, stampMs);
         return { status: 'kept-alive' };
+      case 'note-memory':
+        this.#parts.settings.noteMemory(command.server, command.bytes);
+        return { status: 'noted' };
       case 'clock':
         return this.#setClock(command, stampMs);
       default:

@@ -10,6 +10,7 @@ const names = [
   'backupSchedule',
   'clock',
   'expiryMigration',
+  'memberMemory',
   'nearlyFull',
   'redisCompaction',
   'redisImport',

@@ -43,8 +43,10 @@ export interface KvOptions {
   /** The maximum number of records and bytes that one expire command examines when purging flushed or deleted records. */
   readonly purgedRecordsMax: number;
   readonly purgedBytesMax: number;
-  /** The memory that the changed pages of a Redis request take before they are spilled (`redis/working-set.ts`). From release 4. */
+  /** The memory that the changed pages of a Redis request take before they are spilled (`redis/working-set.ts`), unless its memory limit is low. From release 4. */
   readonly workingSetBytes: number;
+  /** The memory that this server reports for one request, or 0 to report none. This may differ between servers. */
+  readonly requestMemoryBytes: number;
   /** The memory that committed pages of collections can take before they are stored (`pages/page-cache.ts`). This may differ between servers. */
   readonly unwrittenPageBytesMax: number;
   /** Stored values of at least this size go to value files, which grow to at least this size. Both may differ between servers. */
@@ -74,6 +76,7 @@ export const defaultKvOptions: KvOptions = {
   purgedRecordsMax: 1_000,
   purgedBytesMax: 4 * 1024 * 1024,
   workingSetBytes: 96 * 1024 * 1024,
+  requestMemoryBytes: 0,
   unwrittenPageBytesMax: 16 * 1024 * 1024,
   separatedBytesMin: 1024,
   valueFileBytesMin: 8 * 1024 * 1024,

@@ -20,6 +20,7 @@ import { Quotas } from './keys/quotas.ts';
 import { BatchCache } from './redis/batch-cache.ts';
 import { RedisExecutor } from './redis/executor.ts';
 import { LiveImport } from './redis/live-import.ts';
+import { WORKING_SET_SHARE } from './redis/request-memory.ts';
 import { RedisState } from './redis/state.ts';
 import { Removal } from './keys/removal.ts';
 import { Restore } from './backup/restore.ts';
@@ -49,12 +50,13 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const access = new Access(storage, hash);
   const sessions = new Sessions(storage, hash, options);
   const migration = new Migration(storage, hash);
+  const settings = new Settings(storage, hash, host.release, options.requestMemoryBytes);
   const redis = new RedisState(storage, hash, {
     release: host.release,
-    workingSetBytes: options.workingSetBytes,
+    workingSetBytes: () =>
+      Math.min(options.workingSetBytes, WORKING_SET_SHARE * settings.values.redisRequestMemoryBytesMax),
     unwrittenPageBytesMax: options.unwrittenPageBytesMax,
   });
-  const settings = new Settings(storage, hash, host.release);
   const records = new PagedValues(storage, history);
   redis.pages.history = {
     keep: (key) => history.append('page', key, storage.lazyGet(key)),

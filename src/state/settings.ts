@@ -1,24 +1,29 @@
 /** The replicated settings (`api/settings.ts`) in the replicated state. Only those that an administrator has set are stored, as JSON. */
 import { supports } from '../common/releases.ts';
 import {
+  AUTOMATIC,
   DEFAULT_SETTINGS,
   isSettingChanges,
   type SettingChanges,
+  type SettingName,
   type SettingValues,
 } from '../api/settings.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
 import { RELEASE_3_LIMITS } from './legacy/redis-work.ts';
+import { MemberMemory } from './member-memory.ts';
 import { MetadataEntry, metadataKey } from './metadata.ts';
 import type { StateHash } from './state-hash.ts';
 
 export const REPLICATED_SETTINGS_KEY: StateKey = metadataKey('settings');
 
 export class Settings {
+  readonly memberMemory: MemberMemory;
   readonly #stored: MetadataEntry<Partial<SettingValues>>;
   readonly #release: () => number;
   #values = DEFAULT_SETTINGS;
 
-  constructor(storage: StateStorage, hash: StateHash, release: () => number) {
+  constructor(storage: StateStorage, hash: StateHash, release: () => number, ownMemoryBytes: number) {
+    this.memberMemory = new MemberMemory(storage, hash, release, ownMemoryBytes);
     this.#stored = new MetadataEntry(storage, hash, 'settings');
     this.#release = release;
   }
@@ -30,7 +35,19 @@ export class Settings {
 
   load(): void {
     this.#stored.load();
-    this.#values = { ...DEFAULT_SETTINGS, ...this.#stored.value };
+    this.memberMemory.load();
+    this.#derive();
+  }
+
+  /** Whether an administrator has set this setting. */
+  isSet(name: SettingName): boolean {
+    return this.#stored.value?.[name] !== undefined;
+  }
+
+  /** See `MemberMemory.set`. */
+  noteMemory(server: number, bytes: number): void {
+    this.memberMemory.set(server, bytes);
+    this.#derive();
   }
 
   change(changes: SettingChanges): void {
@@ -38,12 +55,17 @@ export class Settings {
       ([, value]) => value !== null,
     );
     this.#stored.value = Object.fromEntries(entries.toSorted(([a], [b]) => (a < b ? -1 : 1)));
-    this.#values = { ...DEFAULT_SETTINGS, ...this.#stored.value };
+    this.#derive();
   }
 
   /** Takes the settings of a backup, except those that have been set in this cluster. */
   restore(saved: SettingChanges): void {
     this.change({ ...saved, ...this.#stored.value });
+  }
+
+  #derive(): void {
+    const redisRequestMemoryBytesMax = Math.min(this.memberMemory.smallestBytes, AUTOMATIC);
+    this.#values = { ...DEFAULT_SETTINGS, redisRequestMemoryBytesMax, ...this.#stored.value };
   }
 }
 

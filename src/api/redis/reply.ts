@@ -102,11 +102,18 @@ function encodeItems(
 
 /** Above this size, memory matters more than the time for a second pass. */
 const ENCODED_AS_TEXT_BYTES_MAX = 4 * 2 ** 20;
+const CONCATENATED_BYTES_MAX = 1_024;
 
-/** Returns the bytes of `encodeReply`. Converting its text would hold two more copies of a large reply on the heap. */
+/** Returns the bytes of `encodeReply`. */
 export function encodeReplyBytes(reply: Reply, resp: RespVersion, onProgress: () => void): Buffer {
+  const encoded = encodeAnySize(reply, resp, onProgress);
+  return typeof encoded === 'string' ? bytesOf(encoded) : encoded;
+}
+
+/** Like `encodeReply`, but returns a large reply as bytes. Converting its text would hold two more copies of it on the heap. */
+export function encodeAnySize(reply: Reply, resp: RespVersion, onProgress: () => void): string | Buffer {
   if (replyBytes(reply, ENCODED_AS_TEXT_BYTES_MAX) <= ENCODED_AS_TEXT_BYTES_MAX)
-    return bytesOf(encodeReply(reply, resp, onProgress));
+    return encodeReply(reply, resp, onProgress);
   let length = 0;
   forEachPart(reply, resp, onProgress, (part) => (length += part.length));
   const bytes = Buffer.allocUnsafeSlow(length);
@@ -125,6 +132,9 @@ function forEachPart(
   let visited = 0;
   const visit = (reply: Reply): void => {
     if (++visited % JOINED_ITEMS === 0) onProgress();
+    // Writing a concatenation would first copy the string.
+    if (typeof reply === 'string' && reply.length > CONCATENATED_BYTES_MAX)
+      return [`$${reply.length}\r\n`, reply, '\r\n'].forEach((part) => onPart(part));
     if (reply === null || typeof reply !== 'object' || !(isList(reply) || 'items' in reply))
       return onPart(encodeReply(reply, resp));
     onPart(isList(reply) ? listHead(reply) : headOf(reply, resp));

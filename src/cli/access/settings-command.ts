@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { SETTINGS, settingNamed } from '../../api/settings.ts';
+import { AUTOMATIC, SETTINGS, settingNamed } from '../../api/settings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import type { SettingInfo } from '../../client/index.ts';
@@ -61,6 +61,12 @@ function parseValue(name: string, text: string): number {
 
 function rowOf({ name, value, default: byDefault, unit, description }: SettingInfo): string[] {
   const text = (amount: number): string =>
-    unit === 'bytes' ? bytesText(amount) : unit === 'count' ? `${amount}` : `${amount} ${unit}`;
+    amount === AUTOMATIC
+      ? 'automatic'
+      : unit === 'bytes'
+        ? bytesText(amount)
+        : unit === 'count'
+          ? `${amount}`
+          : `${amount} ${unit}`;
   return [name, text(value), text(byDefault), description];
 }

@@ -19,6 +19,7 @@ import { exportLog, type EntryId, type LogPage } from './log-export.ts';
 import { LogTime, TimeBroadcaster } from './log-time.ts';
 import { LogWriter } from './log-writer.ts';
 import { LongWork } from './long-work.ts';
+import { MemoryReports } from './memory-reports.ts';
 import { isAcknowledgement, PeerHandler } from './peer-handler.ts';
 import { formerClusterIds } from './recovery/former-clusters.ts';
 import type { Core, CoreMessage, EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
@@ -75,6 +76,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #unapplied: Unapplied;
   readonly #longWork: LongWork;
   readonly #reserve: SpaceReserve;
+  readonly #memoryReports: MemoryReports;
   readonly #holds: StateHolds;
   readonly #writer: LogWriter;
   readonly #compaction: LogCompaction;
@@ -195,6 +197,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       onEnd: () => this.#requests.reportStall(),
     });
     this.#reserve = new SpaceReserve(parts, { engine: this.engine, release: releaseNow });
+    this.#memoryReports = new MemoryReports(parts, this);
     this.peers = this.#createPeerHandler();
     const { heartbeats } = this.#longWork;
     store.onAccess = () => heartbeats.step();
@@ -543,7 +546,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.engine.poll?.(nowMs);
     this.#holds.tick(this.stalls.timeoutClockMs(nowMs));
     this.#snapshots.tick(nowMs);
-    this.#release.tick(this.engine.members, this.isLeader);
+    const { members } = this.engine;
+    this.#release.tick(members, this.isLeader);
+    this.#memoryReports.tick(nowMs, members);
     this.#traces.tick(nowMs);
     const restTicks = Math.min(this.#node.restTicks, Math.floor(this.#requests.idleMs / options.tickMs));
     if (restTicks > 1) return restTicks;

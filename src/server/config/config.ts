@@ -23,7 +23,7 @@ import {
   type SecretConfig,
   type AuditConfig,
 } from './security.ts';
-import { memoryBudget, type MemoryBudget } from '../host/memory-budget.ts';
+import { memoryBudget, scaled, type MemoryBudget } from '../host/memory-budget.ts';
 import { memoryLimitBytes } from '../host/process-limits.ts';
 
 /** One server of the cluster. */
@@ -166,7 +166,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     keyBytesMax: top.integer('keyBytesMax', 1, limits.keyBytesConfigurableMax, limits.keyBytesMax),
     valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
     redisValueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesCeiling),
-    connectionsMax: top.integer('connectionsMax', 1, 1_000_000, limits.connectionsMax),
+    connectionsMax: top.integer('connectionsMax', 1, 1_000_000, memory.connectionsMax),
     clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, 0),
     httpHosts: top.words('httpHosts', HTTP_HOSTS_MAX),
     publicMetrics: top.flag('publicMetrics', false),
@@ -257,9 +257,19 @@ function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptio
     heartbeatIntervalMs,
     electionTimeoutMs,
     diskStallMsMax: top.milliseconds('diskStallMsMax', 100, 600_000, defaults.diskStallMsMax),
-    logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, memory.logBytesMax),
-    dirtyBytesMax: top.integer('unflushedBytesMax', MIB, 1_024 * MIB, memory.unflushedBytesMax),
-    uncommittedBytesMax: top.integer('uncommittedBytesMax', MIB, 16_384 * MIB, memory.uncommittedBytesMax),
+    logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, scaled(memory, limits.logBytesMax)),
+    dirtyBytesMax: top.integer(
+      'unflushedBytesMax',
+      MIB,
+      1_024 * MIB,
+      scaled(memory, limits.unflushedBytesMax),
+    ),
+    uncommittedBytesMax: top.integer(
+      'uncommittedBytesMax',
+      MIB,
+      16_384 * MIB,
+      scaled(memory, limits.uncommittedBytesMax),
+    ),
     foundingWaitMs:
       top.choice('founding', FOUNDINGS, 'majority') === 'all' ? Infinity : defaults.foundingWaitMs,
     finishUpgradeMs:

@@ -1,75 +1,66 @@
-/**
- * Sizes a server's buffers and caches for the memory that it can use. None of these sizes affects a replicated result, so they can differ
- * between the servers of a cluster.
- */
-import type { SettingValues } from '../../api/settings.ts';
+/** Divides the memory that a server can use (docs/adr/0070-memory-accounts.md). The parts can differ between the servers of a cluster. */
+import { getHeapStatistics } from 'node:v8';
+import { SETTINGS } from '../../api/settings.ts';
+import type { Logger } from '../../base/logger.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { limits } from '../../common/limits.ts';
 
 const MIB = 1024 * 1024;
-/**
- * With this much memory or more, everything has the size in `limits`. It exceeds their sum, because a server whose store lags keeps
- * up to four times `logBytesMax` in memory, and holds several copies of each request.
- */
-const FULL_BYTES = 3_072 * MIB;
-/** The least memory that sustains any load. Nothing shrinks any further below it. */
-const BYTES_MIN = 512 * MIB;
-/** What does not shrink: Node.js, the young generation, the store's thread, and the copies of a large value on its way. */
-const FIXED_BYTES = 288 * MIB;
-/** The memory for requests always holds a command with the largest value. */
-const IN_FLIGHT_BYTES_MIN = 1.5 * limits.valueBytesCeiling;
+/** The least memory that sustains any load. */
+const BYTES_MIN = 256 * MIB;
+/** What does not shrink: Node.js, the young generation, the store's thread and the sessions. */
+const FIXED_BYTES = 128 * MIB;
+/** The share of the rest that one request can use. The share of V8's heap limit is higher, because a request also uses buffers. */
+const REQUEST_SHARE = 0.4;
+const REQUEST_HEAP_SHARE = 3 / 4;
+/** The store's buffers and the account for clients grow between these amounts of memory, from a minimum to the sizes in `limits`. */
+const SCALED = { from: 288 * MIB, to: 3_072 * MIB, shareMin: 1 / 20 } as const;
+/** Up to this share of the rest, the account for clients is large enough for a command with the largest value. */
+const CLIENT_SHARE = 0.3;
+const LARGE_VALUE_BYTES = 4.5 * limits.valueBytesCeiling;
+/** What an idle connection takes. */
+const CONNECTION_BYTES = 16 * 1024;
 
-const SCALED = [
-  'logBytesMax',
-  'unflushedBytesMax',
-  'uncommittedBytesMax',
-  'checkpointBytes',
-  'serverInFlightBytesMax',
-  'etcdResponseBytesMax',
-  'watchHeldBytesMax',
-  'redisTrackedBytesMax',
-  'uncollectedBytesMax',
-  'prefetchThreadsMax',
-] as const;
-
-/** The limits that depend on a server's memory. */
-export type MemoryLimits = Readonly<Record<(typeof SCALED)[number], number>>;
-
-export interface MemoryBudget extends MemoryLimits {
+export interface MemoryBudget {
   /** The memory that the server can use. */
   readonly bytesMax: number;
+  /** What this server has for one Redis request. The cluster's limit is that of its smallest member. */
+  readonly requestBytes: number;
+  /** The size of the `MemoryAccount` for clients. */
+  readonly clientBytes: number;
+  /** The default number of client connections. */
+  readonly connectionsMax: number;
+  /** The share of their full sizes that the buffers of the log and the store get. */
+  readonly share: number;
 }
 
-export function memoryBudget(bytesMax: number): MemoryBudget {
-  const usable = Math.min(Math.max(bytesMax, BYTES_MIN), FULL_BYTES);
-  const share = (usable - FIXED_BYTES) / (FULL_BYTES - FIXED_BYTES);
-  const scaled = SCALED.map((name) => [name, Math.ceil(share * limits[name])]);
-  const budget = Object.fromEntries(scaled) as MemoryLimits;
-  const serverInFlightBytesMax = Math.max(budget.serverInFlightBytesMax, IN_FLIGHT_BYTES_MIN);
-  return { ...budget, bytesMax, serverInFlightBytesMax };
+/** Scales a size or count in `limits`. */
+export const scaled = ({ share }: Pick<MemoryBudget, 'share'>, full: number): number =>
+  Math.ceil(share * full);
+
+export function memoryBudget(
+  bytesMax: number,
+  heapBytesMax = getHeapStatistics().heap_size_limit,
+): MemoryBudget {
+  const variableBytes = Math.max(bytesMax, BYTES_MIN) - FIXED_BYTES;
+  const share = Math.min(Math.max((bytesMax - SCALED.from) / (SCALED.to - SCALED.from), SCALED.shareMin), 1);
+  const requestBytes = Math.min(REQUEST_SHARE * variableBytes, REQUEST_HEAP_SHARE * heapBytesMax);
+  return {
+    bytesMax,
+    requestBytes: Math.max(MIB * Math.floor(requestBytes / MIB), SETTINGS.redisRequestMemoryBytesMax.min),
+    clientBytes: Math.max(
+      scaled({ share }, limits.clientBytesMax),
+      Math.min(CLIENT_SHARE * variableBytes, LARGE_VALUE_BYTES),
+    ),
+    connectionsMax: Math.min(Math.floor(variableBytes / CONNECTION_BYTES), limits.connectionsMax),
+    share,
+  };
 }
 
-/** The replicated settings that bound the memory of one Redis request. A server cannot lower them, because all must agree on the result. */
-const REQUEST_SETTINGS = ['redisScriptBytesMax', 'redisChangesBytesMax', 'redisReplyBytesMax'] as const;
-
-const canUse = (bytesMax: number): string => `this server can use ${bytesText(bytesMax)} of memory`;
-
-/** Warns if this much memory is too little for any server. */
-export const memoryWarnings = (bytesMax: number): string[] =>
-  bytesMax < BYTES_MIN
-    ? [`${canUse(bytesMax)}, but needs ${bytesText(BYTES_MIN)} under load: raise its limit`]
-    : [];
-
-/** Warns if the memory is enough for a server, but not for the largest Redis request that the settings allow. */
-export function requestMemoryWarnings(bytesMax: number, settings: SettingValues): string[] {
-  if (bytesMax < BYTES_MIN) return [];
-  const requestBytes = REQUEST_SETTINGS.reduce((sum, name) => sum + settings[name], 0);
-  const share = (bytesMax - FIXED_BYTES) / requestBytes;
-  if (share >= 1) return [];
-  const commands = REQUEST_SETTINGS.map(
-    (name) => `kvraft settings set ${name} ${Math.floor((share * settings[name]) / MIB)}MiB`,
-  );
-  return [
-    `${canUse(bytesMax)}, but one Redis request is allowed to use ${bytesText(requestBytes)}: raise the limit, or run ${commands.join('; ')}`,
-  ];
+/** Logs the budget, as a warning if it is too little for any server. */
+export function logMemory(logger: Logger, { bytesMax, requestBytes }: MemoryBudget): void {
+  const canUse = `this server can use ${bytesText(bytesMax)} of memory`;
+  if (bytesMax >= BYTES_MIN)
+    logger.info({}, `${canUse}, of which ${bytesText(requestBytes)} for one Redis request`);
+  else logger.warn({}, `${canUse}, but needs ${bytesText(BYTES_MIN)} under load: raise its limit`);
 }

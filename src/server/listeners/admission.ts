@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { rethrow, unguarded, type Guard, type OnException } from '../../common/guard.ts';
 import { limits } from '../../common/limits.ts';
+import { MemoryAccount } from '../../common/memory-account.ts';
 import { PacedWork } from './paced-work.ts';
 
 /** Describes the client of a connection, for display. */
@@ -32,6 +33,8 @@ export interface AdmittedConnection {
 export interface AdmissionOptions {
   readonly clock: Clock;
   readonly connectionsMax?: number;
+  readonly memory?: MemoryAccount;
+  /** Default: the share of the connections in `memory`. */
   readonly inFlightBytesMax?: number;
   /** Called when the server starts to refuse connections. */
   readonly onFull?: () => void;
@@ -93,6 +96,7 @@ export class Admission {
   readonly onException: OnException;
   /** The memory for the pending requests and unsent replies of all connections. */
   readonly inFlightBytesMax: number;
+  readonly #memory: MemoryAccount;
   readonly #clock: Clock;
   readonly #connectionsMax: number;
   /** The sequence number, connect time and guard of each connection, in order of arrival. */
@@ -115,13 +119,22 @@ export class Admission {
   #timeoutMs = stallTimeoutMsMax;
   #shedTimer: Timer | null = null;
 
-  constructor({ clock, connectionsMax, inFlightBytesMax, onFull, onException }: AdmissionOptions) {
+  constructor(options: AdmissionOptions) {
+    const {
+      clock,
+      connectionsMax,
+      memory = new MemoryAccount(),
+      inFlightBytesMax,
+      onFull,
+      onException,
+    } = options;
     this.onException = onException ?? rethrow;
     this.#clock = clock;
     this.longAnswers = new PacedWork(clock, { hasLongChunks: true });
     this.#onFull = onFull ?? (() => undefined);
     this.#connectionsMax = connectionsMax ?? limits.connectionsMax;
-    this.inFlightBytesMax = inFlightBytesMax ?? limits.serverInFlightBytesMax;
+    this.#memory = memory;
+    this.inFlightBytesMax = inFlightBytesMax ?? memory.shareOf('connections');
   }
 
   get connectionsMax(): number {
@@ -208,6 +221,7 @@ export class Admission {
    */
   adjust(bytes: number, unsentBytes: number): void {
     this.#bytes += bytes;
+    this.#memory.charge(bytes);
     this.#unsentBytes += unsentBytes;
     this.#updatePressure();
     this.#updateCapacity();

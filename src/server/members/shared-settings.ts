@@ -1,5 +1,6 @@
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
+import { limits } from '../../common/limits.ts';
 import type { Announcement } from '../config/announce.ts';
 import type { AuditConfig } from '../config/security.ts';
 import type { AuditInput, ConfigInput, TlsInput } from '../config/input.ts';
@@ -9,6 +10,7 @@ import {
   SCRUB_INTERVAL_MS,
   type ClusterConfig,
 } from '../config/config.ts';
+import { scaled } from '../host/memory-budget.ts';
 
 /** The configuration sent to a joining server. It omits the TLS files and mode, which are local to each machine. */
 export type JoinConfig = Omit<ConfigInput, 'tls'> & { readonly tls?: Pick<TlsInput, 'clientCertAuth'> };
@@ -52,15 +54,16 @@ const settings: Settings = {
   // Left out unless it is set, because its default depends on the protocol.
   valueBytesMax: ({ valueBytesMax, redisValueBytesMax }) =>
     valueBytesMax === redisValueBytesMax ? valueBytesMax : undefined,
-  connectionsMax: ({ connectionsMax }) => connectionsMax,
+  connectionsMax: ({ connectionsMax, memory }) => unless(memory.connectionsMax, connectionsMax),
   heartbeatIntervalMs: ({ replica }) => replica.heartbeatIntervalMs,
   electionTimeoutMs: ({ replica }) => replica.electionTimeoutMs,
   diskStallMsMax: ({ replica }) => replica.diskStallMsMax,
   // These defaults are left out, because they depend on the machine.
-  logBytesMax: ({ replica, memory }) => unless(memory.logBytesMax, replica.logBytesMax),
-  unflushedBytesMax: ({ replica, memory }) => unless(memory.unflushedBytesMax, replica.dirtyBytesMax),
+  logBytesMax: ({ replica, memory }) => unless(scaled(memory, limits.logBytesMax), replica.logBytesMax),
+  unflushedBytesMax: ({ replica, memory }) =>
+    unless(scaled(memory, limits.unflushedBytesMax), replica.dirtyBytesMax),
   uncommittedBytesMax: ({ replica, memory }) =>
-    unless(memory.uncommittedBytesMax, replica.uncommittedBytesMax),
+    unless(scaled(memory, limits.uncommittedBytesMax), replica.uncommittedBytesMax),
   historyMsMax: ({ history }) => history.msMax,
   historyBytesMax: ({ history }) => history.bytesMax,
   etcdCompacts: ({ etcdCompacts }) => etcdCompacts,

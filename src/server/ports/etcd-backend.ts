@@ -22,7 +22,6 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
   return {
     ...{ clock, service, requestTimeoutMs: config.requestTimeoutMs },
     compacts: config.etcdCompacts,
-    responseBytesMax: config.memory.etcdResponseBytesMax,
     cluster: etcdCluster(context),
     header(revision = revisionOf(machine.version)) {
       if (clusterId === 0)

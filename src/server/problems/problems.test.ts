@@ -265,6 +265,16 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(low('leases'), low('leases')), /^warning \[\] the cluster has run out of leases/],
     [cluster(low('threads')), /run out of threads.* => a newer version/],
   ],
+  'request-memory-short': [
+    [
+      cluster({}, { requestMemoryShortage: { ownBytes: 2 ** 26, allowedBytes: 2 ** 30, isSet: true } }),
+      /^warning \[1\] .* allowed to use 1 GiB, but the server has 64 MiB.*settings reset redisRequestMemoryBytesMax/,
+    ],
+    [
+      cluster({ requestMemoryShortage: { ownBytes: 2 ** 26, allowedBytes: 2 ** 30, isSet: false } }),
+      /=> .*upgrade --finish/,
+    ],
+  ],
   'disk-unwritable': [
     [cluster(leaderless, { ...full, ...leaderless }), /^critical \[1\]/, 'no-leader'],
     [cluster({ ...full, spaceRemedy: 'compact' }), /=> add disk space.*compact --keep-history/],

@@ -8,7 +8,7 @@ import { factsOf, type Observation, type Rule } from './facts.ts';
 import * as limits from './limits.ts';
 import * as maintenance from './maintenance.ts';
 import * as progress from './progress.ts';
-import { resourceLow } from './resources.ts';
+import { requestMemoryShort, resourceLow } from './resources.ts';
 import { taskFailing } from './tasks.ts';
 
 /** The rules by problem code, causes before their effects. Programs depend on the codes, so never change one. */
@@ -31,6 +31,7 @@ export const RULES = {
   'server-down': availability.serverDown,
   'monitor-down': availability.monitorDown,
   'resource-low': resourceLow,
+  'request-memory-short': requestMemoryShort,
   'disk-slow': progress.diskSlow,
   'server-throttled': progress.serverThrottled,
   'recent-handover': progress.recentHandover,

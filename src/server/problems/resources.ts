@@ -1,4 +1,4 @@
-/** The rule about resources that are running out. */
+/** Rules about resources that are running out. */
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { RAISE_OPEN_FILES } from '../host/process-limits.ts';
 import type { Resource } from '../status/resources.ts';
@@ -76,4 +76,16 @@ export const resourceLow: Rule = ({ running, newest }) =>
         nextStep,
       };
     }),
+  );
+
+export const requestMemoryShort: Rule = ({ running, command }) =>
+  running.flatMap(({ id, requestMemoryShortage: shortage }) =>
+    shortage === undefined
+      ? []
+      : {
+          severity: 'warning',
+          servers: [id],
+          summary: `one Redis request can exhaust the memory of server ${id}: it is allowed to use ${bytesText(shortage.allowedBytes)}, but the server has ${bytesText(shortage.ownBytes)} for it`,
+          nextStep: `${command(shortage.isSet ? 'settings reset redisRequestMemoryBytesMax' : 'upgrade --finish')} makes the limit follow the smallest server; or give this server more memory`,
+        },
   );

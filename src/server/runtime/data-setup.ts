@@ -6,7 +6,9 @@ import type { ReplicaSetup } from '../../replication/replica/open-data-directory
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { KvStateMachine } from '../../state/machine.ts';
+import { defaultKvOptions } from '../../state/options.ts';
 import { serverDirectory, type ClusterConfig } from '../config/config.ts';
+import { scaled } from '../host/memory-budget.ts';
 
 export interface DataOwner {
   readonly config: ClusterConfig;
@@ -31,12 +33,20 @@ export const dataSetup = ({
       clock: nodeClock,
       prng: randomPrng(),
       logger,
-      checkpointBytes: config.memory.checkpointBytes,
-      prefetchThreadsMax: config.memory.prefetchThreadsMax,
+      checkpointBytes: scaled(config.memory, limits.checkpointBytes),
+      prefetchThreadsMax: scaled(config.memory, limits.prefetchThreadsMax),
     }),
-  // Never pass configured limits to the state machine: servers with different limits would diverge.
+  // Never pass a configured limit that affects results: servers with different limits would diverge.
   makeMachine: (storage) =>
-    new KvStateMachine(storage, { valueBytesMax: limits.valueBytesCeiling }, config.history),
+    new KvStateMachine(
+      storage,
+      {
+        valueBytesMax: limits.valueBytesCeiling,
+        requestMemoryBytes: config.memory.requestBytes,
+        unwrittenPageBytesMax: scaled(config.memory, defaultKvOptions.unwrittenPageBytesMax),
+      },
+      config.history,
+    ),
   clock: nodeClock,
   prng: randomPrng(),
   logger,

@@ -4,8 +4,7 @@ import { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Timer } from '../../base/clock.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
-import { supports } from '../../common/releases.ts';
-import { DEFAULT_SETTINGS } from '../../api/settings.ts';
+import { MemoryAccount } from '../../common/memory-account.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { Admission } from '../listeners/admission.ts';
@@ -36,7 +35,7 @@ import { Listeners } from '../ports/listeners.ts';
 import { PasswordThread } from '../security/password-thread.ts';
 import { AuditLog } from '../security/audit-log.ts';
 import { closeMember, handOver, listen } from './lifecycle.ts';
-import { memoryWarnings, requestMemoryWarnings, type MemoryBudget } from '../host/memory-budget.ts';
+import { logMemory, type MemoryBudget } from '../host/memory-budget.ts';
 import { metricsOf, type MeasuredParts } from '../metrics/metrics.ts';
 import { Admin } from '../admin/admin.ts';
 import { statusesOf } from '../peers/admin-client.ts';
@@ -54,7 +53,7 @@ import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from '../status/status.ts';
 import { ClockCheck } from '../status/clock-check.ts';
-import { lowResources, type LowResource } from '../status/resources.ts';
+import { lowResources, requestMemoryShortage, type LowResource } from '../status/resources.ts';
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
@@ -305,10 +304,11 @@ class Server implements OpenServer {
     this.#exceptions = parts.exceptions;
     const onException = parts.exceptions.report;
     machine.redis.onException = parts.exceptions.reportRedis;
+    const memory = new MemoryAccount(config.memory.clientBytes);
     this.#admission = new Admission({
       clock: nodeClock,
       connectionsMax,
-      inFlightBytesMax: config.memory.serverInFlightBytesMax,
+      memory,
       onFull,
       onException,
     });
@@ -329,7 +329,7 @@ class Server implements OpenServer {
       machine,
       audit: this.#audit,
       passwords: this.#passwords,
-      memory: config.memory,
+      memory,
       clock: nodeClock,
     });
     this.#redis = service.redis;
@@ -472,20 +472,14 @@ class Server implements OpenServer {
     const hasUsers = (): boolean =>
       this.#open.machine.access.isOn || this.#setup.config.initialUsersFile !== null;
     const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: hasUsers() });
-    const hasRedis = this.#own.listeners.some(({ protocol }) => protocol === 'redis');
     for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
-    this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () => {
-      const { machine } = this.#open;
-      // A new cluster may have no version yet.
-      const settings = supports(machine.release, 'replicatedSettings') ? machine.settings : DEFAULT_SETTINGS;
-      const warnings = hasRedis ? requestMemoryWarnings(config.memory.bytesMax, settings) : [];
-      for (const warning of warnings) logger.warn({}, warning);
-      logReach(logger, reach());
-    });
+    this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
+      logReach(logger, reach()),
+    );
     await this.#listeners.start();
     this.admin.open();
     logger.info(this.status(), 'listening');
-    for (const warning of memoryWarnings(config.memory.bytesMax)) logger.warn({}, warning);
+    logMemory(logger, config.memory);
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
     if (replica.engine.isReplaced) this.#letClientsGo();
@@ -536,6 +530,7 @@ class Server implements OpenServer {
       diskSpace: replica.diskSpace,
       ...(replica.diskShortage && { spaceRemedy: replica.diskShortage.remedy }),
       lowResources: this.#lowResources,
+      ...requestMemoryShortage(machine, this.memory),
       connectedServers: this.#directory.servers.flatMap(({ id }) =>
         this.#transport.connected(id) ? id : [],
       ),

@@ -12,8 +12,10 @@ import { describeOp, describeRedis } from '../../state/describe.ts';
 import type { Caller } from './activity/executed.ts';
 import { RefusedClients } from './activity/refused-clients.ts';
 
-/** The limits other than replicated settings, each with what an operator can do about it. */
+/** What an operator can do about a limit, unless that is to raise a replicated setting. */
 const REMEDIES = {
+  redisRequestMemoryBytesMax:
+    'request less at once, or give the smallest server more memory; an administrator may also have set this limit (kvraft settings list)',
   valueBytesMax: 'raise valueBytesMax in the configuration, up to 16 MiB',
   keyBytesMax:
     'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',

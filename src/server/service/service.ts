@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
+import type { MemoryAccount } from '../../common/memory-account.ts';
 import { supports } from '../../common/releases.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand, type Command } from '../../state/commands.ts';
@@ -65,11 +66,11 @@ export interface ServiceSetup
   readonly machine: KvStateMachine;
   /** This server's configured id. Default: 0. */
   readonly serverId?: number;
-  readonly memory?: WatchHub['memory'];
+  readonly memory?: MemoryAccount;
 }
 
 /** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
-export type ClientCommand = Exclude<Command, { command: 'expire' | 'resume' | 'clock' }>;
+export type ClientCommand = Exclude<Command, { command: 'expire' | 'resume' | 'clock' | 'note-memory' }>;
 
 export type CommandOutcome = ProposeOutcome<Reply> & {
   /**
@@ -103,6 +104,7 @@ export class Service {
   readonly redis: RedisService;
   /** Measures the keys by prefix. */
   readonly usage: UsageScans;
+  readonly memory: MemoryAccount;
   /** Lets a protocol end its streams when this server has had no leader for too long. */
   readonly leader: LeaderView;
   /** The server itself, for simulators and tests. The policy admits all its requests. Protocols do not see this field. */
@@ -132,6 +134,7 @@ export class Service {
     if (gate.auditor !== null) machine.redis.reportAccesses();
     this.leader = replica.leaderContact;
     const hub = new WatchHub(machine, clock, setup.memory);
+    this.memory = hub.memory;
     this.watch = new Watches(hub, this, clock);
     const writeAlone: WriteAlone = (op, deadlineMs, done) =>
       this.write([op], deadlineMs, done, this.self, {});

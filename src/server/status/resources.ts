@@ -1,8 +1,10 @@
 /** Finds the resources that a server is running out of. Disk space and quotas have their own fields in the status. */
 import { isMainThread } from 'node:worker_threads';
 import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { ClusterConfig } from '../config/config.ts';
+import type { MemoryBudget } from '../host/memory-budget.ts';
 import { anonymousMemoryBytes, memoryLimitBytes } from '../host/process-limits.ts';
 import type { Admission } from '../listeners/admission.ts';
 
@@ -52,6 +54,28 @@ export function lowResources(parts: ResourceParts): LowResource[] {
     const usage = usages[resource];
     return usage !== null && usage.used > USED_SHARE_MAX * usage.limit ? { resource, ...usage } : [];
   });
+}
+
+/** A server has less memory for one Redis request than the cluster allows it to use. */
+export interface RequestMemoryShortage {
+  readonly ownBytes: number;
+  readonly allowedBytes: number;
+  /** Whether an administrator has set the limit. Otherwise the cluster version has none. */
+  readonly isSet: boolean;
+}
+
+export function requestMemoryShortage(
+  machine: Pick<KvStateMachine, 'settings' | 'isSet' | 'release'>,
+  { requestBytes: ownBytes }: MemoryBudget,
+): { readonly requestMemoryShortage?: RequestMemoryShortage } {
+  const { settings, release } = machine;
+  const isSet = machine.isSet('redisRequestMemoryBytesMax');
+  // The automatic limit follows this server as soon as it reaches the leader.
+  if (!supports(release, 'replicatedSettings') || (supports(release, 'requestMemory') && !isSet)) return {};
+  const allowedBytes = isSet
+    ? settings.redisRequestMemoryBytesMax
+    : settings.redisScriptBytesMax + settings.redisChangesBytesMax + settings.redisReplyBytesMax;
+  return allowedBytes > ownBytes ? { requestMemoryShortage: { ownBytes, allowedBytes, isSet } } : {};
 }
 
 function usagesOf(parts: ResourceParts): Record<Resource, Usage | null> {

@@ -15,7 +15,7 @@ import type { Validity } from '../../common/tls/key-files.ts';
 import type { BackupSchedule } from '../../state/backup/restore.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { SpaceRemedy } from '../../replication/replica/space-reserve.ts';
-import type { LowResource } from './resources.ts';
+import type { LowResource, RequestMemoryShortage } from './resources.ts';
 
 /** The status of one client port. */
 export interface ListenerStatus {
@@ -104,6 +104,7 @@ export interface ServerStatus {
   readonly spaceRemedy?: SpaceRemedy;
   /** The resources that are more than 90% used. Absent before version 0.5.0. */
   readonly lowResources?: readonly LowResource[];
+  readonly requestMemoryShortage?: RequestMemoryShortage;
   /** The other servers to which this one has a connection. Absent before version 0.5.0. */
   readonly connectedServers?: readonly number[];
   /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */

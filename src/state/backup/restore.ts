@@ -25,6 +25,7 @@ import {
   storedExpiryMs,
 } from '../keys/records.ts';
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
+import { releaseOfChanges } from '../../api/settings.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../pages/pages.ts';
 import type { LiveImport } from '../redis/live-import.ts';
@@ -284,8 +285,10 @@ export class Restore {
     // Release 2 rejects the quota on the empty prefix.
     if (key === namespaces.quota && !supports(this.#parts.release(), 'emptyPrefixQuota')) return false;
     if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
-    if (key === REPLICATED_SETTINGS_KEY)
-      return supports(this.#parts.release(), 'replicatedSettings') && savedSettings(record) !== null;
+    if (key === REPLICATED_SETTINGS_KEY) {
+      const saved = savedSettings(record);
+      return saved !== null && releaseOfChanges(saved) <= this.#parts.release();
+    }
     if (key === SWITCHED_KEY)
       return (
         supports(this.#parts.release(), 'liveImport') && record.every((database) => database < DATABASES)

@@ -4,15 +4,8 @@
  * the fast path. Its seed depends on those charges.
  */
 import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
-import {
-  costOfBytes,
-  type Aborted,
-  COST,
-  costOfPage,
-  LimitExceeded,
-  type UsedPage,
-  Work,
-} from '../redis/work.ts';
+import { type Aborted, LimitExceeded } from '../redis/aborted.ts';
+import { costOfBytes, COST, costOfPage, type UsedPage, Work } from '../redis/work.ts';
 
 const MIB = 1024 * 1024;
 

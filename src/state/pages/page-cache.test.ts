@@ -57,14 +57,10 @@ function drawOp(prng: Prng, redis: Redis): Op {
 /** The replies to read-only requests, now or at an earlier version. */
 function contentsOf({ opened: { machine }, nowMs }: Redis, at?: number): string[] {
   const origin = { user: '', epochMs: 0, isLeader: true };
-  return READS.map(
-    (args) =>
-      machine.redis.read(
-        { database: 0, resp: 2, commands: [args], ...(at !== undefined && { at }) },
-        origin,
-        nowMs,
-        null,
-      ).encoded,
+  return READS.map((args) =>
+    machine.redis
+      .read({ database: 0, resp: 2, commands: [args], ...(at !== undefined && { at }) }, origin, nowMs, null)
+      .encoded.toString('latin1'),
   );
 }
 

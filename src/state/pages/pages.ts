@@ -98,7 +98,7 @@ export type PageStorage = StateStorage & Partial<Pick<ValueStorage, 'lazyGet' | 
 export interface PageOptions {
   /** Returns the cluster version. */
   readonly release: () => number;
-  readonly workingSetBytes: number;
+  readonly workingSetBytes: () => number;
   readonly unwrittenPageBytesMax: number;
 }
 
@@ -110,7 +110,11 @@ export interface PageHistory {
   noteEdit(id: number): void;
 }
 
-const LATEST: PageOptions = { ...defaultKvOptions, release: () => RELEASE };
+const LATEST: PageOptions = {
+  release: () => RELEASE,
+  workingSetBytes: () => defaultKvOptions.workingSetBytes,
+  unwrittenPageBytesMax: defaultKvOptions.unwrittenPageBytesMax,
+};
 
 const checksumBytes = /* @__PURE__ */ new Uint8Array(CRC_BYTES);
 
@@ -124,7 +128,7 @@ export class PageStore {
   readonly #storage: PageStorage;
   readonly #hash: StateHash;
   readonly #release: () => number;
-  readonly workingSetBytes: number;
+  readonly #workingSetBytes: () => number;
   /** The highest id that a collection has had. */
   lastId = 0;
   /** The number of discarded collections and detached subtrees that still have pages. */
@@ -147,7 +151,11 @@ export class PageStore {
     this.#storage = storage;
     this.#hash = hash;
     this.#release = release;
-    this.workingSetBytes = workingSetBytes;
+    this.#workingSetBytes = workingSetBytes;
+  }
+
+  get workingSetBytes(): number {
+    return this.#workingSetBytes();
   }
 
   get countsEmptyElements(): boolean {

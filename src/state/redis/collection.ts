@@ -16,7 +16,8 @@ import { CRC_BYTES, pageKey, type PageStore } from '../pages/pages.ts';
 import { ByteReader } from '../pages/byte-reader.ts';
 import { decodeNode, ENTRY_OVERHEAD_BYTES, workingBytesOf, type Node } from '../pages/node.ts';
 import { Tree, type Pages } from './tree.ts';
-import { costOfPage, LimitExceeded, type Work } from './work.ts';
+import { LimitExceeded } from './aborted.ts';
+import { costOfPage, type Work } from './work.ts';
 import type { PageHolder } from './working-set.ts';
 
 const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };

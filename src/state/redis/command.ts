@@ -153,6 +153,7 @@ export function runCommand(db: Database, command: Command, args: readonly string
   if (command.access === 'write') checkSizes(db, args);
   // A script drops each reply before its next command, while a block keeps them all.
   if (db.isInScript) db.work.collected = 0;
+  db.work.memory.release();
   if (command.access === 'write') db.quota.write(command.quotaRule);
   const isRemoval = command.access === 'write' && command.quotaRule === 'waived';
   const { collected } = db.work;

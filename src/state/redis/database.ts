@@ -26,6 +26,7 @@ import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../values/stand-in.ts';
 import { KnownSlots } from './known-slots.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
+import { CONVERTED_COPIES, MEMORY } from './request-memory.ts';
 import type { RedisState } from './state.ts';
 import { COST, costOfBytes, costOfSorting, OVERHEAD_BYTES, type Work } from './work.ts';
 import { PagedString, viewOfRecord, WHOLE_STRING_BYTES_MAX, type StringView } from './paged-string.ts';
@@ -104,6 +105,9 @@ const FLUSHED_SINGLY_MAX = 1_000;
 
 /** A resumable local scan stops after this many hidden records, which take a few milliseconds. */
 const HIDDEN_PER_SCAN_MAX = 4_096;
+
+/** The value of a larger record stays in its value file until it is decoded. */
+const READ_BYTES_MAX = 1_024;
 
 /** The share of the working set that unchanged strings can take. */
 const STRINGS_SHARE = 1 / 4;
@@ -283,6 +287,7 @@ export class Database {
   }
 
   newCollection(type: CollectionType): Collection {
+    this.work.memory.keep(MEMORY.collection);
     return new Collection(type, this.context.state.pages, this.work);
   }
 
@@ -468,7 +473,9 @@ export class Database {
   notify(group: string, event: string, key: string): void {
     const { onEvent } = this.context.state;
     const database = this.index;
-    if (onEvent !== null) this.afterCommit.push(() => onEvent({ group, event, database, key }));
+    if (onEvent === null) return;
+    this.work.memory.keep(MEMORY.event + key.length);
+    this.afterCommit.push(() => onEvent({ group, event, database, key }));
   }
 
   /** Notes what the command waits for, and returns the reply for a timeout. */
@@ -536,6 +543,8 @@ export class Database {
       !supports(release, 'growingWorkBudget')
     )
       return;
+    this.work.memory.keep(-CONVERTED_COPIES * (slot.record?.length ?? 0));
+    this.work.memory.use(bytes);
     slot.value = undefined;
     if (slot.record instanceof StandIn) slot.record.release();
     (this.#dropped ??= new Set()).add(slot);
@@ -552,6 +561,7 @@ export class Database {
     if (slot.value !== undefined || record === undefined) return slot.value;
     this.work.earnData(0, record.length);
     this.work.charge(costOfBytes(record.length));
+    this.work.memory.keep(CONVERTED_COPIES * record.length + (type === 'string' ? 0 : MEMORY.collection));
     const { pages } = this.context.state;
     if (type !== 'string')
       slot.value =
@@ -571,7 +581,10 @@ export class Database {
       this.#resize(1);
       this.#created?.add(slot);
     }
-    if (!slot.isChanged) this.work.charge(COST.changedKey);
+    if (!slot.isChanged) {
+      this.work.charge(COST.changedKey);
+      this.work.memory.keep(MEMORY.changedKey);
+    }
     slot.type = type;
     slot.cached = undefined;
     slot.isChanged = true;
@@ -587,7 +600,9 @@ export class Database {
       slot = slotOf(stored, record, this.context.offsets);
       this.#known.set(this.index, key, slot);
     }
-    this.work.hold(OVERHEAD_BYTES.key + key.length);
+    const recordBytes =
+      slot.record === undefined ? 0 : MEMORY.key + Math.min(slot.record.length, READ_BYTES_MAX);
+    this.work.hold(OVERHEAD_BYTES.key + key.length, MEMORY.key + key.length + recordBytes);
     if (slot.record !== undefined) this.work.earnKey();
     this.work.charge(COST.key + this.work.costOfUnusedValue(slot.record));
     // The charge for decoding a string also covers rewriting it, so every request decodes it.

@@ -146,7 +146,7 @@ export class Dictionary {
           : wanted === 'keys'
             ? [without(value, key), '']
             : ['', without(key, value)];
-      this.collection.work.collect(entry[0].length + entry[1].length);
+      this.collection.work.collect(entry[0].length + entry[1].length, 3);
       entries.push(entry);
     });
     return entries;

@@ -27,6 +27,7 @@ import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts'
 import type { Settings } from '../settings.ts';
 import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
+import { Aborted, LimitExceeded } from './aborted.ts';
 import type { BatchCache } from './batch-cache.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
@@ -37,6 +38,7 @@ import { isImportCommand } from '../../api/redis/import.ts';
 import type { LiveImport } from './live-import.ts';
 import { scriptCount } from './lua/script-store.ts';
 import {
+  encodeAnySize,
   encodeReply,
   encodeReplyBytes,
   NULL_ARRAY,
@@ -56,9 +58,10 @@ import {
   type WatchedKey,
 } from '../../api/redis/request.ts';
 import type { DatabaseExpiries } from './expiry-totals.ts';
+import { MEMORY } from './request-memory.ts';
 import type { KeyStatistics, RedisState } from './state.ts';
 import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
-import { Aborted, COST, LimitExceeded, Work } from './work.ts';
+import { COST, Work } from './work.ts';
 
 const OK_BYTES = /* @__PURE__ */ bytesOf(/* @__PURE__ */ encodeReply(OK, 2));
 
@@ -69,6 +72,9 @@ const INTERNAL_ERROR = "ERR internal error: the request was not executed; see th
 
 /** Encoding more keys than this can take long enough to need heartbeats. */
 const PULSED_KEYS_MIN = 64;
+
+/** The memory account of a request always has space for a SET of a value up to this share of its limit. */
+const PUT_SHARE_MAX = 1 / 8;
 
 const STOPPED = /* @__PURE__ */ new Aborted('ERR the request was stopped');
 
@@ -95,8 +101,8 @@ export interface RedisAnswer {
   /** Whether the request did enough work to delay other clients. */
   readonly isLong: boolean;
   readonly reply: Reply;
-  /** The reply in the request's version of RESP. */
-  readonly encoded: string;
+  /** The reply in the request's version of RESP. A large one is a buffer. */
+  readonly encoded: string | Buffer;
   readonly blocked: Blocked | null;
   readonly accesses: readonly KeyAccess[] | null;
   readonly exceeded?: ExceededLimit | undefined;
@@ -256,7 +262,7 @@ export class RedisExecutor {
         : state.observer.executing(request.tag, () => execute(db, request, liveImport, this.#abortRead));
     const isAborted = outcome instanceof Aborted;
     const reply = isAborted ? new RedisError(work.describe(outcome)) : outcome;
-    const encoded = encodeReply(reply, request.resp, this.#pulse);
+    const encoded = encodeAnySize(reply, request.resp, this.#pulse);
     const { accesses, exceeded } = db;
     return { reply, encoded, blocked: isAborted ? null : blockedOf(db, request), accesses, exceeded, isLong };
   }
@@ -339,7 +345,8 @@ export class RedisExecutor {
     const key = databasePrefix(database) + name;
     const fits =
       key.length <= keyBytesCeilingAt(this.#parts.release()) &&
-      Math.max(name.length, text.length) <= txn.options.valueBytesMax;
+      Math.max(name.length, text.length) <= txn.options.valueBytesMax &&
+      text.length <= PUT_SHARE_MAX * this.#work.settings.redisRequestMemoryBytesMax;
     if (!fits || (permissions !== null && !(permissions.may('write', key) && permissions.may('read', key))))
       return null;
     const work = this.#work;
@@ -434,6 +441,7 @@ function execute(
 ): Reply | Aborted {
   const { commands, watched } = request;
   try {
+    db.work.memory.keep(argumentMemoryOf(commands));
     const reply = isImport(request, db.context.release)
       ? liveImport.run(db, commands, attempt)
       : watched === undefined
@@ -454,7 +462,19 @@ function execute(
   }
 }
 
+function argumentMemoryOf(commands: RedisRequest['commands']): number {
+  let bytes = 0;
+  for (const args of commands) for (const { length } of args) bytes += MEMORY.argument + length;
+  return bytes;
+}
+
 function attempt(db: Database, args: readonly string[]): Reply {
+  const reply = replyTo(db, args);
+  db.work.memory.keepReply(reply);
+  return reply;
+}
+
+function replyTo(db: Database, args: readonly string[]): Reply {
   try {
     const command = findCommandAt(db.context.release, args) ?? unknownCommand(args);
     if (command instanceof RedisError) throw command;

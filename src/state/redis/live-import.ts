@@ -19,7 +19,7 @@ import type { KvOptions } from '../options.ts';
 import type { StateHash } from '../state-hash.ts';
 import { databaseIndex, fail, syntaxError } from './arguments.ts';
 import type { Database } from './database.ts';
-import { Aborted } from './work.ts';
+import { Aborted } from './aborted.ts';
 
 /** The size of a token or a checkpoint. */
 const ARGUMENT_BYTES_MAX = 1_024;

@@ -14,8 +14,9 @@ const MIB = 1024 * 1024;
 const SEEDS = soak ? 200 : 4;
 
 const read = ({ opened }: Redis, line: string, at?: number): string =>
-  opened.machine.redis.read({ database: 0, resp: 2, commands: [line.split(' ')], at }, NO_ORIGIN, 1, null)
-    .encoded;
+  opened.machine.redis
+    .read({ database: 0, resp: 2, commands: [line.split(' ')], at }, NO_ORIGIN, 1, null)
+    .encoded.toString('latin1');
 
 const items = (count: number, tag = ''): string[] =>
   Array.from({ length: count }, (_, i) => `${tag}:${i}`.padEnd(100, '.'));

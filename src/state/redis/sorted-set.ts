@@ -99,7 +99,7 @@ export class SortedSet {
   range(from: number, to: number, isReverse = false): Scored[] {
     const found: Scored[] = [];
     this.scan(from, to, isReverse, (member, score) => {
-      this.#order.work.collect(member.length);
+      this.#order.work.collect(member.length, 3);
       found.push([member, score]);
     });
     return found;

@@ -14,6 +14,7 @@ import { fail } from './arguments.ts';
 import type { Collection } from './collection.ts';
 import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from '../../api/redis/encoding.ts';
 import type { Reply } from '../../api/redis/reply.ts';
+import { MEMORY } from './request-memory.ts';
 import type { Tree } from './tree.ts';
 
 /** The milliseconds in the high 64 bits, and the sequence number in the low ones. */
@@ -326,8 +327,10 @@ export class Stream {
         isAtHand ? value : (this.#pending.get(prefixOf(group) + key.slice(-ID_BYTES)) as string),
       );
       const [consumer, atMs] = [reader.text(), reader.number()];
-      if (found.length < count && atMs <= untilMs)
+      if (found.length < count && atMs <= untilMs) {
+        this.#collection.work.memory.use(MEMORY.pendingEntry + consumer.length);
         found.push({ id: decodeId(key), consumer, atMs, count: reader.number() });
+      }
       return found.length < count;
     });
     return found;
@@ -373,10 +376,12 @@ export class Stream {
 
   /** Decodes the fields of an entry for a reply. */
   #fieldsOf(value: string): string[] {
-    this.#collection.work.collect(value.length);
+    const { work } = this.#collection;
+    work.collect(value.length, 5);
     const reader = new Reader(value);
     const fields = reader.list(() => reader.text());
-    this.#collection.work.charge(50 + 10 * fields.length);
+    work.charge(50 + 10 * fields.length);
+    work.memory.use(MEMORY.item * fields.length);
     return fields;
   }
 

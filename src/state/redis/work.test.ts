@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
 import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
-import { LimitExceeded, UNITS_PER_MS, Work } from './work.ts';
+import { LimitExceeded } from './aborted.ts';
+import { UNITS_PER_MS, Work } from './work.ts';
 
 const BASE = DEFAULT_SETTINGS.redisWorkMsBase * UNITS_PER_MS;
 

@@ -7,6 +7,8 @@
  */
 import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
 import { longWork } from '../../common/long-work.ts';
+import { LimitExceeded, type Aborted } from './aborted.ts';
+import { MEMORY, RequestMemory, WRITTEN_COPIES } from './request-memory.ts';
 import { WorkingSet } from './working-set.ts';
 
 export const UNITS_PER_MS = 100_000;
@@ -26,6 +28,9 @@ export const COST = {
 /** The memory of an item besides its bytes, for `Work.hold`. */
 export const OVERHEAD_BYTES = { key: 256, element: 16 } as const;
 
+/** What an element takes in a page besides its text. */
+const ELEMENT_HEAD_BYTES = 2;
+
 /** Sorting into a sorted set writes each element four times: to both of its trees, and to a temporary list for each. */
 const SPILLED_COPIES_MAX = 4;
 
@@ -41,27 +46,6 @@ export const costOfComparing = (bytes: number): number => bytes >>> 5;
 /** The cost of sorting this many elements of this total size. It must not depend on the comparisons that V8 happens to make. */
 export const costOfSorting = (count: number, bytes = 0): number =>
   5 * COST.element * count + Math.floor(bytes / 64) * (32 - Math.clz32(count));
-
-/** Ends a whole request, including a MULTI block or a script, and discards its writes. The message is the error reply. */
-export class Aborted extends Error {}
-
-const REFUSALS = {
-  redisWorkMsBase: 'the request exceeds the work limit for the data that it uses',
-  redisWorkMsMax: 'the request exceeds the work limit',
-  redisScriptBytesMax: 'the script exceeds the memory limit',
-  redisChangesBytesMax: 'the keys and changes of the request exceed the memory limit',
-  redisReplyBytesMax: 'the reply exceeds the size limit',
-} as const;
-
-/** Aborts a request that exceeds a replicated setting. `Work.describe` has the whole reply. */
-export class LimitExceeded extends Aborted {
-  readonly setting: keyof typeof REFUSALS;
-
-  constructor(setting: keyof typeof REFUSALS) {
-    super(REFUSALS[setting]);
-    this.setting = setting;
-  }
-}
 
 const PULSE_UNITS = 20_000;
 const PULSE_CALLS = 4_096;
@@ -84,6 +68,7 @@ export class Work {
   saved = 0;
   /** The bytes that `collect` has counted. */
   collected = 0;
+  readonly memory = new RequestMemory();
   readonly workingSet = new WorkingSet();
   readonly scripts = new ChargedScripts();
   /** Lets the server send a heartbeat that is due. `charge` calls it regularly; long work that is not charged must do so itself. */
@@ -98,6 +83,7 @@ export class Work {
   /** The size of the elements that the request has added to collections, and of the stored pages that it has used. */
   #addedBytes = 0;
   #pageBytes = 0;
+  #addedCount = 0;
   #checkAt = PULSE_UNITS;
   #entryIndex = 0;
   #entryRequests = 0;
@@ -123,7 +109,8 @@ export class Work {
   begin(settings: SettingValues, commands: readonly (readonly string[])[]): void {
     this.settings = settings;
     this.used = this.saved = this.collected = this.#earned = this.#heldBytes = 0;
-    this.#freeUnits = this.#freeRemovals = this.#addedBytes = this.#pageBytes = 0;
+    this.#freeUnits = this.#freeRemovals = this.#addedBytes = this.#addedCount = this.#pageBytes = 0;
+    this.memory.begin(settings.redisRequestMemoryBytesMax);
     this.#checkAt = PULSE_UNITS;
     this.#entryRequests++;
     if (this.ignoresCaches) this.scripts.clear();
@@ -202,10 +189,11 @@ export class Work {
     }
   }
 
-  /** Counts stored bytes that go into the reply, so that one above the limit is refused before it fills the memory. */
-  collect(bytes: number): void {
+  /** Counts stored bytes that go into the reply as this many items, so that one above a limit is refused before it fills the memory. */
+  collect(bytes: number, items = 1): void {
     if ((this.collected += bytes) > this.settings.redisReplyBytesMax)
       throw new LimitExceeded('redisReplyBytesMax');
+    this.memory.use(bytes + MEMORY.item * items);
   }
 
   /** The cost of a record's value for a request that only looks at its key. Such a value is not read. */
@@ -217,25 +205,29 @@ export class Work {
   passHidden(_record: Uint8Array): void {}
 
   /**
-   * Counts memory that the request needs until it commits. The budget alone would let a request on large data write enough to exhaust
-   * the memory of every replica, and again at each replay.
+   * Counts data that the request keeps until it commits, and the memory that it takes.
    *
-   * Spilled elements take no memory. They are exempt up to a multiple of the stored pages, so that a collection of any size can be copied
-   * or sorted, but a loop cannot fill the disk.
+   * Spilled elements are exempt from `redisChangesBytesMax` up to a multiple of the stored pages, so that a collection of any size can be
+   * copied or sorted, but a loop cannot fill the disk.
    */
-  hold(bytes: number): void {
+  hold(bytes: number, memoryBytes = WRITTEN_COPIES * bytes): void {
     this.#heldBytes += bytes;
     const excess = this.#heldBytes - this.settings.redisChangesBytesMax;
-    if (excess <= 0) return;
-    const spilledBytes = Math.min(this.#addedBytes, this.workingSet.spilledBytes);
-    if (excess > Math.min(spilledBytes, SPILLED_COPIES_MAX * this.#pageBytes))
-      throw new LimitExceeded('redisChangesBytesMax');
+    if (excess > 0) {
+      const spilledBytes = Math.min(this.#addedBytes, this.workingSet.spilledBytes);
+      if (excess > Math.min(spilledBytes, SPILLED_COPIES_MAX * this.#pageBytes))
+        throw new LimitExceeded('redisChangesBytesMax');
+    }
+    this.memory.keep(memoryBytes);
   }
 
   /** Like `hold`, for elements that are added to a collection. */
   holdElements(count: number, bytes: number): void {
     this.#addedBytes += bytes;
-    this.hold(bytes + OVERHEAD_BYTES.element * count);
+    this.#addedCount += count;
+    this.hold(bytes + OVERHEAD_BYTES.element * count, 0);
+    const pagedBytes = this.#addedBytes + ELEMENT_HEAD_BYTES * this.#addedCount;
+    this.memory.setElements(Math.max(0, pagedBytes - this.workingSet.spilledBytes));
   }
 
   /** Charges for examining some of the keys that the request has already used. Release 3 charges for `all` of them. */

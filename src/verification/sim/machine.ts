@@ -50,7 +50,12 @@ export type MachineWorld = Pick<
   WorldOptions,
   'clockDrift' | 'crashPointChance' | 'disk' | 'replica' | 'segmentBytes' | 'checkpointBytes' | 'sessionTtlMs'
 > &
-  Partial<Pick<WorldOptions, 'requestTimeoutMs' | 'sessionsMax' | 'changeLogBytesMax' | 'mixesReleases'>> & {
+  Partial<
+    Pick<
+      WorldOptions,
+      'requestTimeoutMs' | 'sessionsMax' | 'changeLogBytesMax' | 'mixesReleases' | 'reportsMemory'
+    >
+  > & {
     /** Replaces the simulation's small key-value limits. Omitted limits have their production values. */
     readonly kvLimits?: Partial<KvOptions>;
     /** Replaces the simulation's small history limits. */

@@ -213,8 +213,9 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
       directory: DIRECTORY,
       makeMachine(storage) {
         checkValueFiles(storage);
+        const requestMemoryBytes = world.reportsMemory === true ? (16 + serverId) * 2 ** 20 : 0;
         // The state hashes show whether a cache or a fast path changes any result.
-        const options = { ...machineOptions(world), hasRedisShortcuts: serverId !== 1 };
+        const options = { ...machineOptions(world), hasRedisShortcuts: serverId !== 1, requestMemoryBytes };
         return new KvStateMachine(storage, options, world.historyLimits ?? HISTORY_LIMITS);
       },
       options: world.replica,

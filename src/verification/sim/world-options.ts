@@ -88,6 +88,8 @@ export interface WorldOptions {
   readonly healsMajorityOnly: boolean;
   /** Whether servers switch back and forth between older and newer builds until the faults end. */
   readonly mixesReleases: boolean;
+  /** Whether the servers record different amounts of memory in the state. */
+  readonly reportsMemory?: boolean;
 }
 
 /**
@@ -206,11 +208,14 @@ export function drawWorld(seed: number): WorldOptions {
 }
 
 /** Uses its own generator, so that simulations without Redis clients do not depend on these draws. */
-function drawRedis(seed: number): Pick<WorldOptions, 'redisClients' | 'redisWorkload' | 'redisScripts'> {
+function drawRedis(
+  seed: number,
+): Pick<WorldOptions, 'redisClients' | 'redisWorkload' | 'redisScripts' | 'reportsMemory'> {
   const prng = createPrng(seed + 6_379_000);
   const redisClients = prng.chance(0.25) ? 1 + prng.below(4) : 0;
   const redisScripts = redisClients > 0 && prng.chance(0.5);
-  return { redisClients, redisScripts, redisWorkload: prng.chance(0.3) ? 'generated' : 'modelled' };
+  const redisWorkload = prng.chance(0.3) ? 'generated' : 'modelled';
+  return { redisClients, redisScripts, redisWorkload, reportsMemory: redisClients > 0 && prng.chance(0.5) };
 }
 
 function drawRates(prng: Prng, servers: number, density: number): Partial<Record<FaultKind, number>> {

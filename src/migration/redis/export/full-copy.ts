@@ -1,4 +1,5 @@
 /** Makes Redis equal to one state of kvraft, and verifies that. */
+import { asText } from '../../../base/byte-strings.ts';
 import {
   call,
   parseAnswer,
@@ -25,7 +26,7 @@ export function sendTo(machine: KvStateMachine, nowMs: number): Send {
   return async (database, commands) => {
     const request = { database, resp: 2, commands, watched: [] } as const;
     const stampMs = nowMs - (machine.epochMs ?? 0);
-    const replies = parseAnswer(machine.redis.read(request, NO_ORIGIN, stampMs, null).encoded);
+    const replies = parseAnswer(asText(machine.redis.read(request, NO_ORIGIN, stampMs, null).encoded));
     if (replies instanceof ReplyError) throw replies;
     return (replies as readonly RedisReply[]).map((reply, at) => {
       const [name, key] = commands[at] as readonly string[];

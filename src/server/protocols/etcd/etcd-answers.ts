@@ -9,18 +9,16 @@ import { lockAnswers } from './answers/lock-answers.ts';
 import { maintenanceAnswers } from './answers/maintenance-answers.ts';
 import type { AllAnswers } from './calls.ts';
 import type { EtcdBackend } from './etcd-backend.ts';
-import { ResponseMemory } from './kv/range-reader.ts';
 import { WatchStream } from './watch/watch-stream.ts';
 
 /** The handlers of all services. Methods without one fail with UNIMPLEMENTED. */
 export function etcdAnswers(backend: EtcdBackend): AllAnswers {
-  const memory = new ResponseMemory(backend.responseBytesMax);
-  const kv = kvAnswers(backend, memory);
+  const kv = kvAnswers(backend);
   const candidacy = new Candidacy(kv, backend);
   return {
     'etcdserverpb.KV': kv,
     'etcdserverpb.Watch': { Watch: (stream) => new WatchStream(backend, stream) },
-    'etcdserverpb.Lease': leaseAnswers(backend, memory),
+    'etcdserverpb.Lease': leaseAnswers(backend),
     'etcdserverpb.Cluster': clusterAnswers(backend),
     'etcdserverpb.Maintenance': maintenanceAnswers(backend),
     'etcdserverpb.Auth': authAnswers(backend),

@@ -17,8 +17,6 @@ export interface EtcdBackend {
   readonly requestTimeoutMs: number;
   /** True if `Compact` discards history, which affects the clients of all protocols. */
   readonly compacts: boolean;
-  /** The memory for the responses that are being collected. Default: `limits.etcdResponseBytesMax`. */
-  readonly responseBytesMax?: number;
   /** Builds a response header. `revision` defaults to the store's current revision. */
   readonly header: (revision?: number) => Header;
 }

@@ -1,5 +1,5 @@
 /** The route for Redis data commands, which needs no RedisPort. */
-import { textOf } from '../../../base/byte-strings.ts';
+import { asText, textOf } from '../../../base/byte-strings.ts';
 import {
   answerJson,
   DATABASES,
@@ -100,7 +100,7 @@ function guarded(request: RedisRequest, version: number | undefined): RedisReque
 function answerRead(store: RedisStore, request: RedisRequest, view: ReadView, exchange: HttpExchange): void {
   const { longAnswers } = store.admission;
   const result = new RedisReads(longAnswers).run(view, request);
-  if (result !== null) return answer(store, result.encoded, exchange);
+  if (result !== null) return answer(store, asText(result.encoded), exchange);
   longAnswers.add(() => {
     exchange.principal.guard.run(() => {
       if (!exchange.isOver && exchange.hasCapacity(Infinity))

@@ -13,7 +13,7 @@ import {
   unknownSubcommand,
 } from '../../../state/redis/table.ts';
 import { clientsCommands } from './commands/clients.ts';
-import { commandBytesMax, commandLimitName } from './command-limit.ts';
+import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
 import { connectionCommands } from './commands/connection.ts';
 import { aclCommands } from './commands/acl.ts';
 import { diagnosisCommands, feedMonitors } from './commands/diagnosis.ts';
@@ -251,7 +251,7 @@ function endTransaction(client: RedisClient): void {
 }
 
 function tooLarge(client: RedisClient, command: string, what: string): RedisError {
-  client.principal.refused('redisCommandBytesMax', { command });
+  client.principal.refused(commandLimit(client.setup), { command });
   return error(
     `ERR ${what} the limit of ${commandBytesMax(client.setup)} bytes (${commandLimitName(client.setup)})`,
   );

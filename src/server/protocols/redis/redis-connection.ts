@@ -1,4 +1,4 @@
-import { textOf } from '../../../base/byte-strings.ts';
+import { asText } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { Message } from '../../../state/redis/pubsub.ts';
@@ -23,7 +23,7 @@ import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import type { Tracker } from '../../service/redis/tracker.ts';
 import { RedisReads } from '../redis-reads.ts';
 import { describeClient } from './commands/clients.ts';
-import { commandBytesMax, commandLimitName } from './command-limit.ts';
+import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
 import { DataRequest, type Wait } from './data-request.ts';
@@ -110,7 +110,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       argumentBytesMax: Math.max(setup.valueBytesMax, limits.keyBytesCeiling),
       commandBytesMax: () => commandBytesMax(setup),
       commandLimitName: () => commandLimitName(setup),
-      onExceeded: (limit, args) => this.principal.refused(limit, describeRedisStart(this.#state.db, args)),
+      onExceeded: (limit, args) =>
+        this.principal.refused(
+          limit === 'valueBytesMax' ? limit : commandLimit(setup),
+          describeRedisStart(this.#state.db, args),
+        ),
     });
   }
 
@@ -279,6 +283,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const isFlooding = parser.bufferedBytes > ANONYMOUS_BYTES_MAX && !this.principal.isAuthenticated;
     const awaitsServer = this.#stepsBytes > 0 && this.#wait === null;
     this.#flow.regulate(!this.#hasInputEnded && !isFlooding, isPartial && parser.isInBulk, awaitsServer);
+  }
+
+  /** Adds to the output. A large buffer is sent as it is, because a copy would double its memory. */
+  #enqueue(reply: string | Uint8Array): void {
+    if (typeof reply === 'string' || reply.length < longAnswerBytes) return this.#output.add(reply);
+    this.#send();
+    this.#setup.admission.longAnswers.spent();
+    if (!this.#flow.isGone) this.#transmit(reply);
   }
 
   #send(): void {
@@ -468,7 +480,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     )
       logIfDenied(state, step instanceof DataRequest ? step.request : null, asText(reply));
     state.tracker?.deliver();
-    if (reply !== null && (state.mutedCommands === 0 || isPushed)) this.#output.add(reply);
+    if (reply !== null && (state.mutedCommands === 0 || isPushed)) this.#enqueue(reply);
     this.#untrack(step);
     if (state.mutedCommands > 0) state.mutedCommands--;
     if (reply === null || state.isQuitting) this.#end();
@@ -668,5 +680,3 @@ const mustRepeat = ({ status, blocked }: WriteResult): boolean =>
 
 const bytesOf = (step: Step): number =>
   typeof step === 'string' ? step.length : typeof step === 'function' ? 0 : step.bytes;
-
-const asText = (reply: string | Uint8Array): string => (typeof reply === 'string' ? reply : textOf(reply));

@@ -1,4 +1,4 @@
-import { bytesOf } from '../../../base/byte-strings.ts';
+import { asBytes } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
@@ -191,7 +191,7 @@ export class RpcReads {
     if (fault !== null) throw fault;
     if (request === null || !isReadOnly(request)) return encodeReply.redis(id, null);
     const answer = this.#redis.run(view, request);
-    return answer && encodeReply.redis(id, fittingReply(bytesOf(answer.encoded)));
+    return answer && encodeReply.redis(id, fittingReply(asBytes(answer.encoded)));
   }
 
   #versionOf({ past }: Pick<GetRequest, 'past'>, view: ReadView): number | null {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
-import { limits } from '../../../common/limits.ts';
+import { MemoryAccount } from '../../../common/memory-account.ts';
 import { createPrng } from '../../../base/prng.ts';
 import { ScanCursors } from './cursors.ts';
 
@@ -18,6 +18,7 @@ function cluster(reaches: () => boolean): [ScanCursors, ScanCursors] {
   const create = (): ScanCursors =>
     new ScanCursors(
       clock,
+      new MemoryAccount(),
       () => `id ${++lastId}`,
       (fields, done) => {
         for (const server of servers) if (reaches()) server.learn(fields);
@@ -77,7 +78,7 @@ test('a long scan evicts its own earlier cursors, but not that of a slow scan', 
   const [server] = cluster(() => false);
   const [slow, first] = [issue(server, '0', 1), issue(server, '0', 2)];
   const long = '1'.repeat(24_000);
-  for (let bytes = 0, cursor = first; bytes < limits.redisCursorBytesMax; bytes += long.length)
+  for (let bytes = 0, cursor = first; bytes < new MemoryAccount().shareOf('cursors'); bytes += long.length)
     cursor = issue(server, cursor, long);
   assert.deepEqual([server.isMissing('ada', slow), server.isMissing('ada', first)], [false, true]);
 });
@@ -107,7 +108,7 @@ test("one user's many scans do not evict the cursors of another", () => {
   const [server] = cluster(() => false);
   const [other, own] = [server.issue('grace', '0', '1'), issue(server, '0', 1)];
   const long = '1'.repeat(24_000);
-  for (let bytes = 0; bytes < limits.redisCursorBytesMax / 2; bytes += long.length)
+  for (let bytes = 0; bytes < new MemoryAccount().shareOf('cursors') / 2; bytes += long.length)
     issue(server, '0', long + bytes);
   assert.deepEqual([server.isMissing('grace', other), server.isMissing('ada', own)], [false, true]);
 });

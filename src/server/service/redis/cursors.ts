@@ -11,7 +11,7 @@
 import { createHash } from 'node:crypto';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
-import { limits } from '../../../common/limits.ts';
+import type { MemoryAccount } from '../../../common/memory-account.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
 
 /** A cursor is a safe integer with 16 digits. It differs from all positions, which start with 1. */
@@ -60,8 +60,8 @@ export class ScanCursors {
   readonly #newId: () => string;
   readonly #share: SharePositions;
   /** Chains that have a successor are kept apart, so that a fast scan does not evict the cursor of a slow one. */
-  readonly #latest = new Chains();
-  readonly #passed = new Chains();
+  readonly #latest: Chains;
+  readonly #passed: Chains;
   #unshared: string[] = [];
   #unsharedBytes = 0;
   #hasNewChain = false;
@@ -69,7 +69,9 @@ export class ScanCursors {
   readonly #onLearned = new Set<() => void>();
 
   /** `newId` returns a text that no server has used before. */
-  constructor(clock: Clock, newId: () => string, share: SharePositions) {
+  constructor(clock: Clock, memory: MemoryAccount, newId: () => string, share: SharePositions) {
+    this.#latest = new Chains(memory);
+    this.#passed = new Chains(memory);
     this.#clock = clock;
     this.#newId = newId;
     this.#share = share;
@@ -226,10 +228,15 @@ export class ScanCursors {
   }
 }
 
-/** Chains by name, within half of `limits.redisCursorBytesMax`. The oldest of the user with the most bytes are evicted. */
+/** Chains by name, within half of the memory for cursors. The oldest of the user with the most bytes are evicted. */
 class Chains {
   readonly #byUser = new Map<string, { readonly chains: Map<string, Chain>; bytes: number }>();
+  readonly #memory: MemoryAccount;
   #bytes = 0;
+
+  constructor(memory: MemoryAccount) {
+    this.#memory = memory;
+  }
 
   get(name: string): Chain | undefined {
     return this.#byUser.get(userOf(name))?.chains.get(name);
@@ -242,6 +249,7 @@ class Chains {
     owned.chains.delete(name);
     owned.bytes -= chain.bytes;
     this.#bytes -= chain.bytes;
+    this.#memory.charge(-chain.bytes);
     if (owned.chains.size === 0) this.#byUser.delete(userOf(name));
     return chain;
   }
@@ -253,7 +261,8 @@ class Chains {
     owned.chains.set(copy, chain);
     owned.bytes += chain.bytes;
     this.#bytes += chain.bytes;
-    while (this.#bytes > limits.redisCursorBytesMax / 2) {
+    this.#memory.charge(chain.bytes);
+    while (this.#bytes > this.#memory.shareOf('cursors') / 2) {
       const largest = [...this.#byUser.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a));
       this.take(largest.chains.keys().next().value as string);
     }

@@ -1,5 +1,5 @@
 import { copyText } from '../../../api/redis/encoding.ts';
-import { limits } from '../../../common/limits.ts';
+import type { MemoryAccount } from '../../../common/memory-account.ts';
 import type { Tracker } from './tracker.ts';
 
 /** The approximate memory of a key besides its name, and of each of its readers. */
@@ -18,12 +18,12 @@ export class TrackingTable {
   /** From the oldest. */
   readonly #keys = new Map<string, TrackedKey>();
   readonly #byReader = new Map<Tracker, Set<TrackedKey>>();
-  readonly #bytesMax: number;
-  #keyBytes = 0;
+  readonly #memory: MemoryAccount;
+  #bytes = 0;
   #itemCount = 0;
 
-  constructor(bytesMax: number = limits.redisTrackedBytesMax) {
-    this.#bytesMax = bytesMax;
+  constructor(memory: MemoryAccount) {
+    this.#memory = memory;
   }
 
   get keyCount(): number {
@@ -41,6 +41,7 @@ export class TrackingTable {
     tracked.readers.add(reader);
     this.#byReader.set(reader, (this.#byReader.get(reader) ?? new Set<TrackedKey>()).add(tracked));
     this.#itemCount++;
+    this.#charge(READER_BYTES);
   }
 
   /** Removes a key, and returns its readers. */
@@ -48,7 +49,7 @@ export class TrackingTable {
     const tracked = this.#keys.get(key);
     if (tracked === undefined) return [];
     this.#keys.delete(key);
-    this.#keyBytes -= key.length + KEY_BYTES;
+    this.#charge(-(key.length + KEY_BYTES + READER_BYTES * tracked.readers.size));
     this.#itemCount -= tracked.readers.size;
     for (const reader of tracked.readers) this.#byReader.get(reader)?.delete(tracked);
     return tracked.readers;
@@ -62,13 +63,15 @@ export class TrackingTable {
     }
     this.#keys.clear();
     this.#byReader.clear();
-    this.#keyBytes = this.#itemCount = 0;
+    this.#itemCount = 0;
+    this.#charge(-this.#bytes);
   }
 
   #removeReader(reader: Tracker): void {
     for (const { key, readers } of this.#byReader.get(reader) ?? []) {
       readers.delete(reader);
       this.#itemCount--;
+      this.#charge(-READER_BYTES);
       if (readers.size === 0) this.take(key);
     }
     this.#byReader.delete(reader);
@@ -84,15 +87,20 @@ export class TrackingTable {
   }
 
   #exceeds(keysMax: number, share: number): boolean {
-    const bytes = this.#keyBytes + READER_BYTES * this.#itemCount;
-    return this.#keys.size > Math.ceil(share * keysMax) || bytes > share * this.#bytesMax;
+    const bytesMax = this.#memory.shareOf('trackedKeys');
+    return this.#keys.size > Math.ceil(share * keysMax) || this.#bytes > share * bytesMax;
+  }
+
+  #charge(bytes: number): void {
+    this.#bytes += bytes;
+    this.#memory.charge(bytes);
   }
 
   #addKey(key: string): TrackedKey {
     // Copied, because a slice would keep its whole request in memory.
     const tracked = { key: copyText(key), readers: new Set<Tracker>() };
     this.#keys.set(tracked.key, tracked);
-    this.#keyBytes += key.length + KEY_BYTES;
+    this.#charge(key.length + KEY_BYTES);
     return tracked;
   }
 }

@@ -42,7 +42,7 @@ export class Tracking implements KeyObserver {
   /** `newId` returns a text that no server has used before. */
   constructor(hub: WatchHub, replica: ProbedReplica, clock: Clock, newId: () => string) {
     this.#hub = hub;
-    this.#table = new TrackingTable(hub.memory.redisTrackedBytesMax);
+    this.#table = new TrackingTable(hub.memory);
     this.#replica = replica;
     this.#clock = clock;
     this.#newId = newId;

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
+import { MemoryAccount } from '../../../common/memory-account.ts';
 import type { KeyRange } from '../../../api/transaction.ts';
 import { ANY_KEY, type Change } from '../../../state/change-event.ts';
 import { scopeOf } from '../../../state/history/shares.ts';
@@ -55,10 +56,7 @@ class Scan extends PrefixIndex<Watcher> {
  */
 export class WatchHub {
   readonly machine: KvStateMachine;
-  /** The size of the changes that all readers hold back until their transactions are complete. */
-  heldBytes = 0;
-  /** The limits on what this server keeps for its watches and for the caches of Redis clients. */
-  readonly memory: Readonly<Record<'watchHeldBytesMax' | 'redisTrackedBytesMax', number>>;
+  readonly memory: MemoryAccount;
   readonly #clock: Clock;
   #live = new Scan(1);
   /** The keys of the changes that the live scan has not seen. Reading them back from the history would add 5% to each write. */
@@ -83,7 +81,7 @@ export class WatchHub {
   >();
 
   /** Takes over `onChange`, `onKeyChange` and `isWatched` of the machine. */
-  constructor(machine: KvStateMachine, clock: Clock, memory: WatchHub['memory'] = limits) {
+  constructor(machine: KvStateMachine, clock: Clock, memory = new MemoryAccount()) {
     this.machine = machine;
     this.memory = memory;
     this.#clock = clock;

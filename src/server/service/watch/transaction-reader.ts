@@ -141,19 +141,17 @@ export class TransactionReader {
 
   /** Holds changes back until their transaction is complete, or delivers them as a fragment if there is no memory for that. */
   #hold({ hub }: Cursor, changes: readonly ChangeEvent[], next: number, version: number): TransactionPage {
-    const { wantsPrevious, heldBytesMax } = this.#options;
+    const { wantsPrevious } = this.#options;
+    const heldBytesMax = Math.min(this.#options.heldBytesMax, hub.memory.shareOf('transaction'));
     const position = { next, version, isOpen: true };
     if (!this.#isFragmented) {
       const kept = changes.map((change) => copyOf(change, wantsPrevious));
       const bytes = kept.reduce((sum, change) => sum + bytesOf(change) + HELD_OVERHEAD_BYTES, 0);
-      if (
-        bytes === 0 ||
-        (this.#heldBytes + bytes <= heldBytesMax && hub.heldBytes + bytes <= hub.memory.watchHeldBytesMax)
-      ) {
+      if (bytes === 0 || (this.#heldBytes + bytes <= heldBytesMax && hub.memory.fits(bytes))) {
         this.#held.push(...kept);
         this.#hub = hub;
         this.#heldBytes += bytes;
-        hub.heldBytes += bytes;
+        hub.memory.charge(bytes);
         return { ...position, changes: [], isEmpty: true };
       }
     }
@@ -164,7 +162,7 @@ export class TransactionReader {
   }
 
   #release(): void {
-    if (this.#hub !== null) this.#hub.heldBytes -= this.#heldBytes;
+    this.#hub?.memory.charge(-this.#heldBytes);
     this.#heldBytes = 0;
     this.#held = [];
   }

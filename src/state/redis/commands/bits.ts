@@ -107,6 +107,7 @@ function bitop(db: Database, [, name, destination, ...keys]: Args): Reply {
   const [first = '', ...others] = keys.map((key) => db.string(key) ?? '');
   const length = others.reduce((longest, other) => Math.max(longest, other.length), first.length);
   db.work.charge(length * keys.length);
+  db.work.memory.use(2 * length);
   const result = bytesOf(first.padEnd(length, '\0'));
   for (const other of operation === 3 ? ['\xff'.repeat(length)] : others) {
     for (let at = 0; at < length; at++) {

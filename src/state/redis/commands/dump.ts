@@ -42,7 +42,10 @@ function dump(db: Database, [, key]: Args): Reply {
   // Only the payload counts towards the reply, not the entries that a stream has decoded for it.
   const count = (bytes: number): void => {
     work.collected = collected;
+    work.memory.release();
     work.collect(bytes);
+    // The parts of the payload are joined at the end.
+    work.memory.use(bytes);
   };
   const payload = encodePayload(outline, chargedRows(), (bytes) => {
     count(bytes);
@@ -112,7 +115,7 @@ function chargedRowsOf(db: Database, payload: Payload, bytes: number): Rows {
   let earning = db.isInScript ? 0 : bytes;
   const step = (): void => {
     work.charge(COST.element);
-    work.hold(OVERHEAD_BYTES.element);
+    work.hold(OVERHEAD_BYTES.element, 0);
   };
   return (visit) => {
     const add = (row: Row): void => {

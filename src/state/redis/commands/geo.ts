@@ -159,7 +159,7 @@ function listMatches(db: Database, sorted: SortedSet, query: Query): Reply {
   const replies: Reply[] = [];
   select(db, sorted, query, (member, score, meters) => {
     db.work.charge(GEO_COST.printing * details.length);
-    db.work.collect(member.length + detailBytes);
+    db.work.collect(member.length + detailBytes, 1 + 4 * details.length);
     const items = details.map((detail): Reply => {
       if (detail === 'withdist') return distanceReply(meters / query.shape.unitMeters);
       return detail === 'withhash' ? BigInt(Math.trunc(score)) : pointReply(db, pointOf(score));

@@ -15,6 +15,7 @@ import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } f
 import type { Database } from '../database.ts';
 import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
 import { literalPrefix } from '../glob.ts';
+import { MEMORY } from '../request-memory.ts';
 import { randomKey } from '../random-key.ts';
 import { INT64_MAX, INT64_MIN } from '../../../api/redis/numbers.ts';
 import { OK, status, type Reply } from '../../../api/redis/reply.ts';
@@ -200,10 +201,16 @@ function memoryUsage(db: Database, args: Args): Reply {
   return RECORD_BYTES + args[2].length + (typeof value === 'string' ? value.length : value.bytes);
 }
 
+/** Charges a key for the reply. It is a part of the key in the store, and keeps that in memory. */
+function listed(db: Database, key: string): string {
+  db.work.memory.use(2 * MEMORY.item + key.length);
+  return key;
+}
+
 function allKeys(db: Database, pattern: string): string[] {
   const keys: string[] = [];
   db.scan(literalPrefix(pattern), '', (key) => {
-    if (matches(db, pattern, key)) keys.push(key);
+    if (matches(db, pattern, key)) keys.push(listed(db, key));
     return true;
   });
   return keys;
@@ -230,7 +237,7 @@ function scan(db: Database, args: Args): Reply {
   };
   const visit = (key: string, found: string): boolean => {
     if (left-- === 0) resumeAt(key);
-    else if ((type ?? found) === found && matches(db, pattern, key)) keys.push(key);
+    else if ((type ?? found) === found && matches(db, pattern, key)) keys.push(listed(db, key));
     return left >= 0;
   };
   db.scan(literalPrefix(pattern), from, visit, resumeAt);

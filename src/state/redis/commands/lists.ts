@@ -10,6 +10,9 @@ import { blockingPopCommand, multiPopCommands } from './pops.ts';
 
 type End = 'l' | 'r';
 
+/** The memory of a number in an array that grows, and in its copy. */
+const POSITION_BYTES = 24;
+
 export const listCommands: readonly Command[] = [
   ...(['l', 'r'] as const).flatMap((end) => [
     write(`${end}push`, -3, KEY, (db, [, key, ...values]) => push(db, key, end, values)),
@@ -152,7 +155,10 @@ function find(list: Tree, value: string, isReverse: boolean, wanted: number, exa
     isReverse ? list.count : length,
     isReverse,
     (_key, other) => {
-      if (other === value) found.push(isReverse ? list.count - 1 - seen : seen);
+      if (other === value) {
+        list.work.memory.use(POSITION_BYTES);
+        found.push(isReverse ? list.count - 1 - seen : seen);
+      }
       seen++;
       return found.length < wanted;
     },

@@ -4,6 +4,7 @@ import type { Database } from '../database.ts';
 import { Dictionary } from '../dictionary.ts';
 import { matchesGlob } from '../glob.ts';
 import { double, type Reply } from '../../../api/redis/reply.ts';
+import { MEMORY } from '../request-memory.ts';
 import { decodeScore } from '../scores.ts';
 import { COST } from '../work.ts';
 
@@ -73,6 +74,7 @@ export function sample(
   if (size === 0 || count >= size) return dictionary.collect(parts);
   const wanted = Math.abs(count);
   db.work.charge(COST.element * wanted);
+  db.work.memory.use(MEMORY.item * wanted);
   // A partial Fisher–Yates shuffle of the indexes, in which only the moved ones are stored.
   const moved = new Map<number, number>();
   return dictionary.collectAt(parts, wanted, (taken) => {

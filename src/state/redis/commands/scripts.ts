@@ -125,6 +125,7 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
       );
     },
     charge: (work) => db.work.charge(work),
+    setMemory: (bytes) => db.work.memory.setScript(bytes),
     chargeSaved: (work) => db.work.chargeSaved(work),
     compiled: (digest, work) => db.work.compiled(digest, work),
     charged: db.work.scripts,

@@ -36,7 +36,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
         const query = queryOf(db, args, 1, [...options, 'withscores']);
         const found = hashRanges(listed(query)).flatMap((range) => {
           const members = combine(query, range);
-          for (const [member] of members) db.work.collect(member.length);
+          for (const [member] of members) db.work.collect(member.length, 3);
           return members;
         });
         return scoredReply(db, sorted(db, found), query.withScores);

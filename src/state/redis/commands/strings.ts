@@ -263,6 +263,7 @@ function lcs(db: Database, args: Args): Reply {
   if (flags.has('idx') && flags.has('len'))
     fail('If you want both the length and indexes, please just use IDX.');
   db.work.charge(3 * (a.length + 1) * (b.length + 1));
+  db.work.memory.use(Uint32Array.BYTES_PER_ELEMENT * (a.length + 1) * (b.length + 1));
   const runs = commonRuns(a, b);
   const text = runs
     .map(({ inA, length }) => a.slice(inA, inA + length))

@@ -10,6 +10,7 @@ import {
   set,
   status,
 } from '../../../api/redis/reply.ts';
+import { MEMORY } from '../request-memory.ts';
 import { COST } from '../work.ts';
 import { beforeNul, BOOLEAN, type Lua, NIL, NUMBER, STRING, TABLE, toLong } from './lua.ts';
 
@@ -164,6 +165,7 @@ export function popReply(lua: Lua, resp: RespVersion, depth = 1): Reply {
   const type = lua.type(-1);
   let reply: Reply = null;
   lua.spend(VALUE_WORK);
+  lua.countCopy(type === TABLE ? MEMORY.aggregate : MEMORY.item);
   if (type === STRING) {
     reply = lua.string(-1);
   } else if (type === NUMBER) {

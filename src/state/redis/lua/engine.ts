@@ -90,6 +90,7 @@ export class LuaEngine {
     this.#run = run;
     try {
       return lua.run(compiled.image, host.charge, () => {
+        lua.reportMemoryTo(host.setMemory);
         this.#setArguments(keys, args);
         if (lua.do(api.lua_pcall, 0, 1, HANDLER_INDEX) === 0) return popReply(lua, run.resp);
         if (run.failure === null) {

@@ -102,6 +102,7 @@ export class Lua extends Sandbox {
     const run = this.#hostFunctions[this.#word(closure + CLOSURE_UPVALUE)];
     if (run === undefined) throw memoryFault();
     this.spend(HOST_FUNCTION_WORK);
+    this.dropCopies();
     return run(this);
   }
 

@@ -13,6 +13,8 @@ export interface ScriptHost {
   isAllowed(args: string[]): boolean | null;
   /** Receives work as it accrues, in units of a few nanoseconds. It throws to end the script. */
   readonly charge: (work: number) => void;
+  /** Receives the memory of the running script, in steps. It throws to end the script. */
+  readonly setMemory: (bytes: number) => void;
   /** Like `charge`, for work that only servers without a cached result have to do. */
   chargeSaved(work: number): void;
   /** Follows the charge for compiling a script. */

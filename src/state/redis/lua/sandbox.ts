@@ -4,7 +4,7 @@
  * nothing of earlier runs. The host trusts no address that it reads from this memory.
  */
 import { assert } from '../../../base/assert.ts';
-import { Aborted, LimitExceeded } from '../work.ts';
+import { Aborted, LimitExceeded } from '../aborted.ts';
 import {
   DEPTH_MAX,
   EXIT_TOO_DEEP,
@@ -64,6 +64,8 @@ const BYTES_RESTORED_PER_WORK = 128;
 const NESTING_DEPTH = 2;
 /** The first levels are not added, because that is slow. */
 const FREE_NESTING = 16;
+/** The memory of a run is reported whenever it has grown by this much. */
+const MEMORY_STEP_BYTES = 64 * 1024;
 const HEAP_STEP_BYTES = 16 * 1024;
 /** Below this length, a loop copies a string faster than a call into Node.js does. */
 const SHORT_STRING_BYTES = 48;
@@ -101,6 +103,10 @@ export abstract class Sandbox {
   #nesting = 0;
   #hostWork = 0;
   #charge: (work: number) => void = () => {};
+  /** The memory of the values that the current host function, or the conversion of the result, has copied to JavaScript. */
+  #copiedBytes = 0;
+  #reportedBytes = 0;
+  #setMemory: ((bytes: number) => void) | null = null;
 
   /** `wasm` is the result of `instrument`. */
   constructor(wasm: Uint8Array) {
@@ -171,6 +177,33 @@ export abstract class Sandbox {
     this.#charge(spent);
   }
 
+  /** Reports the memory of the current run from now on, before it is used. `setMemory` throws to stop the run. */
+  reportMemoryTo(setMemory: (bytes: number) => void): void {
+    this.#setMemory = setMemory;
+  }
+
+  /** Counts memory that JavaScript needs for a value of the script. */
+  countCopy(bytes: number): void {
+    this.#copiedBytes += bytes;
+    this.#reportMemory();
+  }
+
+  /** Called when the copies so far are no longer needed. */
+  protected dropCopies(): void {
+    const hasManyCopies = this.#copiedBytes > MEMORY_STEP_BYTES;
+    this.#copiedBytes = 0;
+    if (!hasManyCopies) return;
+    this.#reportedBytes = -Infinity;
+    this.#reportMemory();
+  }
+
+  #reportMemory(): void {
+    const bytes = this.touchedBytes + this.#copiedBytes;
+    if (bytes < this.#reportedBytes + MEMORY_STEP_BYTES) return;
+    this.#reportedBytes = bytes;
+    this.#setMemory?.(bytes);
+  }
+
   /** The memory that the last run has written to. */
   get touchedBytes(): number {
     return this.#limit + Math.max(this.#outputAt, this.#outputDirtyEnd) - this.outputStart;
@@ -217,6 +250,8 @@ export abstract class Sandbox {
     this.#exports.stackPointer.value = layout.heap;
     this.#exports.fuel.value = SLICE_WORK;
     this.#exports.depth.value = this.#hostWork = this.#nesting = 0;
+    this.#copiedBytes = this.#reportedBytes = 0;
+    this.#setMemory = null;
   }
 
   /** Enters one level of recursion in a host function. Returns false if the depth does not allow it. */
@@ -258,6 +293,7 @@ export abstract class Sandbox {
     if (limit <= this.#limit) return 1;
     this.spend(Math.floor((limit - this.#limit) / BYTES_COPIED_PER_WORK));
     this.#exports.limit.value = this.#limit = limit;
+    this.#reportMemory();
     return 1;
   }
 
@@ -282,6 +318,7 @@ export abstract class Sandbox {
   read(at: number, length: number, hash = 0): string {
     this.#checkRange(at, length);
     this.spend(CROSSING_WORK + length);
+    this.countCopy(length);
     return this.#recentStrings.read(at, length, hash);
   }
 
@@ -344,6 +381,7 @@ export abstract class Sandbox {
     if (at + length > this.bytes.length) throw outOfMemory();
     this.spend(1 + (length >> 2));
     this.#outputAt += length;
+    if (this.#outputAt > this.#outputDirtyEnd) this.#reportMemory();
     return at;
   }
 

@@ -8,7 +8,7 @@ import { revisionOf, versionOf, type EtcdBackend, type Header } from '../etcd-ba
 import { EtcdError, refusal } from '../etcd-error.ts';
 import { checkKeys, fitsOpsLimit } from '../kv/check-transaction.ts';
 import { keyValuesOf, leaseOf } from '../kv/key-values.ts';
-import { RangeReader, readKey, ResponseMemory, type Found } from '../kv/range-reader.ts';
+import { RangeReader, readKey, type Found } from '../kv/range-reader.ts';
 import { earlierRangesIn, isComplete, readModeOf, ResultReader, stateAt } from '../kv/transaction-results.ts';
 import { deleteOf, leasesIn, putOf, selectionOf, transactionOf, TxnResponder } from '../kv/transactions.ts';
 import type { Draft, ValueOf } from '../wire/message.ts';
@@ -26,10 +26,7 @@ import { RangeStream } from './range-stream.ts';
 import { PacedWork } from '../../../listeners/paced-work.ts';
 
 /** Implements etcd's KV service. */
-export function kvAnswers(
-  backend: EtcdBackend,
-  memory = new ResponseMemory(backend.responseBytesMax),
-): Required<Answers<'etcdserverpb.KV'>> {
+export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.KV'>> {
   const { service, header, clock } = backend;
   const { store } = service;
   const paced = new PacedWork(clock);
@@ -74,7 +71,7 @@ export function kvAnswers(
           new EtcdError('unknown', `kvraft: the request was applied, but its response failed: ${message}`),
         );
       const complete = (view: ReadView): void => {
-        const reader = new RangeReader(clock, paced, memory);
+        const reader = new RangeReader(clock, paced, backend.service.memory);
         const reading = new ResultReader(reader, view, store).complete(request, outcome);
         reader.answer(call, reading, (result) => respond(result, version), failing({ fail }));
       };
@@ -142,7 +139,7 @@ export function kvAnswers(
     const evaluate = (view: ReadView, transaction: TransactionRequest): void => {
       checkEarlier([...request.success, ...request.failure], view, call);
       const { version } = store;
-      const reader = new RangeReader(clock, paced, memory);
+      const reader = new RangeReader(clock, paced, backend.service.memory);
       const reading = new ResultReader(reader, view, store).evaluate(request, transaction, version);
       reader.answer(call, reading, (result) => txnResponse(result, version), failing(call));
     };
@@ -203,7 +200,7 @@ export function kvAnswers(
         const at = revision <= 0 ? store.version : stateAt(store, revision, [selection.range]);
         const key = onlyKeyOf(selection.range);
         if (key !== null) return call.answer(atOnce(rangeResponse(own, readKey(scan, key, selection, at))));
-        const reader = new RangeReader(clock, paced, memory);
+        const reader = new RangeReader(clock, paced, backend.service.memory);
         reader.answer(
           call,
           reader.select(scan, selection, at),
@@ -224,7 +221,8 @@ export function kvAnswers(
       );
     }),
 
-    RangeStream: (stream) => new RangeStream(backend, stream, paced, new RangeReader(clock, paced, memory)),
+    RangeStream: (stream) =>
+      new RangeStream(backend, stream, paced, new RangeReader(clock, paced, backend.service.memory)),
 
     Put: withLeases(
       ({ lease }) => [lease],

@@ -8,7 +8,7 @@ import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { refusal } from '../etcd-error.ts';
 import { idOfLease, leaseOf, nameOf } from '../kv/key-values.ts';
-import { RangeReader, ResponseMemory } from '../kv/range-reader.ts';
+import { RangeReader } from '../kv/range-reader.ts';
 import type { Draft } from '../wire/message.ts';
 import { type Asked, attempt, failing, failure, ifAllowed, read, write } from './calling.ts';
 
@@ -17,10 +17,7 @@ const TTL_S_MIN = 2;
 const TTL_S_MAX = 9_000_000_000;
 const MS_PER_S = 1_000;
 
-export function leaseAnswers(
-  backend: EtcdBackend,
-  memory = new ResponseMemory(backend.responseBytesMax),
-): Answers<'etcdserverpb.Lease'> {
+export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'> {
   const { service, header } = backend;
   const { store } = service;
 
@@ -118,11 +115,11 @@ export function leaseAnswers(
       };
     },
 
-    ...leaseReads(backend, memory),
+    ...leaseReads(backend),
   };
 }
 
-function leaseReads(backend: EtcdBackend, memory: ResponseMemory): Answers<'etcdserverpb.Lease'> {
+function leaseReads(backend: EtcdBackend): Answers<'etcdserverpb.Lease'> {
   const { service, header } = backend;
   const { store } = service;
   const paced = new PacedWork(backend.clock);
@@ -133,7 +130,7 @@ function leaseReads(backend: EtcdBackend, memory: ResponseMemory): Answers<'etcd
     list: () => readonly T[],
     respond: (items: T[]) => Steps<NoInfer<Draft<Response>>>,
   ): void {
-    const reader = new RangeReader(backend.clock, paced, memory);
+    const reader = new RangeReader(backend.clock, paced, backend.service.memory);
     call.whenCapacity(() =>
       attempt(call, () => reader.answer(call, reader.list(list()), respond, failing(call))),
     );

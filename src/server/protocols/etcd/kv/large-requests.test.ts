@@ -4,7 +4,7 @@ import { bytes, run, set, type Opened } from '#test/support/state/kv.js';
 import type { SetOp } from '../../../../api/ops.ts';
 import { RANGE_TOMBSTONES_MAX } from '../../../../state/keys/range-tombstones.ts';
 import { boundsOf, KvBench, textOf } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
-import { ResponseMemory } from './range-reader.ts';
+import { MemoryAccount } from '../../../../common/memory-account.ts';
 
 const K = boundsOf('k/', 'k0');
 const keyOf = (i: number, prefix = 'k/'): string => prefix + String(i).padStart(5, '0');
@@ -170,7 +170,7 @@ test('a missing lease or revision fails a transaction only in the branch that it
 });
 
 test('a range that exceeds the memory for responses fails, unless a limit or a filter makes it small', () => {
-  const bench = new KvBench({}, 3, new ResponseMemory(400_000));
+  const bench = new KvBench({}, 3, new MemoryAccount(600_000));
   fill(bench, 3_000);
   assert.throws(() => bench.ask('Range', K), /^Error: kvraft: the response needs more than 400000 bytes/);
   const { kvs, more } = bench.ask('Range', { ...K, limit: 31, sort_target: 'VALUE', sort_order: 'DESCEND' });

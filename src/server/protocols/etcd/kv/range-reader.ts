@@ -1,6 +1,6 @@
 import { atOnce, mapInSteps, sortInSteps, type Steps } from '../../../../base/steps.ts';
 import type { Clock } from '../../../../base/clock.ts';
-import { limits } from '../../../../common/limits.ts';
+import type { MemoryAccount } from '../../../../common/memory-account.ts';
 import type { RangePage } from '../../../../state/keys/range.ts';
 import { isPlain, orderOf, satisfies, selectKeys } from '../../../../state/txn/select-keys.ts';
 import {
@@ -29,6 +29,9 @@ const KEY_OVERHEAD_BYTES = 256;
 const SMALL_ITEMS_MAX = 2_000;
 const SMALL_BYTES_MAX = 16 * 1024 * 1024;
 
+/** A response of this size is collected even while other clients hold all memory. */
+const GRANTED_BYTES = 64 * 1024;
+
 const NOTHING = new Uint8Array(0);
 const NO_KEYS: RangePage = { entries: [], next: null };
 
@@ -36,16 +39,6 @@ const bytesOf = (keys: readonly FoundKey[]): number =>
   keys.reduce((bytes, { key, value }) => bytes + key.length + value.length + KEY_OVERHEAD_BYTES, 0);
 
 export type Found = Omit<Extract<StepResult, { step: 'get' }>, 'step'>;
-
-/** The memory that all readers of a server share. */
-export class ResponseMemory {
-  readonly bytesMax: number;
-  bytes = 0;
-
-  constructor(bytesMax: number = limits.etcdResponseBytesMax) {
-    this.bytesMax = bytesMax;
-  }
-}
 
 /** The fast path for a single key, which needs no scan. The value is valid only in this iteration. */
 export function readKey(scan: Scan, key: string, selection: Selection, at: number): Found {
@@ -65,7 +58,7 @@ export function readKey(scan: Scan, key: string, selection: Selection, at: numbe
 export class RangeReader {
   readonly #clock: Clock;
   readonly #paced: PacedWork;
-  readonly #memory: ResponseMemory;
+  readonly #memory: MemoryAccount;
   /** This reader's part of `#memory`. */
   #bytes = 0;
   #items = 0;
@@ -73,7 +66,7 @@ export class RangeReader {
   readonly #borrowed: { value: Uint8Array }[] = [];
 
   /** All readers of a server share `paced`, so that an iteration stays short however many there are. */
-  constructor(clock: Clock, paced: PacedWork, memory: ResponseMemory) {
+  constructor(clock: Clock, paced: PacedWork, memory: MemoryAccount) {
     this.#paced = paced;
     this.#clock = clock;
     this.#memory = memory;
@@ -143,9 +136,11 @@ export class RangeReader {
   #reserve(items: number, addedBytes: number): void {
     this.#items += items;
     this.#charge(addedBytes);
-    const { bytes, bytesMax } = this.#memory;
-    if (bytes <= bytesMax) return;
-    if (this.#bytes <= bytesMax) throw refusal('tooManyRequests');
+    const bytesMax = this.#memory.shareOf('response');
+    if (this.#bytes <= bytesMax) {
+      if (this.#bytes <= GRANTED_BYTES || this.#memory.fits(0)) return;
+      throw refusal('tooManyRequests');
+    }
     const message = `kvraft: the response needs more than ${bytesMax} bytes of memory: read the keys in pages, with a limit`;
     throw new EtcdError('resourceExhausted', message);
   }
@@ -263,6 +258,6 @@ export class RangeReader {
 
   #charge(bytes: number): void {
     this.#bytes += bytes;
-    this.#memory.bytes += bytes;
+    this.#memory.charge(bytes);
   }
 }

@@ -1,7 +1,8 @@
 /** Scripts whose replies are compared with those of Redis, and between engines with different pasts. */
 import type { Prng } from '#dist/base/prng.js';
 import { encodeReply, RedisError } from '#dist/api/redis/reply.js';
-import { Aborted, ChargedScripts } from '#dist/state/redis/work.js';
+import { Aborted } from '#dist/state/redis/aborted.js';
+import { ChargedScripts } from '#dist/state/redis/work.js';
 import type { LuaEngine } from '#dist/state/redis/lua/engine.js';
 import type { ScriptHost } from '#dist/state/redis/lua/redis-library.js';
 import { digestOf, sha1Of } from '#dist/state/redis/lua/script-store.js';
@@ -25,6 +26,7 @@ export function outcomeOf(
     charge(units) {
       if ((work += units) > workMax) throw new Aborted('work');
     },
+    setMemory: () => undefined,
     chargeSaved: (units) => host.charge(units),
     compiled: () => undefined,
     charged,

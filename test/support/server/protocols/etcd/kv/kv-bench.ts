@@ -21,7 +21,7 @@ import {
   WatchRequest,
   WatchResponse,
 } from '#dist/server/protocols/etcd/wire/messages/watch.js';
-import { ResponseMemory } from '#dist/server/protocols/etcd/kv/range-reader.js';
+import { MemoryAccount } from '#dist/common/memory-account.js';
 
 type Kv = Services['etcdserverpb.KV'];
 type RequestOf<M extends keyof Kv> = ValueOf<Kv[M]['request']>;
@@ -41,7 +41,7 @@ export class KvBench {
   readonly clock = new ManualClock();
   readonly opened: Opened;
   readonly service: TestService;
-  readonly memory: ResponseMemory;
+  readonly memory: MemoryAccount;
   stampMs = 1_000;
   /** The number of proposed commands. */
   proposals = 0;
@@ -50,20 +50,25 @@ export class KvBench {
   readonly #kv: ReturnType<typeof kvAnswers>;
   #twin: Opened;
 
-  constructor(options: Partial<KvOptions> = {}, release = 3, memory = new ResponseMemory()) {
+  constructor(options: Partial<KvOptions> = {}, release = 3, memory = new MemoryAccount()) {
     const { clock } = this;
     this.#options = options;
     this.memory = memory;
     this.opened = open(options);
     this.#twin = open(options);
     this.upgrade(release);
-    this.service = new TestService(clock, this.opened.machine, {
-      propose: (command, _deadlineMs, done) => {
-        const copy = Uint8Array.from(command);
-        this.proposals++;
-        clock.defer(() => done({ ok: true, result: this.#apply(copy) }));
+    this.service = new TestService(
+      clock,
+      this.opened.machine,
+      {
+        propose: (command, _deadlineMs, done) => {
+          const copy = Uint8Array.from(command);
+          this.proposals++;
+          clock.defer(() => done({ ok: true, result: this.#apply(copy) }));
+        },
       },
-    });
+      { memory },
+    );
     // Readers see time pass whenever they look, so they pause at every chance.
     let laterMs = 0;
     const hurried = new Proxy<Clock>(clock, {
@@ -80,7 +85,7 @@ export class KvBench {
       },
       header: (revision = this.revision) => ({ cluster_id: 1, member_id: 1, revision, raft_term: 1 }),
     };
-    this.#kv = kvAnswers(this.#backend, memory);
+    this.#kv = kvAnswers(this.#backend);
   }
 
   get revision(): number {

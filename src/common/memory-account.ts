@@ -1,0 +1,41 @@
+import { limits } from './limits.ts';
+
+/** The most that each holder can take of the account. The shares overlap, because the holders rarely peak together. */
+const SHARES = {
+  /** Unanswered requests and unsent replies. Beyond it, connections stop reading. */
+  connections: 1 / 3,
+  /** One etcd response while it is being collected. */
+  response: 2 / 3,
+  /** The changes that one watch holds back until their transaction is complete. Beyond it, they are sent in fragments. */
+  transaction: 1 / 3,
+  /** The keys that Redis clients may have cached. Beyond it, the oldest are invalidated. */
+  trackedKeys: 1 / 6,
+  /** The positions of SCAN cursors. Beyond it, the oldest are forgotten. */
+  cursors: 1 / 24,
+} as const;
+
+/**
+ * The memory that a server holds for its clients (docs/adr/0070-memory-accounts.md). Connections and caches keep within their shares.
+ * Responses and watches take what is left, and are refused or fragmented without it.
+ */
+export class MemoryAccount {
+  readonly bytesMax: number;
+  bytes = 0;
+
+  constructor(bytesMax: number = limits.clientBytesMax) {
+    this.bytesMax = bytesMax;
+  }
+
+  shareOf(holder: keyof typeof SHARES): number {
+    return Math.floor(SHARES[holder] * this.bytesMax);
+  }
+
+  fits(bytes: number): boolean {
+    return this.bytes + bytes <= this.bytesMax;
+  }
+
+  /** Releases memory if `bytes` is negative. */
+  charge(bytes: number): void {
+    this.bytes += bytes;
+  }
+}

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { limits } from '../../common/limits.ts';
+import { MemoryAccount } from '../../common/memory-account.ts';
+import { memoryBudget } from './memory-budget.ts';
+
+const MIB = 2 ** 20;
+
+test('no part of the budget shrinks with more memory, and the accounts leave space for the rest', () => {
+  let before = memoryBudget(256 * MIB, Infinity);
+  for (let mib = 256; mib <= 8_192; mib += 32) {
+    const budget = memoryBudget(mib * MIB, Infinity);
+    for (const part of ['requestBytes', 'clientBytes', 'connectionsMax'] as const)
+      assert(budget[part] >= before[part], `${part} at ${mib} MiB`);
+    assert(budget.requestBytes + budget.clientBytes <= 0.65 * budget.bytesMax, `${mib} MiB`);
+    before = budget;
+  }
+});
+
+test('from 384 MiB, a server can receive the largest value', () => {
+  const { clientBytes, requestBytes } = memoryBudget(384 * MIB, Infinity);
+  assert(0.75 * new MemoryAccount(clientBytes).shareOf('connections') > limits.valueBytesCeiling);
+  assert(requestBytes / 4 > limits.valueBytesCeiling);
+});
+
+test('a request fits into the heap that Node.js allows', () => {
+  assert.equal(memoryBudget(8_192 * MIB, 256 * MIB).requestBytes, 192 * MIB);
+});

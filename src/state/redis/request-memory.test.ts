@@ -1,0 +1,109 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { releaseOf } from '../../common/releases.ts';
+import { checkSaved } from '#test/support/state/kv.js';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
+import { encodeCommand } from '../commands.ts';
+import type { KvOptions } from '../options.ts';
+
+const MIB = 2 ** 20;
+const SETTING = 'redisRequestMemoryBytesMax';
+const REFUSAL = /nothing was executed; the replicated setting redisRequestMemoryBytesMax is 16777216$/;
+
+const note = ({ opened, nowMs }: Redis, server: number, bytes: number): string =>
+  opened.machine.apply(encodeCommand({ command: 'note-memory', server, bytes }), nowMs).status;
+
+const change = (redis: Redis, value: number | null): unknown =>
+  redis.client.do(redis.nowMs, {
+    op: 'access',
+    change: { action: 'set-settings', settings: { [SETTING]: value } },
+  });
+
+function small(options: Partial<KvOptions> = {}): Redis {
+  const redis = new Redis({ valueBytesMax: 16 * MIB, ...options });
+  note(redis, 0, 16 * MIB);
+  return redis;
+}
+
+test('the limit follows the smallest member unless it is set, and survives a restart', () => {
+  const redis = new Redis({ requestMemoryBytes: 64 * MIB });
+  const { machine } = redis.opened;
+  const limitMib = (): number => machine.settings[SETTING] / MIB;
+  machine.apply(machine.memory.reportCommand(0) ?? assert.fail(), redis.nowMs);
+  assert.deepEqual([limitMib(), machine.memory.reportCommand(0)], [64, null]);
+  note(redis, 1, 32 * MIB);
+  assert.equal(limitMib(), 32);
+  change(redis, 100 * MIB);
+  note(redis, 2, 20 * MIB);
+  assert.equal(limitMib(), 100);
+  change(redis, null);
+  checkSaved(redis.opened);
+  machine.load();
+  assert.deepEqual([limitMib(), machine.memory.removalCommand([0, 1, 2])], [20, null]);
+  machine.apply(machine.memory.removalCommand([0, 1]) ?? assert.fail(), redis.nowMs);
+  assert.equal(limitMib(), 32);
+});
+
+test('an earlier cluster version has no limit, and refuses to set one', () => {
+  const redis = new Redis({ requestMemoryBytes: 64 * MIB }, releaseOf('requestMemory') - 1);
+  assert.equal(redis.opened.machine.memory.reportCommand(0), null);
+  assert.equal(note(redis, 0, 16 * MIB), 'malformed');
+  assert.throws(() => change(redis, 16 * MIB));
+  assert.equal(redis.opened.machine.settings[SETTING], Number.MAX_SAFE_INTEGER);
+});
+
+test('every way to use much memory is refused, and changes nothing', () => {
+  const redis = small();
+  for (let at = 0; at < 16; at++) {
+    redis.call('set', `v${at}`, String(at).padEnd(MIB, '.'));
+    redis.call('rpush', 'list', String(at).padEnd(MIB, '.'));
+  }
+  redis.call('sadd', 'set', '');
+  redis.call('mset', 'a', 'a'.repeat(2_500), 'b', 'b'.repeat(2_500));
+  const keys = Array.from({ length: 16 }, (_, at) => `v${at}`);
+  const script = (text: string): string[] => ['eval', `redis.call('del', 'set') ${text}`, '0'];
+  const copies = `local t, v = {}, redis.call('get', 'v0') for i = 1, 16 do t[i] = v end`;
+  const { version } = redis.opened.machine;
+  for (const args of [
+    ['lpop', 'list', '16'],
+    ['mget', ...keys],
+    ['bitop', 'or', 'out', ...keys],
+    ['srandmember', 'set', '-300000'],
+    ['lcs', 'a', 'b'],
+    ['dump', 'list'],
+    ['set', 'v0', 'x'.repeat(4 * MIB)],
+    script(`${copies} return t`),
+    script(`${copies} return redis.call('exists', unpack(t))`),
+    script(`${copies} return #table.concat(t)`),
+    script('local t, u = {}, {} for i = 1, 600 do t[i] = i u[i] = t end return u'),
+    script(`for i = 0, 15 do redis.call('memory', 'usage', 'v' .. i) end`),
+    script(`for i = 1, 20000 do redis.call('hset', i, 'f', 1) end`),
+  ])
+    assertError(redis.call(...args), REFUSAL);
+  assertError(redis.block(['del set', ...keys.map((key) => `get ${key}`)]), REFUSAL);
+  // A script must not reset what the block has collected.
+  const reads = keys.flatMap((key) => [['get', key], script(`redis.call('ping')`)]);
+  assert.match(String(redis.send({ commands: reads, watched: [] }).value), /redisRequestMemoryBytesMax/);
+  assert.equal(redis.opened.machine.version, version);
+});
+
+test('what a request no longer needs does not count', () => {
+  const redis = small();
+  for (let at = 0; at < 32; at++) {
+    redis.call('set', `v${at}`, String(at).padEnd(MIB, '.'));
+    redis.call('rpush', 'list', String(at).padEnd(MIB, '.'));
+  }
+  const reader = `local n = 0 for i = 0, 31 do n = n + #redis.call('get', 'v' .. i) collectgarbage() end return n`;
+  assert.equal(redis.call('eval', reader, 0), 32 * MIB);
+  assert.equal(redis.call('copy', 'list', 'out'), 1);
+  assert.equal(redis.call('ltrim', 'list', 0, 0), 'OK');
+});
+
+test('the fast path of SET accepts the same values as the usual one', () => {
+  for (let bytes = MIB; bytes <= 4 * MIB; bytes += MIB / 2) {
+    const [fast, usual] = [true, false].map((hasRedisShortcuts) =>
+      small({ hasRedisShortcuts }).call('set', 'k'.repeat(8_000), 'x'.repeat(bytes)),
+    );
+    assert.deepEqual(fast, usual);
+  }
+});
