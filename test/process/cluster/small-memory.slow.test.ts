@@ -1,86 +1,145 @@
-/** Servers with a memory limit, as in a container. */
+/** Clusters whose servers have a memory limit, as in a container. `memory-limits.slow.test.ts` tries every request on one server. */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { freePorts } from '../../support/ports.ts';
-import { ProcessCluster, until } from '../../support/processes.ts';
-import { redisClient, redisCluster } from '../../support/redis-data.ts';
+import { kvraft } from '../../support/command.ts';
+import { soak } from '../../support/full.ts';
+import { done } from '../../support/members.ts';
+import { limitedCluster, withoutMemoryGroups as skip } from '../../support/memory-groups.ts';
+import { anonymousBytesOf } from '../../support/process-usage.ts';
+import { until } from '../../support/processes.ts';
+import { QueueApplication, viaSentinels, withoutBullMq } from '../../support/queue-application.ts';
+import { redisClient } from '../../support/redis-data.ts';
 
 const MIB = 2 ** 20;
+const SETTING = 'redisRequestMemoryBytesMax';
+const CATCH_UP_MS = 180_000;
 
-/** A Node.js that sees a memory limit in the files of its control group, with either version of that interface. */
-function limitedNode(directory: string, bytes: number): string {
-  const script = `
-    mount -t tmpfs none /sys/fs/cgroup
-    for group in $(cut -d: -f3 /proc/self/cgroup); do
-      mkdir -p /sys/fs/cgroup$group /sys/fs/cgroup/memory$group
-      echo ${bytes} | tee /sys/fs/cgroup$group/memory.max /sys/fs/cgroup$group/memory.high \\
-        /sys/fs/cgroup/memory$group/memory.limit_in_bytes /sys/fs/cgroup/memory$group/memory.soft_limit_in_bytes
-    done >/dev/null
-    exec "$0" "$@"`;
-  const file = join(directory, 'node');
-  writeFileSync(file, `#!/bin/sh\nexec unshare -m sh -ec '${script}' ${process.execPath} "$@"\n`, {
-    mode: 0o755,
-  });
-  return file;
-}
-
-/** The memory that the kernel cannot reclaim from a process, which is what a container's limit must hold. */
-const anonymousBytes = (pid: number | undefined): number =>
-  1_024 * Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1]);
-
-test('a server reads the limit of its container, and says what it needs', async (t) => {
-  const { cluster, redis, ok } = await redisCluster(t);
-  const logWith = async (bytes: number): Promise<string> => {
-    // After a crash, the latest settings are only in the log.
-    await cluster.kill('SIGKILL', 0);
-    cluster.logs.clear();
-    cluster.node = limitedNode(cluster.folder, bytes);
-    cluster.start(0);
-    await redis.set('key', 'value');
-    return until(
-      'it has logged its start',
-      async () => /^.*reachable from/s.exec(cluster.logs.get(0) ?? '')?.[0],
-    );
-  };
-  assert.match(await logWith(256 * MIB), /can use 256 MiB of memory, but needs 512 MiB under load/);
-  const advice = await logWith(512 * MIB);
-  assert.match(advice, /can use 512 MiB of memory, but one Redis request is allowed to use 1.25 GiB/);
-  for (const [command] of advice.matchAll(/settings set \w+ \w+/g)) await ok(...command.split(' '));
-  assert.doesNotMatch(await logWith(512 * MIB), /of memory/);
-});
-
-test('a small server takes the largest value, and refuses a command that it cannot hold', async (t) => {
-  const { redis } = await redisCluster(t, { memoryBytesMax: '512MiB' });
-  assert.equal(await redis.set('large', 'x'.repeat(16 * MIB)), 'OK');
-  const keys = Array.from({ length: 600_000 }, (_, at) => `session:${at}`);
-  await assert.rejects(redis.del(keys), /exceeds the limit of \d+ bytes \(the server's memory is too small/);
-  assert.equal(await redis.del(keys.slice(0, 100_000).concat('large')), 1);
-});
-
-test('servers stay within 512 MiB under a flood of large values, while a follower falls behind', async (t) => {
-  const ports = await freePorts(3);
-  const settings = { memoryBytesMax: '512MiB', historyBytesMax: 64 * MIB, requestTimeoutMs: 300_000 };
-  await using cluster = await ProcessCluster.create(3, settings, (id) => ({ RedisPort: ports[id] }));
+test('the limit of a request follows the smallest member, unless it is set', { skip }, async (t) => {
+  const { cluster, ports, limit, assertAlive } = await limitedCluster(t, 3, 1_024 * MIB);
+  const config = ['--config', cluster.configFile];
   cluster.startAll();
-  const leader = await cluster.leader();
-  let peakBytes = 0;
-  const sampler = setInterval(() => {
-    peakBytes = Math.max(peakBytes, ...cluster.running.map((id) => anonymousBytes(cluster.pid(id))));
-  }, 20);
-  t.after(() => clearInterval(sampler));
+  await cluster.leader();
+  const redis = redisClient(t, ports[0]!.RedisPort);
+  const limitBecomes = (mib: number): Promise<unknown> =>
+    until(`the limit is ${mib} MiB`, async () => {
+      const [, value] = (await redis.config('GET', SETTING)) as string[];
+      return Number(value) === mib * MIB;
+    });
+  const problems = async (): Promise<string> => (await kvraft('status', ...config)).stdout;
+  await limitBecomes(358);
+  for (let at = 0; at < 60; at++) await redis.rpush('jobs', Buffer.alloc(MIB, at));
+  const drain = (): Promise<unknown> => redis.multi().lrangeBuffer('jobs', 0, -1).del('jobs').exec();
 
-  const value = Buffer.alloc(MIB / 2, 'x');
-  const clients = Array.from({ length: 200 }, () => redisClient(t, ports[leader] ?? 0));
-  const flood = (): Promise<unknown> =>
-    Promise.all(clients.flatMap((redis, at) => [0, 1, 2, 3].map(() => redis.set(`key:${at}`, value))));
-  const follower = (leader + 1) % 3;
-  cluster.signal('SIGSTOP', follower);
-  await flood().finally(() => cluster.signal('SIGCONT', follower));
-  await flood();
-  assert.equal(await redisClient(t, ports[follower] ?? 0).dbsize(), 200);
-  clearInterval(sampler);
-  t.diagnostic(`the peak was ${Math.round(peakBytes / MIB)} MiB`);
-  assert.ok(peakBytes > 0 && peakBytes < 480 * MIB, `a server used ${peakBytes} bytes`);
+  await cluster.kill('SIGTERM', 2);
+  limit(2, 256 * MIB, true);
+  cluster.start(2);
+  await limitBecomes(51);
+  await assert.rejects(drain(), new RegExp(`nothing was executed; the replicated setting ${SETTING}`));
+  assert.equal(await redis.llen('jobs'), 60);
+
+  await done('settings', 'set', SETTING, '200MiB', ...config);
+  await limitBecomes(200);
+  await cluster.converged();
+  const advice = /exhaust the memory of server 2.*?kvraft (settings reset \w+)/s.exec(await problems());
+  await done(...(advice?.[1] ?? assert.fail('no advice')).split(' '), ...config);
+  await limitBecomes(51);
+  await cluster.converged();
+  assert.doesNotMatch(await problems(), /exhaust the memory/);
+  assertAlive('the refused drain');
+
+  // A member that is down will have to apply the same requests.
+  await cluster.kill('SIGKILL', 2);
+  await cluster.leader();
+  await assert.rejects(drain(), /nothing was executed/);
+  await done('member', 'remove', '2', ...config);
+  await limitBecomes(358);
+  await drain();
+  assert.equal(await redis.llen('jobs'), 0);
 });
+
+test(
+  'servers of 384 MiB take the largest value, and refuse a command that they cannot hold',
+  { skip },
+  async (t) => {
+    const { cluster, ports, assertAlive } = await limitedCluster(t, 3, 384 * MIB);
+    cluster.startAll();
+    await cluster.leader();
+    const clients = ports.map(({ RedisPort }) => redisClient(t, RedisPort));
+    const value = Buffer.alloc(16 * MIB, 'x');
+    for (let round = 0; round < 3; round++)
+      await Promise.all(clients.map((client, at) => client.set(`large:${at}`, value)));
+    const redis = clients[0]!;
+    assert.deepEqual(await redis.getBuffer('large:2'), value);
+    const keys = Array.from({ length: 600_000 }, (_, at) => `session:${at}`);
+    await assert.rejects(
+      redis.del(keys),
+      /exceeds the limit of \d+ bytes \(the server's memory is too small/,
+    );
+    assert.equal(await redis.del(keys.slice(0, 100_000).concat('large:0')), 1);
+    await cluster.converged();
+    assertAlive('the large values');
+  },
+);
+
+test(
+  'servers of 256 MiB survive a flood of large values, while a follower falls behind',
+  { skip },
+  async (t) => {
+    const settings = { historyBytesMax: 64 * MIB, requestTimeoutMs: 300_000 };
+    const { cluster, ports, assertAlive } = await limitedCluster(t, 3, 256 * MIB, settings);
+    cluster.startAll();
+    const leader = await cluster.leader();
+    const value = Buffer.alloc(MIB / 2, 'x');
+    const clients = Array.from({ length: 200 }, () => redisClient(t, ports[leader]!.RedisPort));
+    const flood = (): Promise<unknown> =>
+      Promise.all(clients.flatMap((redis, at) => [0, 1].map(() => redis.set(`key:${at}`, value))));
+    const follower = (leader + 1) % 3;
+    cluster.signal('SIGSTOP', follower);
+    await flood().finally(() => cluster.signal('SIGCONT', follower));
+    await flood();
+    assert.equal((await cluster.converged(CATCH_UP_MS)).keys, 200);
+    assertAlive('the flood');
+  },
+);
+
+test(
+  'servers of 256 MiB run BullMQ through a failover and a rebuild',
+  { skip: skip || withoutBullMq },
+  async (t) => {
+    const { cluster, ports, assertAlive } = await limitedCluster(t, 3, 256 * MIB, {
+      electionTimeoutMs: 1_500,
+    });
+    cluster.startAll();
+    const leader = await cluster.leader();
+    // The snapshot for the rebuild has the other queues' jobs.
+    const redis = redisClient(t, ports[leader]!.RedisPort);
+    const fill = `for id = ARGV[1], ARGV[1] + 999 do redis.call('hset', 'bull:old:' .. id, 'data', string.rep('x', 900)) end`;
+    for (let id = 0; id < (soak ? 400_000 : 40_000); id += 1_000) await redis.eval(fill, 0, id);
+    redis.disconnect();
+    await using application = new QueueApplication(viaSentinels(ports.map(({ RedisPort }) => RedisPort)));
+    const work = async (situation: string): Promise<void> => {
+      const goal = application.processed.size + (soak ? 20_000 : 1_000);
+      while (application.processed.size < goal) await application.progress(situation);
+    };
+    await work('with all servers');
+
+    await cluster.kill('SIGKILL', leader);
+    await work('after the leader was killed');
+    cluster.startRebuild(leader);
+    await until(
+      'the rebuilt server votes',
+      async () => {
+        await application.progress('during the rebuild');
+        const status = await cluster.status(leader);
+        return status?.waiting === '' && status.learners.length === 0 && status.voters.includes(leader);
+      },
+      CATCH_UP_MS,
+    );
+    await work('after the rebuild');
+    await application.drain();
+    await cluster.converged(CATCH_UP_MS);
+    assertAlive('the queue');
+    const used = cluster.ids.map((id) => anonymousBytesOf(cluster.pid(id)!) >> 20);
+    t.diagnostic(`${application.processed.size} jobs; the servers use ${used.join(', ')} MiB`);
+  },
+);
