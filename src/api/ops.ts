@@ -250,6 +250,8 @@ export interface BatchCommand {
   readonly fence?: Fence;
   /** Absent if there were no users when the batch was sent. */
   readonly access?: CheckedAccess;
+  /** True in a server's own session. Such a batch never waits for space, and its reply is recorded only if it is cheap. From release 5. */
+  readonly isServer?: true;
 }
 
 /** The sender of a batch, and the access version at which the batch was authorized. */

@@ -1,5 +1,6 @@
 import type { SettingName } from './settings.ts';
 import { packer } from '../base/packer.ts';
+import { limits } from '../common/limits.ts';
 import { isBytes, isUint, isUint32 } from './fields.ts';
 import type { Blocked, KeyAccess } from './redis/request.ts';
 import type { TransactionResult } from './transaction.ts';
@@ -40,7 +41,8 @@ export type OpStatus = keyof typeof statusCodes;
  *
  * - `not-applied`: the operation would have succeeded, but another one in its atomic batch failed.
  * - `reply-too-large`: the values returned by the batch would be too large. Retry in another batch.
- * - `deferred`: the log entry has used up its budget for large values. Retry in another entry.
+ * - `deferred`: the log entry has used up its budget for large values, or the sessions have no space for the result. Retry in
+ *   another entry.
  * - `quota-exceeded`: the write would exceed the quota on a prefix of the key.
  * - `no-space`: the write would add data, and the servers' disks are nearly full.
  * - `wrong-type`: the operation needs the old value, but the key is a Redis collection.
@@ -98,7 +100,14 @@ export type RestoreReply =
 /** The reply to a command. */
 export type Reply =
   /** The batch was executed, either now or when its number was first seen. There is one result per operation. */
-  | { readonly status: 'ok'; readonly results: readonly OpResult[] }
+  | {
+      readonly status: 'ok';
+      readonly results: readonly OpResult[];
+      /** If operations were deferred because the sessions have no space for the reply, its size. Sessions do not record it. */
+      readonly neededBytes?: number;
+    }
+  /** The batch may have been executed, and will not be from now on. Its results were not recorded, or have been evicted. */
+  | { readonly status: 'results-lost' }
   | { readonly status: 'registered'; readonly session: number }
   | { readonly status: 'kept-alive' }
   | { readonly status: 'ended' }
@@ -190,13 +199,22 @@ export function decodeResults(bytes: Uint8Array): OpResult[] | null {
   return results;
 }
 
-const RESULT_BYTES = 32;
+/** The accounted size of this many results, without their values. */
+export const resultsOverhead = (count: number): number => 64 + 32 * count;
 
 /** The accounted size of recorded results. It approximates their heap size and is the same on every server. */
 export function resultsBytes(results: readonly OpResult[]): number {
-  let bytes = 64;
-  for (const { value } of results) bytes += RESULT_BYTES + (value?.length ?? 0);
+  let bytes = resultsOverhead(results.length);
+  for (const { value } of results) bytes += value?.length ?? 0;
   return bytes;
 }
+
+/** Returns a Redis reply as RPC sends it. The state machine allows larger ones than a frame holds. */
+export const fittingReply = (reply: Uint8Array): Uint8Array =>
+  reply.length > limits.rpcValueBytesMax
+    ? Buffer.from(
+        `-ERR the commands were executed, but the reply exceeds the limit of ${limits.rpcValueBytesMax} bytes\r\n`,
+      )
+    : reply;
 
 export type ExceededLimit = SettingName | 'keyBytesMax' | 'valueBytesMax';

@@ -187,7 +187,7 @@ export interface ClusterStatus {
  * | `TIMEOUT`, `ABORTED`, `CLOSED` | `unknown` once a write was sent | the call timed out or was aborted, or the client was closed |
  * | `WRONG_CLUSTER` | `unknown` once a write was sent | the cluster has been replaced, for example by a restore; create a new client |
  * | `RESTORING` | `not-applied` | a restore was still incomplete when the call timed out |
- * | `SESSION_EXPIRED` | `unknown` | the session expired during a long disconnection, or a server ended it for lack of disk space |
+ * | `SESSION_EXPIRED` | `unknown` | the session expired during a long disconnection, or the write's result was evicted |
  * | `NO_SPACE` | `not-applied` | the disks are too full to add data, or the leader's disk accepted no writes before the call timed out; the message gives the reason |
  * | `OVERLOADED` | `not-applied` | the servers stayed overloaded until the call timed out, or the client has too many watches |
  */

@@ -1,8 +1,10 @@
 import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
 import { KvraftError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import { resultsBytes } from '../api/replies.ts';
 import type { Prng } from '../base/prng.ts';
 import { parseReply, type BatchVerdict, type OpResult } from '../api/rpc/rpc-replies.ts';
-import { backoffMs } from './timings.ts';
+import { backoffMs, timings } from './timings.ts';
 import type { Link } from './link.ts';
 import type { LinkReply } from './pending-requests.ts';
 import {
@@ -60,6 +62,9 @@ export class Session implements WriteSource {
   #refusals = 0;
   #pauseTimer: Timer | null = null;
   #keepAliveTimer: Timer | null = null;
+  #acknowledgeTimer: Timer | null = null;
+  /** The delay of `#acknowledgeTimer`. */
+  #acknowledgeMs = 0;
   /** Measures roughly how long ago the servers last applied a request from this session. */
   #idle: Stopwatch;
   #sendIsDue = false;
@@ -108,6 +113,7 @@ export class Session implements WriteSource {
     this.#isClosed = true;
     this.#pauseTimer?.cancel();
     this.#keepAliveTimer?.cancel();
+    this.#acknowledgeTimer?.cancel();
     for (const batch of this.#batches) batch.retryTimer?.cancel();
     for (const timer of this.#postponed) timer.cancel();
     const link = this.#options.link();
@@ -148,7 +154,7 @@ export class Session implements WriteSource {
       type: 'batch',
       session: window.id,
       number,
-      lowest: window.lowest,
+      lowest: window.acknowledge(),
       atomic,
       ops,
       fence,
@@ -236,6 +242,7 @@ export class Session implements WriteSource {
       );
     }
     this.#remove(batch);
+    this.#acknowledgeSoon(batch, resultsBytes(results));
     this.#isDeferred = results.at(-1)?.status === 'deferred' || (this.#isDeferred && this.#queue.hasRetries);
     let at = 0;
     for (const call of batch.calls) {
@@ -324,9 +331,29 @@ export class Session implements WriteSource {
     });
   }
 
+  /**
+   * The replies that sessions record share a fixed space, and other clients may be waiting for it. The next batch acknowledges a
+   * reply. If there is none soon, a keep-alive does, unless the reply is small.
+   */
+  #acknowledgeSoon({ window, number }: WriteBatch, replyBytes: number): void {
+    const [smallBytesMax, mediumBytesMax] = limits.pooledReplyBytesMax;
+    if (replyBytes > smallBytesMax) window.awaitAcknowledgment(number);
+    if (!window.needsAcknowledgment) return;
+    const delayMs = replyBytes > mediumBytesMax ? timings.acknowledgeLargeMs : timings.acknowledgeMs;
+    if (this.#acknowledgeTimer !== null && this.#acknowledgeMs <= delayMs) return;
+    this.#acknowledgeTimer?.cancel();
+    this.#acknowledgeMs = delayMs;
+    this.#acknowledgeTimer = this.#options.clock.setTimer(delayMs, () => {
+      this.#acknowledgeTimer = null;
+      if (window === this.#window && window.needsAcknowledgment) this.#keepAlive(window, () => undefined);
+    });
+  }
+
   #keepAlive(window: SessionWindow, done: (error: KvraftError | null) => void): void {
     const link = this.#options.link();
-    link?.send({ type: 'keep-alive', session: window.id }, parseReply.keepAlive, (reply) => {
+    if (link === null) return;
+    const request = { type: 'keep-alive', session: window.id, lowest: window.acknowledge() } as const;
+    link.send(request, parseReply.keepAlive, (reply) => {
       if (reply.kind === 'ok' && reply.value) this.#idle = new Stopwatch(this.#options.clock);
       else if (reply.kind === 'ok' && this.#window === window) this.#window = null;
       done(reply.kind === 'error' ? reply.error : null);

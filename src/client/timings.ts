@@ -29,6 +29,9 @@ export const timings = {
   refusedMs: 10_000,
   /** A connection that lasted this long counts as successful and resets the backoff. */
   stableMsMin: 1_000,
+  /** How long the acknowledgment of a medium or a large reply waits for the next write, which carries it at no cost. */
+  acknowledgeMs: 250,
+  acknowledgeLargeMs: 5,
   /** How long `close` waits for the server to acknowledge the end of the session. */
   closeMsMax: 1_000,
 } as const;

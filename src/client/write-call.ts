@@ -158,6 +158,9 @@ export class SessionWindow {
   /** The sequence numbers in flight, in ascending order. */
   readonly #numbers = new Set<number>();
   #nextNumber = 1;
+  /** The last `lowest` that was sent, and the highest number whose reply should be acknowledged promptly. */
+  #acknowledged = 1;
+  #awaited = 0;
   #ops = 0;
   #bytes = 0;
 
@@ -179,6 +182,20 @@ export class SessionWindow {
   get lowest(): number {
     const [first = this.#nextNumber] = this.#numbers;
     return first;
+  }
+
+  /** True if sending `lowest` now would let the servers drop a reply that was passed to `awaitAcknowledgment`. */
+  get needsAcknowledgment(): boolean {
+    return this.#acknowledged <= this.#awaited && this.#acknowledged < this.lowest;
+  }
+
+  awaitAcknowledgment(number: number): void {
+    this.#awaited = Math.max(this.#awaited, number);
+  }
+
+  /** Returns `lowest` for a request that is about to be sent. */
+  acknowledge(): number {
+    return (this.#acknowledged = this.lowest);
   }
 
   /** Assigns the next sequence number to a batch. */

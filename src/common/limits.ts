@@ -58,10 +58,17 @@ export const limits = {
   prefetchThreadsMax: 4,
   /** Size of a segment file of the write-ahead log. */
   segmentBytes: 64 * MIB,
-  /** Sessions per cluster, and the replies that each session may retain. */
+  /** Sessions per cluster, the replies that each session may retain, and the values in one reply. */
   sessionsMax: 10_000,
   sessionRepliesMax: 4_096,
   sessionReplyBytesMax: 8 * MIB,
+  /** The space for the small, medium and large replies of all sessions, and the size of the largest small and medium reply. */
+  replyPoolBytes: [4 * MIB, 4 * MIB, 8 * MIB],
+  pooledReplyBytesMax: [512, 256 * KIB],
+  /** How long a client has to acknowledge its replies before those of other clients can evict them. */
+  replySparedMs: 5_000,
+  /** The largest value in an RPC reply, and therefore in a recorded one. Changing it needs a new release. */
+  rpcValueBytesMax: 18 * MIB,
   /** Watches plus clients waiting for a lock or an election, per server across all protocols. */
   watchesMax: 32_768,
   /** Leases per cluster. They are held in memory. */

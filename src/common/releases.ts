@@ -129,7 +129,7 @@ const FEATURES = {
   internalErrorReplies: 4,
   /** RENAME, MOVE and COPY give the destination the lease and the memcached flags of the source. */
   transferredAttachments: 4,
-  /** A large reply that a session records is stored in several entries. */
+  /** A large reply that a session records is stored in several entries, until `boundedReplies`. */
   splitReplies: 4,
 
   /** A server reports its condition to a peer that considers handing over to it. */
@@ -140,6 +140,8 @@ const FEATURES = {
   processIds: 5,
   /** The members record their memory in the state, and a Redis request is limited by that of the smallest. */
   requestMemory: 5,
+  /** The replies that sessions record share a fixed space, servers mark their own batches, and a keep-alive can acknowledge replies. */
+  boundedReplies: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -78,10 +78,6 @@ export interface StateMachine<Result = unknown> {
   readonly isWatched?: boolean;
   /** An estimate of the time that the commands since the last `save` took beyond what their size suggests. Default: 0. */
   readonly replayMs?: number;
-  /** True while `save` would write much data that the next commands are likely to remove. Default: false. */
-  readonly hasTransientState?: boolean;
-  /** If the transient state exceeds `bytesMax`, returns commands that discard the parts not used after log time `usedMsMax`. */
-  discardCommands?(bytesMax: number, usedMsMax: number): readonly Uint8Array[];
   /** The last entry that a continuous backup has stored. Later entries stay in the log for as long as they fit into its limit. */
   readonly archived?: { readonly index: number } | null;
   readonly space?: SpaceUser;

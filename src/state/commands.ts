@@ -75,8 +75,13 @@ export type Command =
    * user who uses it.
    */
   | { readonly command: 'register'; readonly sparedMs?: number; readonly user?: number }
-  /** Prevents an idle session from expiring. */
-  | { readonly command: 'keep-alive'; readonly session: number; readonly user?: number }
+  /** Prevents an idle session from expiring. `lowest`, from release 5, acknowledges replies like that of a batch. */
+  | {
+      readonly command: 'keep-alive';
+      readonly session: number;
+      readonly user?: number;
+      readonly lowest?: number;
+    }
   | { readonly command: 'end-session'; readonly session: number; readonly user?: number }
   /** Extends the leases that clients could not renew during an outage. From release 3. */
   | ({ readonly command: 'resume' } & Outage)
@@ -125,6 +130,10 @@ const CODE = {
   /** Like `noteBackup`, with `everyMs`. */
   noteScheduledBackup: 23,
   noteMemory: 30,
+  /** Like `batch`, with `isServer`. */
+  serverBatch: 32,
+  /** Like `keepAlive`, with `lowest`. */
+  acknowledge: 31,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -156,7 +165,9 @@ export function encodeCommand(command: Command): Uint8Array {
       return packer.pack(sparedMs === undefined ? [CODE.register] : [CODE.register, sparedMs]);
     }
     case 'keep-alive':
-      return packer.pack([CODE.keepAlive, command.session, ...userFields(command)]);
+      return command.lowest === undefined
+        ? packer.pack([CODE.keepAlive, command.session, ...userFields(command)])
+        : packer.pack([CODE.acknowledge, command.lowest, command.session, ...userFields(command)]);
     case 'end-session':
       return packer.pack([CODE.endSession, command.session, ...userFields(command)]);
     case 'expire':
@@ -215,8 +226,18 @@ function expireFields({ scans, oldest, purges, oldestRedis, isNearlyFull }: Expi
 
 const userFields = ({ user = 0 }: { readonly user?: number }): number[] => (user === 0 ? [] : [user]);
 
-function encodeBatch({ session, number, lowest, atomic, ops, fence, access }: BatchCommand): Uint8Array {
-  const fields: unknown[] = [CODE.batch, session, number, lowest, atomic, ops.map(encodeOp)];
+function encodeBatch({
+  session,
+  number,
+  lowest,
+  atomic,
+  ops,
+  fence,
+  access,
+  isServer,
+}: BatchCommand): Uint8Array {
+  const code = isServer === true ? CODE.serverBatch : CODE.batch;
+  const fields: unknown[] = [code, session, number, lowest, atomic, ops.map(encodeOp)];
   if (fence !== undefined) fields.push(encodeKey(fence.lock), fence.token);
   else if (access !== undefined) fields.push(null, 0);
   if (access !== undefined) fields.push(access.user, access.version);
@@ -249,6 +270,7 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
     !supports(clusterRelease, 'longKeys') && decoded?.command === 'batch'
       ? asInRelease(decoded, clusterRelease)
       : decoded;
+  if (!supports(clusterRelease, 'boundedReplies') && needsBoundedReplies(command)) return null;
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
   if (command !== null && 'oldestRedis' in command && !supports(clusterRelease, 'historyShares')) return null;
   if (command !== null && 'isNearlyFull' in command && !supports(clusterRelease, 'spaceReserve')) return null;
@@ -267,6 +289,9 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
     command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
   return isNewer && !supports(clusterRelease, 'extendedCommands') ? null : command;
 }
+
+const needsBoundedReplies = (command: Command | null): boolean =>
+  command?.command === 'batch' ? command.isServer === true : command !== null && 'lowest' in command;
 
 /** Returns the batch as release 2 or 3 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */
 function asInRelease(batch: BatchCommand, release: number): BatchCommand | null {
@@ -287,11 +312,14 @@ function asInRelease(batch: BatchCommand, release: number): BatchCommand | null 
 function parseCommand(fields: readonly unknown[]): Command | null {
   switch (fields[0]) {
     case CODE.batch:
+    case CODE.serverBatch:
       return parseBatch(fields);
     case CODE.register:
       return parseRegister(fields);
     case CODE.keepAlive:
       return parseSession('keep-alive', fields);
+    case CODE.acknowledge:
+      return parseAcknowledge(fields);
     case CODE.endSession:
       return parseSession('end-session', fields);
     case CODE.expire:
@@ -426,10 +454,15 @@ function parseSession(
   return isId(user) ? { command, session, user } : null;
 }
 
+function parseAcknowledge([code, lowest, ...rest]: readonly unknown[]): Command | null {
+  const command = parseSession('keep-alive', [code, ...rest]);
+  return command?.command === 'keep-alive' && isId(lowest) ? { ...command, lowest } : null;
+}
+
 const isId = (field: unknown): field is number => isUint(field) && field > 0;
 
 function parseBatch(fields: readonly unknown[]): BatchCommand | null {
-  const [, session, number, lowest, atomic, encodedOps] = fields;
+  const [code, session, number, lowest, atomic, encodedOps] = fields;
   if (!isUint(session) || typeof atomic !== 'boolean') return null;
   if (!isUint(number) || !isUint(lowest) || lowest < 1 || lowest > number) return null;
   if (!Array.isArray(encodedOps)) return null;
@@ -443,7 +476,10 @@ function parseBatch(fields: readonly unknown[]): BatchCommand | null {
   const [lock, token, user, version, ...rest] = fields.slice(6);
   const fence = parseFence(lock, token);
   if (fence === null || rest.length > 0) return null;
-  const batch = { command: 'batch', session, number, lowest, atomic, ops, ...fence } as const;
+  const batch: BatchCommand =
+    code === CODE.serverBatch
+      ? { command: 'batch', session, number, lowest, atomic, ops, isServer: true, ...fence }
+      : { command: 'batch', session, number, lowest, atomic, ops, ...fence };
   if (fields.length === 6 || (fields.length === 8 && lock !== null)) return batch;
   return isUint(user) && isId(version) ? { ...batch, access: { user, version } } : null;
 }

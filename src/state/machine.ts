@@ -7,7 +7,7 @@ import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
 import { ChangeFeed, type ChangeListener } from './change-feed.ts';
-import { decodeCommand, encodeCommand, SERVER, type Command, type ManagingCommand } from './commands.ts';
+import { decodeCommand, encodeCommand, type Command, type ManagingCommand } from './commands.ts';
 import { describeCommand } from './describe.ts';
 import type { HistoryLimits } from './history/history.ts';
 import type { ChangesQuery } from './history/changes.ts';
@@ -35,8 +35,8 @@ import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from
 import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
-import type { OpResult, Reply } from '../api/replies.ts';
 import type { SettingName, SettingValues } from '../api/settings.ts';
+import { failed, type OpResult, type Reply } from '../api/replies.ts';
 import { runBatch, type OperationGate, type OperationTimer } from './txn/batch.ts';
 import type { SessionVerdict } from './sessions/sessions.ts';
 import { type UsageQuery, UsageScan } from './usage/usage-scan.ts';
@@ -155,6 +155,7 @@ export class KvStateMachine implements StateMachine<Reply> {
       this.#parts.history.compactedTo = 0;
     if (gains('collectionHistory') && this.#parts.redis.pages.lastId > 0)
       noteUpgrade(this.#parts.history, stampMs);
+    if (gains('boundedReplies')) this.#parts.sessions.beginBound(stampMs);
     this.#release = Math.max(this.#release, release);
     this.#parts.storage.isOn = supports(this.#release, 'valueFiles');
     this.#parts.storage.retainsHeads = supports(this.#release, 'unreadValues');
@@ -398,15 +399,20 @@ export class KvStateMachine implements StateMachine<Reply> {
    * The limit on the number of replies is exact. The limit on their size counts only applied requests.
    */
   preview(session: number, number: number, lowest: number): SessionVerdict['verdict'] {
-    return this.#parts.sessions.preview(session, number, lowest);
+    return this.#parts.sessions.preview(session, number, lowest, this.#stampMs);
   }
 
-  /** True if the session holds as many bytes of replies as it may. */
-  isSessionFull(session: number): boolean {
-    return this.#parts.sessions.isFull(session);
+  /** See `Sessions.canRetry`. `nowMs` is the current log time. */
+  canRetry(session: number, replyBytes: number, nowMs: number): boolean {
+    return this.#parts.sessions.canRetry(session, replyBytes, nowMs);
   }
 
-  /** Returns the results of an executed batch until its client acknowledges them, and null otherwise. */
+  /** The accounted size of the replies that all sessions have recorded. */
+  get recordedReplyBytes(): number {
+    return this.#parts.sessions.replyBytes;
+  }
+
+  /** Returns the results of an executed batch until they are acknowledged or evicted, and null otherwise. */
   recordedResults(session: number, number: number): readonly OpResult[] | null {
     return this.#parts.sessions.recorded(session, number);
   }
@@ -460,24 +466,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.redisExecutor.spentMs;
   }
 
-  get hasTransientState(): boolean {
-    return this.#parts.sessions.hasLargeUnsaved;
-  }
-
-  discardCommands(bytesMax: number, usedMsMax: number): readonly Uint8Array[] {
-    const { sessions, access } = this.#parts;
-    return sessions
-      .abandoned(bytesMax, usedMsMax)
-      .map(({ id, owner }) =>
-        encodeCommand({ command: 'end-session', session: id, ...(access.isOn && { user: owner || SERVER }) }),
-      );
-  }
-
   save(bytesMax = Infinity): boolean {
     if (!this.#parts.changes.save(bytesMax) || !this.#parts.redis.pages.save(bytesMax)) return false;
     const { main, redis } = this.#parts.history;
     if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
-    this.#parts.sessions.save(this.#release);
+    this.#parts.sessions.save();
     this.#parts.quotas.save();
     this.#parts.redis.save(supports(this.#release, 'savedExpiryTotals'));
     this.#parts.redisExecutor.spentMs = 0;
@@ -537,7 +530,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   resumeCommand(outage: Outage, isBehind: boolean): Uint8Array | null {
-    return isBehind || this.#parts.leases.count > 0 ? encodeCommand({ command: 'resume', ...outage }) : null;
+    const isNeeded = isBehind || this.#parts.leases.count > 0 || this.#parts.sessions.isCrowded;
+    return isNeeded ? encodeCommand({ command: 'resume', ...outage }) : null;
   }
 
   clockCommand(reading: ClockReading): Uint8Array {
@@ -553,7 +547,8 @@ export class KvStateMachine implements StateMachine<Reply> {
         return session === null ? { status: 'too-many-sessions' } : { status: 'registered', session };
       }
       case 'keep-alive': {
-        const isAlive = this.#mayUse(command) && this.#parts.sessions.keepAlive(command.session, stampMs);
+        const isAlive =
+          this.#mayUse(command) && this.#parts.sessions.keepAlive(command.session, stampMs, command.lowest);
         return { status: isAlive ? 'kept-alive' : 'session-expired' };
       }
       case 'end-session':
@@ -563,6 +558,7 @@ export class KvStateMachine implements StateMachine<Reply> {
         return this.#parts.maintenance.run(command, stampMs);
       case 'resume':
         this.#parts.leases.resume(command, stampMs);
+        this.#parts.sessions.resume(stampMs);
         return { status: 'kept-alive' };
       case 'note-memory':
         this.#parts.settings.noteMemory(command.server, command.bytes);
@@ -622,21 +618,30 @@ export class KvStateMachine implements StateMachine<Reply> {
   #batch(batch: BatchCommand, stampMs: number): Reply {
     this.#parts.maintenance.writtenMs = stampMs;
     if (this.isHalfRestored) return { status: 'half-restored' };
-    const { session, number, lowest, access } = batch;
+    const { session, number, lowest, access, isServer = false, ops } = batch;
     if (!this.#mayUse({ session, user: access?.user ?? 0 })) {
       // A batch sent before there were users can be retried, unless it was already executed: its results have
       // no known owner.
-      const isUndone = this.#parts.sessions.preview(session, number, lowest) === 'execute';
+      const isUndone = this.preview(session, number, lowest) === 'execute';
       return { status: access === undefined && isUndone ? 'access-changed' : 'session-expired' };
     }
-    const admission = this.#parts.sessions.admit(session, number, lowest, stampMs);
-    if (admission.verdict === 'repeated')
-      return { status: 'ok', results: withOutcomes(batch.ops, admission.results) };
+    const { sessions, txn } = this.#parts;
+    const admission = sessions.admit(session, number, lowest, stampMs, isServer);
+    if (admission.verdict === 'repeated') {
+      const { results } = admission;
+      const isDeferred = results.length === 0 && supports(this.#release, 'boundedReplies');
+      return {
+        status: 'ok',
+        results: isDeferred ? ops.map(() => failed('deferred')) : withOutcomes(ops, results),
+      };
+    }
     if (admission.verdict !== 'execute') return { status: admission.verdict };
-    if (!this.#parts.txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
-    const results = runBatch(this.#parts.txn, batch, this.gate, this.timer);
-    this.#parts.sessions.record(session, number, results);
-    return { status: 'ok', results };
+    if (!txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
+    txn.replySpace = isServer ? null : sessions.spaceFor(session, ops.length, stampMs);
+    const results = runBatch(txn, batch, this.gate, this.timer);
+    sessions.record(session, number, results, stampMs, isServer);
+    const neededBytes = txn.replySpace?.neededBytes ?? 0;
+    return neededBytes === 0 ? { status: 'ok', results } : { status: 'ok', results, neededBytes };
   }
 
   #header(): StateHeader {

@@ -13,10 +13,16 @@ export interface KvOptions {
   /** How far a request number may be above the lowest unanswered number of its session. */
   readonly sessionRepliesMax: number;
   /**
-   * Once a session's recorded replies reach this size, only its lowest unanswered request is executed. This
-   * also limits the total size of the values that one batch returns, though a single value may be larger.
+   * The total size of the values that one batch returns, though a single value may be larger. Before release 5, a session whose
+   * recorded replies reach this size executes only its lowest unanswered request.
    */
   readonly sessionReplyBytesMax: number;
+  /** The space for the small, medium and large replies of all sessions (`sessions/reply-pools.ts`). From release 5. */
+  readonly replyPoolBytes: readonly [number, number, number];
+  /** The size of the largest small and the largest medium reply. */
+  readonly pooledReplyBytesMax: readonly [number, number];
+  /** A session's replies can be evicted once its client has acknowledged none for this long, in log time. */
+  readonly replySparedMs: number;
   readonly leasesMax: number;
   /** Rewriting a value above this size is charged to the rewrite budget. */
   readonly longValueBytes: number;
@@ -65,6 +71,9 @@ export const defaultKvOptions: KvOptions = {
   sessionTtlMs: 10 * 60 * 1_000,
   sessionRepliesMax: limits.sessionRepliesMax,
   sessionReplyBytesMax: limits.sessionReplyBytesMax,
+  replyPoolBytes: limits.replyPoolBytes,
+  pooledReplyBytesMax: limits.pooledReplyBytesMax,
+  replySparedMs: limits.replySparedMs,
   leasesMax: limits.leasesMax,
   longValueBytes: 4 * 1024,
   rewrittenBytesMax: 32 * 1024 * 1024,

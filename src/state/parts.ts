@@ -48,7 +48,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const leases = new Leases(storage, hash, history, options);
   const quotas = new Quotas(storage);
   const access = new Access(storage, hash);
-  const sessions = new Sessions(storage, hash, options);
+  const sessions = new Sessions(storage, hash, options, host.release);
   const migration = new Migration(storage, hash);
   const settings = new Settings(storage, hash, host.release, options.requestMemoryBytes);
   const redis = new RedisState(storage, hash, {

@@ -23,7 +23,7 @@ const reply = (session: number, number: number, results: OpResult[]) => (hash: S
 const ok = (version: number): OpResult => ({ status: 'ok', version });
 
 test('states that differ in one detail have different hashes', () => {
-  const session = { id: 1, lastActivityMs: 2, lowest: 3, owner: 0 };
+  const session = { id: 1, lastActivityMs: 2, lowest: 3, owner: 0, acknowledgedMs: 0, evictedThrough: 0 };
   const states = [
     hashOf(),
     hashOf(put('a', record('x'))),
@@ -47,6 +47,9 @@ test('states that differ in one detail have different hashes', () => {
     hashOf((hash) => hash.addSession({ ...session, lastActivityMs: 3, lowest: 2 })),
     hashOf((hash) => hash.addSession({ ...session, lowest: 4 })),
     hashOf((hash) => hash.addSession({ ...session, lowest: 3 + 2 ** 32 })),
+    hashOf((hash) => hash.addSession({ ...session, acknowledgedMs: 1 })),
+    hashOf((hash) => hash.addSession({ ...session, evictedThrough: 1 })),
+    hashOf((hash) => hash.add(hash.shareOfReply(1, 2, null))),
     hashOf(reply(1, 2, [])),
     hashOf(reply(2, 1, [])),
     hashOf(reply(1, 2, [ok(3)])),
@@ -117,7 +120,7 @@ test('the hash depends only on the final state, not on the order of changes', ()
 });
 
 test('adding and then removing an item restores the hash', () => {
-  const session = { id: 1, lastActivityMs: 2, lowest: 3, owner: 0 };
+  const session = { id: 1, lastActivityMs: 2, lowest: 3, owner: 0, acknowledgedMs: 0, evictedThrough: 0 };
   const leftover = hashOf((hash) => {
     hash.addSession(session);
     const share = hash.shareOfReply(1, 3, [ok(1)]);

@@ -11,7 +11,14 @@ export interface HashedSession {
   readonly lowest: number;
   /** The id of the user who owns the session, or 0 if it has no owner yet. */
   readonly owner: number;
+  /** See `Holder`. It is 0 before release 5. */
+  readonly acknowledgedMs: number;
+  /** A request up to this number that has no recorded reply may have had one evicted. It is 0 until an eviction. */
+  readonly evictedThrough: number;
 }
+
+/** The recorded results of a batch: none if all operations were deferred, and null if only the execution was recorded. */
+export type RecordedResults = readonly OpResult[] | null;
 
 /** The contribution of one part of the state to the sums. */
 export interface Share {
@@ -72,7 +79,7 @@ export class StateHash {
   }
 
   /** Returns a recorded reply's share. The caller adds it, and keeps it in order to remove it later. */
-  shareOfReply(session: number, number: number, results: readonly OpResult[]): Share {
+  shareOfReply(session: number, number: number, results: RecordedResults): Share {
     const mixer = this.#mixer;
     this.#mixReply(session, number, results);
     mixer.finish();
@@ -121,20 +128,24 @@ export class StateHash {
     return hex(this.#a + mixer.a) + hex(this.#b + mixer.b);
   }
 
-  #mixSession({ id, lastActivityMs, lowest, owner }: HashedSession): void {
+  #mixSession({ id, lastActivityMs, lowest, owner, acknowledgedMs, evictedThrough }: HashedSession): void {
     const mixer = this.#mixer;
     mixer.start(TAG.session);
     mixer.long(id);
     mixer.long(lastActivityMs);
     mixer.long(lowest);
     if (owner !== 0) mixer.long(owner);
+    if (acknowledgedMs === 0 && evictedThrough === 0) return;
+    mixer.long(acknowledgedMs);
+    mixer.long(evictedThrough);
   }
 
-  #mixReply(session: number, number: number, results: readonly OpResult[]): void {
+  #mixReply(session: number, number: number, results: RecordedResults): void {
     const mixer = this.#mixer;
     mixer.start(TAG.reply);
     mixer.long(session);
     mixer.long(number);
+    if (results === null) return;
     mixer.word(results.length);
     for (const { status, version, value, flags = 0, lease = 0, expiresAtMs, marks = 0 } of results) {
       mixer.word(statusCode(status));

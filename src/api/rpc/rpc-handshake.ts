@@ -35,6 +35,8 @@ export const feature = {
   continuousBackups: 128,
   /** Reads can name a clock time or the start of a deletion, and Redis reads an earlier version. */
   moments: 256,
+  /** A keep-alive can acknowledge replies. */
+  acknowledgments: 512,
 } as const;
 
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */

@@ -19,7 +19,7 @@ export const rpcLimits = {
   /** Changes per history reply. */
   historyChangesMax: 100,
   /** The total size of the records of one read, so that its reply fits in a frame. */
-  readBytesMax: 18 * MIB,
+  readBytesMax: limits.rpcValueBytesMax,
   /** A page of a range or a watch: at least one entry, then as many as fit. */
   pageBytesMax: 1 * MIB,
   pageEntriesMax: 4_096,

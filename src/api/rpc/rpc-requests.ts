@@ -136,7 +136,8 @@ export type RpcRequest =
   /** Names the client of this connection, for operators. */
   | { readonly type: 'set-name'; readonly name: string }
   | { readonly type: 'register' }
-  | { readonly type: 'keep-alive'; readonly session: number }
+  /** `lowest` acknowledges replies like that of a batch. It is left out for a server without `feature.acknowledgments`. */
+  | { readonly type: 'keep-alive'; readonly session: number; readonly lowest?: number }
   | { readonly type: 'end-session'; readonly session: number }
   | BatchRequest
   | GetRequest
@@ -197,8 +198,13 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   register: { code: 1, encode: () => [], decode: () => ({ type: 'register' }) },
   'keep-alive': {
     code: 2,
-    encode: ({ session }) => [session],
-    decode: (fields) => ({ type: 'keep-alive', session: fields.uint() }),
+    encode: ({ session, lowest }, features) =>
+      lowest !== undefined && (features & feature.acknowledgments) !== 0 ? [session, lowest] : [session],
+    decode: (fields) => ({
+      type: 'keep-alive',
+      session: fields.uint(),
+      ...(fields.hasMore && { lowest: fields.uint() }),
+    }),
   },
   'end-session': {
     code: 3,

@@ -79,3 +79,11 @@ function errorOf(op: Op, { status, version }: OpResult, index?: number): KvraftE
       return new KvraftError('INTERNAL', `${key}: the server refused the operation with ${status}`, details);
   }
 }
+
+/** The error for a write whose session knows only that it must not be executed again. */
+export const resultsLost = (): KvraftError =>
+  new KvraftError(
+    'SESSION_EXPIRED',
+    'the write may have been executed, but the cluster no longer has its result',
+    { outcome: 'unknown' },
+  );

@@ -52,7 +52,7 @@ export interface ProposalRouterOptions {
  * between batches grows up to `DELAY_MS_MAX`. All writes then slow down a little, instead of stopping for
  * seconds at the limit.
  */
-export const BACKPRESSURE_FROM = 0.5;
+const BACKPRESSURE_FROM = 0.5;
 const DELAY_MS_MAX = 100;
 
 const backpressureMs = (backlog: number): number =>

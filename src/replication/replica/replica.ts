@@ -35,7 +35,6 @@ import type { StoredLog } from './stored-log.ts';
 import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';
 import { Traces } from './traces/traces.ts';
-import { afterTransientState } from './transient-state.ts';
 import { isFull, mustWaitForStore, Unapplied } from './unapplied.ts';
 
 /**
@@ -149,12 +148,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
     const save = store.beforeFreeze;
-    const propose = (command: Uint8Array, deadlineMs: number): void =>
-      this.propose(command, deadlineMs, () => undefined);
-    store.beforeFreeze = afterTransientState({ ...parts, logTime, propose }, (bytesMax) => {
+    store.beforeFreeze = (bytesMax) => {
       sliced.save();
       return save(bytesMax);
-    });
+    };
     const applier = new EntryApplier({
       machine: parts.machine,
       sliced,

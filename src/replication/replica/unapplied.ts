@@ -63,11 +63,11 @@ export interface StoreParts {
   readonly options: ReplicaOptions;
 }
 
-/** Whether the store is so far behind that no proposals are accepted until it catches up, or has come this `share` of the way. */
-export function isFull({ node, wal, store, options }: StoreParts, share = 1): boolean {
+/** Whether the store is so far behind that no proposals are accepted until it catches up. */
+export function isFull({ node, wal, store, options }: StoreParts): boolean {
   // A restart loads all entries after the durable state.
   const logBytes = Math.max(node.logBytes, wal.entries.bytesAfter(store.durablePosition.index));
-  return store.dirtyBytes > share * options.dirtyBytesMax || logBytes > share * 4 * options.logBytesMax;
+  return store.dirtyBytes > options.dirtyBytesMax || logBytes > 4 * options.logBytesMax;
 }
 
 /**

@@ -32,7 +32,6 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'replication/replica/integrity/damage.ts': ['data-damaged'],
   'replication/replica/members/founding.ts': ['server-waiting', 'server-down'],
   'replication/replica/space-reserve.ts': ['disk-low', 'disk-low'],
-  'replication/replica/transient-state.ts': ['the caller gets the error'],
   'server/config/configured-address.ts': [ADVICE],
   'server/config/warnings.ts': [ADVICE, ADVICE],
   'server/integrity/integrity.ts': ['data-damaged', 'states-differ'],

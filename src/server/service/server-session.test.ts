@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { RELEASE } from '../../common/releases.ts';
 import { append, remove } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';
 import type { WriteOutcome } from './kv-service.ts';
@@ -366,7 +368,7 @@ test('a server that stops fails its waiting calls', () => {
   assert.equal(outcome.error.code, 'STOPPED');
 });
 
-test('a batch is resent, and runs once, if the replies to earlier ones have filled the session', () => {
+test('before release 5, a batch is resent, and runs once, if the replies to earlier ones have filled the session', () => {
   const bench = opened({ sessionReplyBytesMax: 1_000 });
   bench.machine.upgrade(2, 0);
   const outcomes: WriteOutcome[] = [];
@@ -389,46 +391,44 @@ test('a batch is resent, and runs once, if the replies to earlier ones have fill
   assert.deepEqual(bench.get('b')?.value.length, 1);
 });
 
-const SMALL_WINDOW = { sessionReplyBytesMax: 500, longValueBytes: 1_000 };
-
-test('replies that fill the session are acknowledged without another write, once none is in flight', () => {
-  const bench = opened(SMALL_WINDOW);
-  bench.machine.upgrade(2, 0);
-  const swap = (key: string, bytes: number): void => {
-    bench.service.write([{ op: 'getset', key, value: Buffer.alloc(bytes) }], 500, ({ ok }) => assert.ok(ok));
-    bench.pass(1);
+test('a write whose large reply was executed in a snapshot fails with an unknown outcome, and is not repeated', () => {
+  const bench = opened();
+  bench.machine.upgrade(RELEASE, 0);
+  const outcomes: WriteOutcome[] = [];
+  const swap = (): void => {
+    const op = { op: 'getset', key: 'a', value: Buffer.alloc(300_000) } as const;
+    bench.service.write([op], 500, (outcome) => outcomes.push(outcome));
+    bench.pass(10);
   };
-  for (const key of ['a', 'b']) swap(key, 600);
-  for (let i = 0; i < 2; i++) bench.nextBatch();
-  assert.equal(bench.proposed.length, 0, 'small replies wait for the next write');
-  assert.equal(bench.machine.hasTransientState, false);
-
-  swap('a', 1);
-  swap('b', 1);
-  bench.nextBatch();
-  assert.equal(bench.proposed.length, 1, 'a batch is still in flight');
-  assert.equal(bench.machine.hasTransientState, true);
-  while (bench.last().ops.length > 0) bench.nextBatch();
-  assert.equal(bench.machine.hasTransientState, true);
-  bench.nextBatch();
-  assert.equal(bench.machine.hasTransientState, false);
-  assert.equal(bench.proposed.length, 0);
-});
-
-test('an acknowledgment that fails is left to the next write', () => {
-  const bench = opened(SMALL_WINDOW);
-  bench.machine.upgrade(2, 0);
-  for (const bytes of [600, 0]) {
-    bench.service.write([{ op: 'getset', key: 'a', value: Buffer.alloc(bytes) }], 500, () => undefined);
-    bench.pass(1);
+  for (let round = 0; round < 2; round++) {
+    swap();
     bench.nextBatch();
   }
-  assert.deepEqual(bench.last().ops, []);
-  bench.fail(new KvraftError('NO_SPACE', 'the disk is full', { outcome: 'unknown' }));
-  assert.equal(bench.proposed.length, 0);
-  const outcomes = bench.write('a');
-  bench.pass(1);
+  assert.equal(outcomes[1]?.ok && outcomes[1].results[0]?.value?.length, 300_000);
+  swap();
+  bench.machine.apply(bench.proposed[0]!.bytes, bench.nowMs);
+  const { version } = bench.machine;
+  bench.execute(true);
+  const [, , lost] = outcomes;
+  assert.ok(lost?.ok === false && lost.error.outcome === 'unknown');
+  assert.match(lost.error.message, /may have been executed/);
+  assert.deepEqual([bench.proposed.length, bench.machine.version], [0, version]);
+});
+
+test('no batch gets further ahead of an unanswered one than its session allows', () => {
+  const bench = opened();
+  bench.write('stuck', Infinity);
+  bench.pass(10);
+  const stuck = bench.proposed.shift()!;
+  let batches = 1;
+  for (; batches <= limits.sessionRepliesMax; batches++) {
+    bench.write('a', Infinity);
+    bench.pass(10);
+    if (bench.proposed.length === 0) break;
+    bench.nextBatch();
+  }
+  assert.equal(batches, limits.sessionRepliesMax);
+  bench.proposed.push(stuck);
   bench.nextBatch();
-  assert.equal(outcomes[0]?.ok, true);
-  assert.equal(bench.machine.hasTransientState, false);
+  assert.equal(bench.nextBatch().ops.length, 1);
 });

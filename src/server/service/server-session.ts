@@ -1,10 +1,13 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import { SERVER, type Command } from '../../state/commands.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { isKeyOp, type BatchCommand } from '../../api/ops.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
+import { resultsLost } from '../../api/wire/op-failures.ts';
 import type { ProposeOutcome } from '../../replication/replica/replicator.ts';
 import { BatchPace } from './batch-pace.ts';
 import { answer, fail, opsOf, type Call } from './calls.ts';
@@ -21,8 +24,7 @@ const OPS_IN_FLIGHT_MAX = 64 * 1024;
 const BATCH_OPS_MAX = 4_096;
 const BATCH_BYTES_MAX = 128 * 1024;
 
-/** An acknowledgment outlasts a failover. If it fails, the next batch takes its place. */
-const ACKNOWLEDGE_MS = 30_000;
+const OF_SERVER = { isServer: true } as const;
 
 export interface SessionHost {
   propose(
@@ -118,6 +120,7 @@ export class ServerSession {
   #hasCapacity(): boolean {
     return (
       this.#openNumber < this.#lowest &&
+      this.#nextNumber < this.#lowest + limits.sessionRepliesMax &&
       this.#inFlight.size < BATCHES_IN_FLIGHT_MAX &&
       this.#opsInFlight < OPS_IN_FLIGHT_MAX
     );
@@ -145,33 +148,27 @@ export class ServerSession {
       lowest: this.#lowest,
       atomic: isAtomic,
       ops,
+      ...(supports(this.#machine.release, 'boundedReplies') && OF_SERVER),
       ...(fence !== undefined && { fence }),
       ...(version > 0 && { access: { user: SERVER, version } }),
     };
-    let deadlineMs = calls.length > 0 ? 0 : sentMs + ACKNOWLEDGE_MS;
+    let deadlineMs = 0;
     for (const call of calls) deadlineMs = Math.max(deadlineMs, call.deadlineMs);
     const ended = (outcome: ProposeOutcome<Reply>): void => {
-      // The large replies to earlier batches have filled the session. Acknowledge them, and keep the number, which is still undecided.
+      // Before release 5, large replies can fill the session. Acknowledge them, and keep the number, which is still undecided.
       if (outcome.ok && outcome.result.status === 'window-full')
         return this.#host.propose({ ...command, lowest: this.#lowest }, deadlineMs, ended);
       this.#inFlight.delete(number);
       this.#opsInFlight -= ops.length;
       if (!outcome.ok && outcome.error.outcome === 'unknown')
         this.#openNumber = Math.max(this.#openNumber, number);
-      if (calls.length > 0 && outcome.ok && outcome.result.status === 'ok') this.#acknowledgeIfFull(session);
       // Some clients send their next request from inside the callback.
       const waiting = this.#waiting.shortCount;
       this.#ended(session, batch, outcome);
-      if (!batch.isLong && calls.length > 0) this.#pace.answered(calls.length, waiting, sentMs);
+      if (!batch.isLong) this.#pace.answered(calls.length, waiting, sentMs);
       if (this.#waiting.peek() !== undefined) this.#scheduleSend('nextTurn');
     };
     this.#host.propose(command, deadlineMs, ended, calls[0]?.beganMs, calls[0]?.principal);
-  }
-
-  /** An empty batch acknowledges large replies at once, so that the servers drop them before a checkpoint stores them. */
-  #acknowledgeIfFull(session: number): void {
-    if (this.#inFlight.size === 0 && this.#machine.isSessionFull(session))
-      this.#submit(session, { calls: [], isLong: false });
   }
 
   #ended(session: number, batch: Batch, outcome: ProposeOutcome<Reply>): void {
@@ -231,6 +228,7 @@ export class ServerSession {
 
 /** The error for a batch that the state machine refused now, but may have executed earlier. */
 function refusal(reply: Reply): KvraftError {
+  if (reply.status === 'results-lost') return resultsLost();
   const message = `the server's own session refused a batch: ${reply.status}`;
   return new KvraftError('SESSION_EXPIRED', message, { outcome: 'unknown', retryable: true });
 }

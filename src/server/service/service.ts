@@ -45,6 +45,7 @@ import {
   type WriteResult,
   type WriteTerms,
 } from './requests.ts';
+import { ReplyWaiters } from './reply-waiters.ts';
 import { ServerSession } from './server-session.ts';
 import { WatchHub } from './watch/hub.ts';
 import { Watches } from './watch/watches.ts';
@@ -74,9 +75,9 @@ export type ClientCommand = Exclude<Command, { command: 'expire' | 'resume' | 'c
 
 export type CommandOutcome = ProposeOutcome<Reply> & {
   /**
-   * For an executed batch: rereads its results from the session. Returns null once the client has acknowledged them.
+   * For an executed batch: rereads its results from the session, or says why they are gone.
    */
-  readonly recorded?: () => readonly OpResult[] | null;
+  readonly recorded?: () => readonly OpResult[] | 'stale' | 'results-lost';
 };
 
 /** A read that has waited this long for its data continues, and blocks the event loop if it has to. */
@@ -116,6 +117,7 @@ export class Service {
   readonly #source: ReadSource;
   readonly #session: ServerSession;
   readonly #renewals: PendingRenewals;
+  readonly #replyWaiters: ReplyWaiters;
   readonly #requestClock: RequestClock;
 
   constructor(setup: ServiceSetup) {
@@ -174,6 +176,9 @@ export class Service {
       leaseTtlMs: (lease) => this.leaseTtlMs(lease),
       repeat: (call) => this.#repeat(call),
     });
+    this.#replyWaiters = new ReplyWaiters(clock, (session, bytes) =>
+      machine.canRetry(session, bytes, this.logTimeMs),
+    );
     this.#session = new ServerSession(machine, clock, {
       propose: (...proposal) => this.#propose(...proposal),
       executed: (calls, results) => {
@@ -338,7 +343,13 @@ export class Service {
           this.activity.wrote(principal, command.ops, result.results, 0);
           this.gate.refusals.recordResults(command.ops, result.results, principal);
           if (!command.ops.every(isKeyOp)) this.#observe(command.ops, result.results, principal);
-          guard.run(done, { ok: true, result, recorded: this.#recorded(command.session, command.number) });
+          const { session, number } = command;
+          const { neededBytes, results } = result;
+          if (neededBytes === undefined || results[0]?.status !== 'deferred')
+            guard.run(done, { ok: true, result, recorded: this.#recorded(session, number) });
+          else this.#replyWaiters.add(session, neededBytes, deadlineMs, () => guard.run(done, outcome));
+        } else if (result.status === 'window-full') {
+          guard.run(done, { ok: false, error: undecided() });
         } else guard.run(done, outcome);
       };
       this.#propose(this.#signed(command, principal), deadlineMs, ended, undefined, principal);
@@ -568,8 +579,17 @@ export class Service {
         if (version > 0) return { ...command, ops, access: { user, version } };
         return ops === command.ops ? command : { ...command, ops };
       }
+      case 'keep-alive': {
+        const { lowest, session } = command;
+        const acknowledges = lowest !== undefined && supports(this.#machine.release, 'boundedReplies');
+        return {
+          command: 'keep-alive',
+          session,
+          ...(user !== 0 && { user }),
+          ...(acknowledges && { lowest }),
+        };
+      }
       case 'register':
-      case 'keep-alive':
       case 'end-session':
         return user === 0 ? command : { ...command, user };
       case 'note-backup': {
@@ -620,8 +640,11 @@ export class Service {
   }
 
   /** A separate method, so that the closure does not keep the batch's operations in memory. */
-  #recorded(session: number, number: number): () => readonly OpResult[] | null {
-    return () => this.#machine.recordedResults(session, number);
+  #recorded(session: number, number: number): NonNullable<CommandOutcome['recorded']> {
+    const machine = this.#machine;
+    return () =>
+      machine.recordedResults(session, number) ??
+      (machine.preview(session, number, 1) === 'stale' ? 'stale' : 'results-lost');
   }
 
   /** Every write of every client is encoded and proposed here. */
@@ -685,6 +708,16 @@ function noteFullDisk({ code, outcome }: KvraftError, [first]: readonly Op[], pr
   if (code === 'NO_SPACE' && outcome !== 'unknown' && first !== undefined)
     principal.refused('diskSpace', describeOp(first));
 }
+
+/**
+ * The error for a batch that the state machine has refused as `window-full`. The log can hold a second copy of the proposal, which
+ * would execute if there is space by then, so the client must repeat the batch under the same number.
+ */
+const undecided = (): KvraftError =>
+  new KvraftError('OVERLOADED', 'the sessions have too many unacknowledged replies', {
+    outcome: 'unknown',
+    retryable: true,
+  });
 
 const isLargeRedis = (op: Op): boolean =>
   op.op === 'redis' && op.request !== null && hasManyArguments(op.request);

@@ -175,33 +175,6 @@ test('a session can be used only by its owner', () => {
   );
 });
 
-test('the abandoned sessions of every owner can be ended, with and without authentication', () => {
-  for (const on of [false, true]) {
-    const bench = new Bench();
-    const { machine } = bench.opened;
-    const owners = [{}, { user: SERVER }, { user: 20 }];
-    const value = 'v'.repeat(1_000_000);
-    bench.batch([set('large', value)]);
-    for (const owner of owners) {
-      const reply = run(machine, { command: 'register', ...owner }, 1);
-      assert(reply.status === 'registered');
-      const { session } = reply;
-      for (let number = 1; !machine.isSessionFull(session); number++)
-        assert.equal(
-          bench.batch([{ op: 'getset', key: 'large', value: Buffer.from(value) }], {
-            session,
-            number,
-            lowest: 1,
-          }).status,
-          'ok',
-        );
-    }
-    bench.change(makeAda, { action: 'switch', on });
-    for (const command of machine.discardCommands(0, 1)) machine.apply(command, 1);
-    assert.equal(machine.sessionCount, 1, 'only the session without large replies is left');
-  }
-});
-
 test('a release 1 cluster rejects commands that refer to users', () => {
   const { machine } = open();
   const batch = { command: 'batch', session: 1, number: 1, lowest: 1, atomic: false } as const;

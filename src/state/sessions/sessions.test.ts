@@ -17,7 +17,7 @@ import type { Reply } from '../../api/replies.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { defaultKvOptions } from '../options.ts';
 import { StateHash } from '../state-hash.ts';
-import { REPLY_PART_BYTES } from './session-storage.ts';
+import { REPLY_PART_BYTES } from '../legacy/reply-parts.ts';
 import { Sessions } from './sessions.ts';
 
 const request = (number: number, lowest: number, more: Partial<BatchCommand> = {}): BatchCommand => ({
@@ -54,7 +54,7 @@ test('a recorded reply does not retain a larger buffer than its value', () => {
 });
 
 test('a large value is recorded without a copy only if it fills its buffer', () => {
-  const sessions = new Sessions(open().storage, new StateHash(), defaultKvOptions);
+  const sessions = new Sessions(open().storage, new StateHash(), defaultKvOptions, () => 5);
   const id = sessions.register(0)!;
   const whole = Buffer.alloc(2e6, 1);
   const values = [Buffer.from('first'), whole, Buffer.alloc(4e6, 2).subarray(2e6), Buffer.from('last')];
@@ -62,6 +62,7 @@ test('a large value is recorded without a copy only if it fills its buffer', () 
     id,
     1,
     values.map((value) => ({ status: 'ok', version: 0, value, flags: 0 })),
+    0,
   );
   const recorded = sessions.recorded(id, 1)!.map(({ value }) => value!);
   assert.ok(values.every((value, at) => value.equals(recorded[at]!)));
@@ -205,7 +206,7 @@ test('a request number too far above the lowest unanswered one is not executed',
   assert.equal(statusOf(machine, 4, 1), 'ok', 'a recorded reply is returned even if the window is full');
 });
 
-test('a session with too many bytes of replies is blocked until it acknowledges some', () => {
+test('before release 5, a session with too many bytes of replies is blocked until it acknowledges some', () => {
   const { machine } = open({ sessionReplyBytesMax: 200 });
   register(machine);
   const statuses = [1, 2, 3, 4, 5].map((number) => statusOf(machine, number, 1));
@@ -286,29 +287,29 @@ const storedSizes = (storage: StateStorage): number[] =>
 /** Saves a session with a reply of this size between two small ones. */
 function savedReplies(release: number, bytes: number) {
   const { storage } = open();
-  const sessions = new Sessions(storage, new StateHash(), defaultKvOptions);
+  const sessions = new Sessions(storage, new StateHash(), defaultKvOptions, () => release);
   const id = sessions.register(0)!;
   const values = [1, bytes, 1].map((size) => Buffer.alloc(size, 'a pattern of 23 letters'));
   for (const [at, value] of values.entries())
-    sessions.record(id, at + 1, [{ status: 'ok', version: 0, value, flags: 0 }]);
-  sessions.save(release);
+    sessions.record(id, at + 1, [{ status: 'ok', version: 0, value, flags: 0 }], 0);
+  sessions.save();
   return { storage, sessions, id, values };
 }
 
-test('a reply of any size is stored in bounded entries from release 4, and is loaded and removed whole', () => {
+test('a large reply is stored in parts only at release 4, and is loaded and removed whole', () => {
   // The encoding adds a few bytes, so the sizes near one part include a reply that fills it exactly.
   const sizes = [...Array.from({ length: 16 }, (_, less) => REPLY_PART_BYTES - less), 3.5 * REPLY_PART_BYTES];
-  for (const release of [3, 4])
+  for (const release of [3, 4, 5])
     for (const bytes of sizes)
       for (const restarts of [false, true]) {
         const { storage, sessions, id, values } = savedReplies(release, bytes);
-        if (release === 3) assert.equal(storedSizes(storage).length, 4, 'release 3 reads no parts');
+        if (release !== 4) assert.equal(storedSizes(storage).length, 4);
         else assert.ok(Math.max(...storedSizes(storage)) <= REPLY_PART_BYTES);
         if (restarts) sessions.load(id);
         for (const [at, value] of values.entries())
           assert.ok(value.equals(sessions.recorded(id, at + 1)![0]!.value!));
         sessions.admit(id, 3, 3, 1);
-        sessions.save(4);
+        sessions.save();
         assert.equal(storedSizes(storage).length, 2, 'the session and its last reply');
       }
 });
@@ -329,38 +330,4 @@ test('the parts of a reply have the keys of release 4', () => {
     Array.from(storage.range({ start: 's', end: 't' }), ([key]) => key),
     [keyOf(1), keyOf(1, 1), keyOf(1, 2), keyOf(1, 2, 1), keyOf(1, 2, 2), keyOf(1, 3)],
   );
-});
-
-test('large replies count as unsaved until they are saved, acknowledged or gone', () => {
-  const endings: Record<string, (sessions: Sessions, id: number) => unknown> = {
-    saved: (sessions) => sessions.save(4),
-    acknowledged: (sessions, id) => sessions.admit(id, 3, 3, 1),
-    ended: (sessions, id) => sessions.end(id),
-    replaced: (sessions, id) => sessions.load(id),
-  };
-  for (const [name, end] of Object.entries(endings)) {
-    const options = { ...defaultKvOptions, sessionReplyBytesMax: 1_000 };
-    const sessions = new Sessions(open().storage, new StateHash(), options);
-    const id = sessions.register(0)!;
-    for (const number of [1, 2]) {
-      assert.equal(sessions.hasLargeUnsaved, false);
-      sessions.record(id, number, [{ status: 'ok', version: 0, value: Buffer.alloc(600), flags: 0 }]);
-    }
-    assert.equal(sessions.hasLargeUnsaved, true);
-    end(sessions, id);
-    assert.equal(sessions.hasLargeUnsaved, false, name);
-  }
-});
-
-test('only idle sessions with large replies are abandoned, and only if all large replies exceed the limit', () => {
-  const options = { ...defaultKvOptions, sessionReplyBytesMax: 1_000 };
-  const sessions = new Sessions(open().storage, new StateHash(), options);
-  const [, idle] = [100, 2_000, 2_000].map((bytes, stampMs) => {
-    const id = sessions.register(stampMs)!;
-    sessions.record(id, 1, [{ status: 'ok', version: 0, value: Buffer.alloc(bytes), flags: 0 }]);
-    return id;
-  });
-  const abandoned = (bytesMax: number) => sessions.abandoned(bytesMax, 1).map(({ id }) => id);
-  assert.deepEqual(abandoned(3_000), [idle]);
-  assert.deepEqual(abandoned(5_000), []);
 });

@@ -1,19 +1,34 @@
 import { assert } from '../../base/assert.ts';
+import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { KvOptions } from '../options.ts';
 import { type Linked, RecencyList } from './recency-list.ts';
-import { failed, type OpResult, resultsBytes } from '../../api/replies.ts';
+import { failed, fittingReply, type OpResult, resultsBytes, resultsOverhead } from '../../api/replies.ts';
+import {
+  type Holder,
+  POOL,
+  type Pool,
+  type PoolOptions,
+  POOLS,
+  ReplyPools,
+  ReplySpace,
+} from './reply-pools.ts';
 import type { SavedSession } from './session-storage.ts';
 import { deleteReply, deleteSession, loadSessions, saveReply, saveSession } from './session-storage.ts';
-import type { HashedSession, Share, StateHash } from '../state-hash.ts';
+import type { HashedSession, RecordedResults, Share, StateHash } from '../state-hash.ts';
 
-type SessionOptions = Pick<
-  KvOptions,
-  'sessionsMax' | 'sessionTtlMs' | 'sessionRepliesMax' | 'sessionReplyBytesMax'
->;
+type SessionOptions = PoolOptions &
+  Pick<KvOptions, 'sessionsMax' | 'sessionTtlMs' | 'sessionRepliesMax' | 'sessionReplyBytesMax'>;
+
+/** The memory of a recorded reply besides its results. */
+const REPLY_OVERHEAD_BYTES = 192;
+/** The share of the pools for small and medium replies that one server's session can take. */
+const SERVER_SHARE = 1 / 8;
 
 interface RecordedReply {
-  readonly results: readonly OpResult[];
+  readonly results: RecordedResults;
+  /** What the reply takes in its pool. */
   readonly bytes: number;
   /** The reply's share of the state hash. */
   readonly share: Share;
@@ -22,14 +37,15 @@ interface RecordedReply {
 }
 
 /** The state of one client's session. */
-interface State extends HashedSession, Linked<State> {
+interface State extends HashedSession, Holder, Linked<State> {
   lastActivityMs: number;
   /** The lowest request number that the client has no reply for. */
   lowest: number;
   owner: number;
+  acknowledgedMs: number;
+  evictedThrough: number;
   /** The replies to executed requests, from `lowest` on. */
   readonly replies: Map<number, RecordedReply>;
-  replyBytes: number;
   saved: boolean;
   dirty: boolean;
 }
@@ -37,12 +53,14 @@ interface State extends HashedSession, Linked<State> {
 /** How a request is handled, given its number. */
 export type SessionVerdict =
   | { readonly verdict: 'execute' }
+  /** There are no results if all operations were deferred. */
   | { readonly verdict: 'repeated'; readonly results: readonly OpResult[] }
-  | { readonly verdict: 'session-expired' | 'stale' | 'window-full' };
+  | { readonly verdict: 'session-expired' | 'stale' | 'window-full' | 'results-lost' };
 
 /**
  * The clients' sessions, which record the executed requests and their results. They are kept in memory and
- * written by `save`, so a reply that is acknowledged quickly is never written.
+ * written by `save`, so a reply that is acknowledged quickly is never written. From release 5, the replies share a fixed space
+ * (docs/adr/0069-bounded-replies.md).
  */
 export class Sessions {
   readonly #storage: StateStorage;
@@ -52,14 +70,18 @@ export class Sessions {
   /** Ordered by last activity, so the oldest session is the first to expire. */
   #byActivity = new RecencyList<State>();
   readonly #dirty = new Set<State>();
-  /** The sessions whose replies have reached `sessionReplyBytesMax` since the last save. */
-  readonly #filled = new Set<State>();
+  readonly #pools: ReplyPools<State>;
+  readonly #release: () => number;
+  /** The size of the large replies that the last admitted request has acknowledged. */
+  #releasedBytes = 0;
   #lastId = 0;
 
-  constructor(storage: StateStorage, hash: StateHash, options: SessionOptions) {
+  constructor(storage: StateStorage, hash: StateHash, options: SessionOptions, release: () => number) {
     this.#storage = storage;
     this.#hash = hash;
     this.#options = options;
+    this.#release = release;
+    this.#pools = new ReplyPools(options, this.#sessions);
   }
 
   get count(): number {
@@ -71,22 +93,14 @@ export class Sessions {
     return this.#lastId;
   }
 
-  /** True if the next save would write large replies that their client has not acknowledged yet. */
-  get hasLargeUnsaved(): boolean {
-    return this.#filled.size > 0;
+  /** The accounted size of all recorded replies. */
+  get replyBytes(): number {
+    return this.#pools.bytes;
   }
 
-  /** If the large unsaved replies exceed `bytesMax`, returns those of their sessions that were not used after `usedMsMax`. */
-  abandoned(bytesMax: number, usedMsMax: number): readonly Pick<State, 'id' | 'owner'>[] {
-    const filled = [...this.#filled];
-    const bytes = filled.reduce((sum, { replyBytes }) => sum + replyBytes, 0);
-    return bytes > bytesMax ? filled.filter(({ lastActivityMs }) => lastActivityMs <= usedMsMax) : [];
-  }
-
-  /** True if the session's replies have reached `sessionReplyBytesMax`. */
-  isFull(id: number): boolean {
-    const session = this.#sessions.get(id);
-    return session !== undefined && this.#isFull(session);
+  /** True if replies could be evicted after an outage, unless `resume` is called. */
+  get isCrowded(): boolean {
+    return this.#isBounded && this.#pools.isCrowded;
   }
 
   /** Makes new ids continue above this one. */
@@ -107,7 +121,14 @@ export class Sessions {
       this.#endUnusedSince(oldest.lastActivityMs);
     }
     const id = ++this.#lastId;
-    const session = newState({ id, lastActivityMs: stampMs, lowest: 1, owner });
+    const session = newState({
+      id,
+      lastActivityMs: stampMs,
+      lowest: 1,
+      owner,
+      acknowledgedMs: 0,
+      evictedThrough: 0,
+    });
     this.#insert(session);
     this.#hash.addSession(session);
     this.#markDirty(session);
@@ -119,17 +140,14 @@ export class Sessions {
     const session = this.#sessions.get(id);
     if (session === undefined || session.owner === user) return true;
     if (session.owner !== 0) return false;
-    this.#hash.removeSession(session);
-    session.owner = user;
-    this.#hash.addSession(session);
-    this.#markDirty(session);
+    this.#update(session, { owner: user });
     return true;
   }
 
-  /** Returns false if the session does not exist. */
-  keepAlive(id: number, stampMs: number): boolean {
+  /** Drops the replies below `lowest`. Returns false if the session does not exist. */
+  keepAlive(id: number, stampMs: number, lowest = 0): boolean {
     const session = this.#sessions.get(id);
-    if (session !== undefined) this.#use(session, stampMs, session.lowest);
+    if (session !== undefined) this.#use(session, stampMs, Math.max(lowest, session.lowest));
     return session !== undefined;
   }
 
@@ -142,18 +160,65 @@ export class Sessions {
    * Returns the verdict for a request, marks the session as used, and drops the replies below `lowest`. An
    * overdue session that has not been ended yet survives, because none of its state was lost.
    */
-  admit(id: number, number: number, lowest: number, stampMs: number): SessionVerdict {
+  admit(id: number, number: number, lowest: number, stampMs: number, isServer = false): SessionVerdict {
     const session = this.#sessions.get(id);
-    if (session !== undefined) this.#use(session, stampMs, Math.max(lowest, session.lowest));
-    return this.#judge(session, number, lowest);
+    if (session === undefined) return { verdict: 'session-expired' };
+    const heldBytes = session.poolBytes[POOL.large];
+    this.#use(session, stampMs, Math.max(lowest, session.lowest));
+    this.#releasedBytes = heldBytes - session.poolBytes[POOL.large];
+    return this.#judge(session, number, lowest, stampMs, isServer);
   }
 
   /**
-   * Predicts the verdict of `admit` before a request is proposed. The limit on numbers is exact, because it
+   * Predicts the verdict of `admit` for a client's request before it is proposed. The limit on numbers is exact, because it
    * depends only on the distance from the lowest. The limit on bytes ignores requests in flight.
    */
-  preview(id: number, number: number, lowest: number): SessionVerdict['verdict'] {
-    return this.#judge(this.#sessions.get(id), number, lowest).verdict;
+  preview(id: number, number: number, lowest: number, stampMs: number): SessionVerdict['verdict'] {
+    const session = this.#sessions.get(id);
+    return session === undefined
+      ? 'session-expired'
+      : this.#judge(session, number, lowest, stampMs, false).verdict;
+  }
+
+  /**
+   * Returns the space for the reply to the client's batch that was just admitted, or null if there is no bound. It changes nothing:
+   * `record` evicts what is necessary.
+   */
+  spaceFor(id: number, opCount: number, stampMs: number): ReplySpace | null {
+    if (!this.#isBounded) return null;
+    const session = this.#sessions.get(id) as State;
+    const baseBytes = REPLY_OVERHEAD_BYTES + resultsOverhead(opCount);
+    return new ReplySpace(this.#pools, session, baseBytes, this.#releasedBytes, stampMs);
+  }
+
+  /**
+   * Whether a client whose reply of this size did not fit should try again: there is space now, or the client has to acknowledge
+   * its own replies.
+   */
+  canRetry(id: number, bytes: number, stampMs: number): boolean {
+    const session = this.#sessions.get(id);
+    if (session === undefined || session.poolBytes[this.#pools.poolOf(bytes)] > 0) return true;
+    return this.#pools.fits(bytes, session, stampMs);
+  }
+
+  /** Gives all clients new time to acknowledge their replies, which they could not do during an outage. */
+  resume(stampMs: number): void {
+    if (!this.isCrowded) return;
+    for (const session of this.#sessions.values())
+      if (session.replies.size > 0) this.#update(session, { acknowledgedMs: stampMs });
+  }
+
+  /** Called when the cluster version gains `boundedReplies`. Drops the replies that no client can receive, and those of idle clients. */
+  beginBound(stampMs: number): void {
+    for (const session of this.#sessions.values()) {
+      this.#update(session, { acknowledgedMs: session.lastActivityMs });
+      const oversized = [...session.replies].filter(([, { results }]) => results?.some(isOversized));
+      for (const [number] of oversized) {
+        this.#dropReply(session, number);
+        this.#add(session, number, null);
+      }
+    }
+    for (const pool of POOLS) this.#evict(pool, 0, null, stampMs);
   }
 
   /** Returns up to `limit` sessions with ids above `after`, in id order, for operators. */
@@ -168,22 +233,25 @@ export class Sessions {
   }
 
   /**
-   * Records the results of an executed request. The size limit is checked beforehand, so the last results may
-   * exceed it.
+   * Records the results of an executed request. A client's results have passed `spaceFor`. A server answers from its own execution
+   * and needs the results only after it has installed a snapshot, so they are left out unless they are cheap to keep.
    */
-  record(id: number, number: number, results: readonly OpResult[]): void {
+  record(id: number, number: number, results: readonly OpResult[], stampMs: number, isServer = false): void {
     const session = this.#sessions.get(id);
     assert(
       session !== undefined && !session.replies.has(number),
       'a request is executed once, in its session',
     );
-    const share = this.#hash.shareOfReply(id, number, results);
-    const bytes = resultsBytes(results);
-    session.replies.set(number, { results: lasting(results), bytes, share, savedParts: 0 });
-    session.replyBytes += bytes;
-    if (this.#isFull(session)) this.#filled.add(session);
-    this.#hash.add(share);
-    this.#markDirty(session);
+    if (!this.#isBounded) return this.#add(session, number, lasting(results));
+    if (session.replies.size === 0 && session.acknowledgedMs !== stampMs)
+      this.#update(session, { acknowledgedMs: stampMs });
+    let kept: RecordedResults = results;
+    if (results[0]?.status === 'deferred') kept = [];
+    else if (isServer) kept = this.#isCheap(session, bytesOf(results), stampMs) ? results : null;
+    else if (results.some(isOversized)) kept = results.map(asSent);
+    const bytes = bytesOf(kept);
+    this.#evict(this.#pools.poolOf(bytes), bytes, session, stampMs);
+    this.#add(session, number, kept && lasting(kept));
   }
 
   /** The log time at which the next idle session expires, or null. */
@@ -200,7 +268,8 @@ export class Sessions {
   }
 
   /** Writes the changed sessions to the storage. The caller must save `lastId` separately. */
-  save(release: number): void {
+  save(): void {
+    const release = this.#release();
     for (const session of this.#dirty) {
       session.dirty = false;
       saveSession(this.#storage, session);
@@ -209,13 +278,12 @@ export class Sessions {
         reply.savedParts ||= saveReply(this.#storage, session.id, number, reply.results, release);
     }
     this.#dirty.clear();
-    this.#filled.clear();
   }
 
   load(lastId: number): void {
     this.#lastId = lastId;
     this.#dirty.clear();
-    this.#filled.clear();
+    this.#pools.clear();
     this.#sessions.clear();
     this.#byActivity = new RecencyList();
     const saved = loadSessions(this.#storage);
@@ -232,27 +300,80 @@ export class Sessions {
     }
   }
 
-  #isFull({ replyBytes }: State): boolean {
-    return replyBytes >= this.#options.sessionReplyBytesMax;
+  get #isBounded(): boolean {
+    return supports(this.#release(), 'boundedReplies');
   }
 
-  #judge(session: State | undefined, number: number, lowest: number): SessionVerdict {
-    if (session === undefined) return { verdict: 'session-expired' };
+  #judge(session: State, number: number, lowest: number, stampMs: number, isServer: boolean): SessionVerdict {
     if (number < session.lowest) return { verdict: 'stale' };
-    const reply = session.replies.get(number);
-    if (reply !== undefined) return { verdict: 'repeated', results: reply.results };
+    const results = session.replies.get(number)?.results;
+    if (results === null) return { verdict: 'results-lost' };
+    if (results !== undefined) return { verdict: 'repeated', results };
+    if (number <= session.evictedThrough) return { verdict: 'results-lost' };
     // Limit by distance, because a count would depend on the order in which in-flight requests arrive.
     const first = Math.max(lowest, session.lowest);
     const far = number >= first + this.#options.sessionRepliesMax;
     // The lowest number is always accepted: later replies may fill the window, and only its own reply frees them.
-    const full = this.#isFull(session) && number > first;
+    const full = number > first && !isServer && this.#isFull(session, stampMs);
     return { verdict: far || full ? 'window-full' : 'execute' };
+  }
+
+  /** True if not even a small reply fits. Before release 5, each session had its own limit, which did not count the overhead. */
+  #isFull(session: State, stampMs: number): boolean {
+    if (this.#isBounded)
+      return !this.#pools.fits(this.#options.pooledReplyBytesMax[POOL.small], session, stampMs);
+    const [small, medium, large] = session.poolBytes;
+    const overhead = REPLY_OVERHEAD_BYTES * session.replies.size;
+    return small + medium + large - overhead >= this.#options.sessionReplyBytesMax;
+  }
+
+  #isCheap(server: State, bytes: number, stampMs: number): boolean {
+    const pool = this.#pools.poolOf(bytes);
+    if (pool === POOL.large) return false;
+    const isInShare = server.poolBytes[pool] + bytes <= SERVER_SHARE * this.#options.replyPoolBytes[pool];
+    return isInShare && this.#pools.fits(bytes, server, stampMs);
+  }
+
+  /** Makes space in a pool for a reply of `holder`, as far as other sessions are overdue. */
+  #evict(pool: Pool, bytes: number, holder: State | null, stampMs: number): void {
+    for (const session of this.#pools.victims(pool, bytes, holder, stampMs)) {
+      let { evictedThrough } = session;
+      for (const [number, reply] of session.replies) {
+        if (this.#pools.poolOf(reply.bytes) !== pool) continue;
+        this.#dropReply(session, number);
+        evictedThrough = Math.max(evictedThrough, number);
+      }
+      this.#update(session, { evictedThrough });
+    }
+  }
+
+  #add(session: State, number: number, results: RecordedResults): void {
+    this.#hash.add(this.#hold(session, number, results, 0));
+    this.#markDirty(session);
+  }
+
+  /** Keeps a reply in memory, and returns its share of the state hash. */
+  #hold(session: State, number: number, results: RecordedResults, savedParts: number): Share {
+    const share = this.#hash.shareOfReply(session.id, number, results);
+    const bytes = bytesOf(results);
+    session.replies.set(number, { results, bytes, share, savedParts });
+    this.#pools.count(session, bytes, 1);
+    return share;
+  }
+
+  #update(session: State, fields: Partial<HashedSession>): void {
+    this.#hash.removeSession(session);
+    Object.assign(session, fields);
+    this.#hash.addSession(session);
+    this.#markDirty(session);
   }
 
   #use(session: State, stampMs: number, lowest: number): void {
     if (stampMs === session.lastActivityMs && lowest === session.lowest) return;
     this.#hash.removeSession(session);
+    const { size } = session.replies;
     this.#dropReplies(session, lowest);
+    if (session.replies.size < size && this.#isBounded) session.acknowledgedMs = stampMs;
     session.lastActivityMs = stampMs;
     session.lowest = lowest;
     this.#hash.addSession(session);
@@ -277,22 +398,15 @@ export class Sessions {
     const reply = session.replies.get(number);
     if (reply === undefined) return;
     session.replies.delete(number);
-    session.replyBytes -= reply.bytes;
-    if (this.hasLargeUnsaved && !this.#isFull(session)) this.#filled.delete(session);
+    this.#pools.count(session, reply.bytes, -1);
     this.#hash.remove(reply.share);
     deleteReply(this.#storage, session.id, number, reply.savedParts);
   }
 
   #restored({ replies, ...saved }: SavedSession): State {
-    const { id } = saved;
     const session = newState(saved);
     session.saved = true;
-    for (const [number, results, savedParts] of replies) {
-      const bytes = resultsBytes(results);
-      const share = this.#hash.shareOfReply(id, number, results);
-      session.replies.set(number, { results, bytes, share, savedParts });
-      session.replyBytes += bytes;
-    }
+    for (const [number, results, savedParts] of replies) this.#hold(session, number, results, savedParts);
     return session;
   }
 
@@ -316,6 +430,14 @@ export class Sessions {
     this.#dirty.add(session);
   }
 }
+
+const bytesOf = (results: RecordedResults): number => REPLY_OVERHEAD_BYTES + resultsBytes(results ?? []);
+
+const isOversized = ({ value }: OpResult): boolean => (value?.length ?? 0) > limits.rpcValueBytesMax;
+
+/** A client gets an error in the place of an oversized value, so that is all that its session records. */
+const asSent = (result: OpResult): OpResult =>
+  result.value === undefined ? result : { ...result, value: fittingReply(result.value) };
 
 /** A large value in a buffer of its own, such as a Redis reply, retains nothing else, and a copy would double its memory. */
 const isKept = (value: Uint8Array): boolean =>
@@ -356,9 +478,11 @@ function lasting(results: readonly OpResult[]): OpResult[] {
   });
 }
 
-function newState({ id, lastActivityMs, lowest, owner }: HashedSession): State {
+function newState(session: HashedSession): State {
+  const { id, lastActivityMs, lowest, owner, acknowledgedMs, evictedThrough } = session;
   return {
-    ...{ id, lastActivityMs, lowest, owner, replies: new Map<number, RecordedReply>(), replyBytes: 0 },
-    ...{ saved: false, dirty: false, older: null, newer: null },
+    ...{ id, lastActivityMs, lowest, owner, acknowledgedMs, evictedThrough },
+    ...{ replies: new Map<number, RecordedReply>(), saved: false, dirty: false, older: null, newer: null },
+    poolBytes: [0, 0, 0],
   };
 }

@@ -29,6 +29,7 @@ export function runBatch(
   timer: OperationTimer | null,
 ): OpResult[] {
   const { ops, atomic, fence } = batch;
+  if (txn.replySpace?.allows(0) === false) return ops.map(() => DEFERRED);
   if (fence !== undefined && !isHeld(txn, fence)) return ops.map(() => failed('fenced'));
   if (!atomic) return runPlain(txn, batch, gate, timer);
   if (ops[0] !== undefined && gate?.(ops[0], batch) === false) return ops.map(() => DEFERRED);

@@ -5,6 +5,7 @@
  *
  *     0xc1                      never the first byte of MessagePack
  *     session     uint
+ *     0x00                      only if `isServer`
  *     number      uint          at least 1
  *     back        uint          number − lowest; less than number
  *     operations  uint          the number of operations that follow
@@ -37,7 +38,7 @@ const kindOfSet = { always: KIND.setAlways, absent: KIND.setAbsent, present: KIN
 
 const UINT_BYTES_MAX = 8;
 /** Includes the two fields that follow the operations. */
-const HEADER_BYTES_MAX = 1 + 6 * UINT_BYTES_MAX;
+const HEADER_BYTES_MAX = 2 + 6 * UINT_BYTES_MAX;
 /** The maximum size of an operation without its key and value: the kind, two lengths, and the longest set of fields. */
 const OP_BYTES_MAX = 1 + 5 * UINT_BYTES_MAX;
 /** The minimum size of an operation: the kind, the key length, one key byte, and one more field. */
@@ -55,6 +56,7 @@ export function encodePlainBatch(batch: BatchCommand): Uint8Array | null {
   const writer = new Writer(bytesMax);
   writer.byte(PLAIN_BATCH);
   writer.uint(batch.session);
+  if (batch.isServer === true) writer.byte(0);
   writer.uint(batch.number);
   writer.uint(batch.number - batch.lowest);
   writer.uint(batch.ops.length);
@@ -73,7 +75,9 @@ export function encodePlainBatch(batch: BatchCommand): Uint8Array | null {
 export function decodePlainBatch(bytes: Uint8Array): BatchCommand | null {
   const reader = new Reader(bytes, 1);
   const session = reader.uint();
-  const number = reader.uint();
+  const next = reader.uint();
+  const isServer = next === 0;
+  const number = isServer ? reader.uint() : next;
   const back = reader.uint();
   const count = reader.uint();
   if (reader.failed || back >= number || count * OP_BYTES_MIN > reader.left) return null;
@@ -83,7 +87,10 @@ export function decodePlainBatch(bytes: Uint8Array): BatchCommand | null {
     if (op === null || reader.failed) return null;
     ops.push(op);
   }
-  const batch = { command: 'batch', session, number, lowest: number - back, atomic: false, ops } as const;
+  const lowest = number - back;
+  const batch: BatchCommand = isServer
+    ? { command: 'batch', session, number, lowest, atomic: false, ops, isServer }
+    : { command: 'batch', session, number, lowest, atomic: false, ops };
   if (reader.left === 0) return batch;
   const access = { user: reader.uint(), version: reader.uint() };
   const isWhole = !reader.failed && reader.left === 0;

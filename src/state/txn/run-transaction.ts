@@ -41,7 +41,7 @@ export function runTransaction(txn: Txn, { transaction }: TransactionOp): OpResu
     const outcome = runner.run(branch);
     const value = encodeResult(outcome);
     // The reply size is checked here because its error takes precedence over an exceeded quota.
-    if (!txn.fitsReply(value.length)) return txn.abort(failed('reply-too-large'));
+    if (!txn.fitsReply(value.length)) return txn.abort(txn.unfitReply);
     runner.resolveOwnVersions();
     return txn.commit({ status: 'ok', version: txn.version, value, flags: 0, outcome });
   } catch (error) {

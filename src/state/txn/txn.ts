@@ -15,6 +15,7 @@ import type { KeySpace } from '../keys/key-space.ts';
 import type { Leases } from '../leases/leases.ts';
 import type { BatchCommand, KeyOp, Op } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';
+import type { ReplySpace } from '../sessions/reply-pools.ts';
 import { addedBytes, type QuotaRule, type Quotas, type RecordChange } from '../keys/quotas.ts';
 import { RANGE_TOMBSTONES_MAX } from '../keys/range-tombstones.ts';
 import {
@@ -102,6 +103,8 @@ export class Txn {
   #budget: RewriteBudget;
   /** Bytes of the values in the batch's results so far. */
   #replyBytes = 0;
+  /** Null if the batch's reply need not fit into its session. */
+  replySpace: ReplySpace | null = null;
 
   /** The options with which operations must encode the records that they write. */
   recordOptions = this.#singleRecordOptions;
@@ -348,7 +351,14 @@ export class Txn {
   /** Whether the batch's reply has space for a value of this size. The first value always fits. */
   fitsReply(bytes: number): boolean {
     const used = this.#replyBytes;
-    return used === 0 || bytes === 0 || used + bytes <= this.options.sessionReplyBytesMax;
+    if (bytes === 0) return true;
+    if (used > 0 && used + bytes > this.options.sessionReplyBytesMax) return false;
+    return this.replySpace?.allows(used + bytes) ?? true;
+  }
+
+  /** The result of an operation whose value `fitsReply` has refused. */
+  get unfitReply(): OpResult {
+    return failed((this.replySpace?.neededBytes ?? 0) > 0 ? 'deferred' : 'reply-too-large');
   }
 
   /**
@@ -364,7 +374,7 @@ export class Txn {
     const replyBytes = result.value?.length ?? 0;
     if (!this.fitsReply(replyBytes)) {
       this.#rollBack(savepoint);
-      return failed('reply-too-large');
+      return this.unfitReply;
     }
     this.#replyBytes += replyBytes;
     if (this.#writes.length > savepoint) this.#budget.spend(cost);
@@ -396,7 +406,7 @@ export class Txn {
     const excess = this.excess(quotaRule);
     if (excess !== null) return this.abort(this.#refusal(excess, quotaRule));
     const replyBytes = result.value?.length ?? 0;
-    if (!this.fitsReply(replyBytes)) return this.abort(failed('reply-too-large'));
+    if (!this.fitsReply(replyBytes)) return this.abort(this.unfitReply);
     const charged = this.#hidden.length === 0 ? this.#charge() : this.#chargeWithTombstones();
     if (charged !== 'ok') return this.abort(failed(charged));
     this.#replyBytes += replyBytes;

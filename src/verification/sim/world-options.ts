@@ -78,6 +78,8 @@ export interface WorldOptions {
   readonly sessionsMax: number;
   /** The size of the change log. In some simulations it is so small that a briefly delayed watch must restart. */
   readonly changeLogBytesMax: number;
+  /** Replaces `SMALL_LIMITS`. */
+  readonly kvLimits?: Partial<KvOptions>;
   readonly requestTimeoutMs: number;
   /** How long a client waits before it gives up on an operation. */
   readonly clientTimeoutMs: number;
@@ -116,9 +118,7 @@ export const machineOptions = ({
   changeLogBytesMax = limits.changeLogBytesMax,
   kvLimits = SMALL_LIMITS,
 }: Pick<WorldOptions, 'sessionTtlMs'> &
-  Partial<Pick<WorldOptions, 'sessionsMax' | 'changeLogBytesMax'>> & {
-    readonly kvLimits?: Partial<KvOptions>;
-  }): Partial<KvOptions> => ({
+  Partial<Pick<WorldOptions, 'sessionsMax' | 'changeLogBytesMax' | 'kvLimits'>>): Partial<KvOptions> => ({
   sessionTtlMs,
   sessionsMax,
   changeLogBytesMax,

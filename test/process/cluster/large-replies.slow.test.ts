@@ -1,13 +1,10 @@
-/** A session keeps an unacknowledged reply, which can be larger than any message, in the replicated state. */
+/** The reply to a write can be larger than any message. No session stores it. */
 import assert from 'node:assert/strict';
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { limits } from '#dist/common/limits.js';
 import { connect } from '#dist/client/index.js';
 import { redisOf } from '#dist/client/collections.js';
-import { Command } from '../../support/command.ts';
-import { assertSuccess, restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
+import { succeeds } from '../../support/continuous-backup.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { redisClient } from '../../support/redis-data.ts';
@@ -18,7 +15,7 @@ const ELEMENTS = Math.ceil(limits.frameBytesMax / ELEMENT.length) + 1;
 const SNAPSHOT_MS_MAX = 180_000;
 const SETTINGS = { diskStallMsMax: 20_000, logBytesMax: 1024 * 1024 };
 
-test('a recorded reply that exceeds a frame reaches its client, a rebuilt server and a continuous backup', async (t) => {
+test('large replies reach their clients, and stay out of the state', async (t) => {
   const ports = await freePorts(3);
   await using cluster = await ProcessCluster.create(3, SETTINGS, (id) => ({
     RedisPort: ports[id],
@@ -37,21 +34,30 @@ test('a recorded reply that exceeds a frame reaches its client, a rebuilt server
     assert.equal(popped?.filter((element) => element.equals(ELEMENT)).length, ELEMENTS);
   });
 
-  await fill('jobs');
-  // A server acknowledges a large reply at once, but a typed client only with its next write.
   await using client = await connect({ servers: `127.0.0.1:${cluster.address(leader).ClientPort}` });
-  const pop = redisOf(client, t.signal, {}).send(0, [['LPOP', 'jobs', `${ELEMENTS}`]]);
-  await assert.rejects(pop, /executed, but the reply exceeds/);
+  await t.test('typed client', async () => {
+    await fill('jobs');
+    const pop = redisOf(client, t.signal, {}).send(0, [['LPOP', 'jobs', `${ELEMENTS}`]]);
+    await assert.rejects(pop, /executed, but the reply exceeds/);
+  });
+
+  await t.test('many typed clients with values of the largest size', async () => {
+    const servers = cluster.ids.map((id) => `127.0.0.1:${cluster.address(id).ClientPort}`).join();
+    const valueOf = (byte: number): Buffer => Buffer.alloc(limits.valueBytesMax, byte);
+    await client.put('swapped', valueOf(0));
+    const clients = await Promise.all(
+      Array.from({ length: 24 }, () => connect({ servers, timeout: 60_000 })),
+    );
+    t.after(() => Promise.all(clients.map((each) => each.close())));
+    const olds = await Promise.all(clients.map((each, at) => each.getset('swapped', valueOf(at + 1))));
+    const last = await client.get('swapped');
+    assert.equal(
+      new Set([...olds.map(({ previous }) => previous?.value[0]), last?.value[0]]).size,
+      clients.length + 1,
+    );
+  });
 
   await t.test('snapshot', async () => {
-    let laterBytes = 0;
-    const other = redisClient(t, ports[rebuilt]!);
-    await until('the log no longer has the write', async () => {
-      await other.set('filler', ELEMENT);
-      laterBytes += ELEMENT.length;
-      return (await cluster.status(leader))!.logBytes < laterBytes;
-    });
-    other.disconnect();
     await cluster.kill('SIGKILL', rebuilt);
     cluster.startRebuild(rebuilt);
     await until(
@@ -61,17 +67,9 @@ test('a recorded reply that exceeds a frame reaches its client, a rebuilt server
     );
     await cluster.converged();
     assert.equal(cluster.running.length, 3, 'no server exited');
-    const { servers } = JSON.parse(await succeeds('du', '--json', '--config', cluster.configFile));
-    const { liveBytes } = servers.find(({ server }: { server: number }) => server === rebuilt);
-    assert.ok(liveBytes > limits.frameBytesMax, 'the rebuilt server has the reply');
-  });
-
-  await t.test('continuous backup', async () => {
-    const location = join(cluster.folder, 'backup');
-    mkdirSync(location);
-    startBackup(cluster, location);
-    await restorable(location, 1);
-    // The verification installs the same snapshot.
-    assertSuccess(await new Command('backup', '--verify', location).ended(SNAPSHOT_MS_MAX));
+    await until('the popped elements are no longer stored', async () => {
+      const { servers } = JSON.parse(await succeeds('du', '--json', '--config', cluster.configFile));
+      return servers.every(({ liveBytes }: { liveBytes: number }) => liveBytes < limits.frameBytesMax / 2);
+    });
   });
 });

@@ -54,6 +54,8 @@ export async function checkSessions(port: number, { sessions }: KeyState): Promi
   using batches = await NumberedBatches.connect(port);
   for (const { id, lowest, replies } of sessions) {
     for (const [number, results] of replies) {
+      // A server's batch can be recorded without its results.
+      if (results === null) continue;
       const position = { session: id, number, lowest };
       const again = await batches.execute(position, [{ op: 'delete', key: 'executed twice', version: 0 }]);
       assert.deepEqual(

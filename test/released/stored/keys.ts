@@ -144,7 +144,10 @@ export const describeKeys = (state: KeyState): object => ({
     id,
     lastActivityMs,
     lowest,
-    replies: replies.map(([number, results]) => ({ number, results: listed(results, describeResult) })),
+    replies: replies.map(([number, results]) => ({
+      number,
+      results: results && listed(results, describeResult),
+    })),
   })),
   changes: listed(state.changes, ({ version, type, key, record }) => ({
     version,

@@ -478,3 +478,13 @@ test('a range reads one version across its pages, in both directions', () => {
     assert.deepEqual([second.range, second.version], [0, first.version]);
   }
 });
+
+test('a batch that the log has refused for a full window must be repeated under its number', () => {
+  const bench = new RpcBench();
+  const client = bench.welcomed();
+  client.batch([set('a')]);
+  bench.replicator.proposals.shift()?.done({ ok: true, result: { status: 'window-full' } });
+  bench.answer();
+  const { error } = decodeReply(client.take());
+  assert.deepEqual([error?.code, error?.outcome, error?.retryable], ['OVERLOADED', 'unknown', true]);
+});

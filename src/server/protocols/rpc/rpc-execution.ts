@@ -8,6 +8,7 @@ import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { encodeReply, type RpcStatus } from '../../../api/rpc/rpc-replies.ts';
 import type { BatchRequest, RpcRequest, RpcRequestType } from '../../../api/rpc/rpc-requests.ts';
+import { resultsLost } from '../../../api/wire/op-failures.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import { RpcAdmin } from './rpc-admin.ts';
@@ -128,7 +129,10 @@ export class RpcExecution {
         const sparedMs = Math.floor(this.#setup.service.store.sessionTtlMs * SPARED_PART);
         return this.#submit(call, { command: 'register', sparedMs });
       }
-      case 'keep-alive':
+      case 'keep-alive': {
+        const { session, lowest = 0 } = request;
+        return this.#submit(call, { command: 'keep-alive', session, ...(lowest > 0 && { lowest }) });
+      }
       case 'end-session':
         return this.#submit(call, { command: request.type, session: request.session });
       case 'batch':
@@ -278,6 +282,8 @@ export class RpcExecution {
       case 'stale':
       case 'window-full':
         return call.answer(encodeReply.batch(id, reply.status, []));
+      case 'results-lost':
+        return call.fail(resultsLost());
       case 'registered':
         return call.answer(encodeReply.register(id, reply.session, this.#setup.service.store.sessionTtlMs));
       case 'ended':

@@ -8,7 +8,8 @@ import type { KvService, PlannedRead, ReadOutcome, ReadView, Scan } from '../../
 import { blockFault, isReadOnly } from '../redis-block.ts';
 import { RedisReads } from '../redis-reads.ts';
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
-import { fittingReply, pastRecordOf, recordOf } from './rpc-records.ts';
+import { fittingReply } from '../../../api/replies.ts';
+import { pastRecordOf, recordOf } from './rpc-records.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { encodeReply, type RpcRangePage } from '../../../api/rpc/rpc-replies.ts';

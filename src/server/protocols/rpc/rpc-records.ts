@@ -1,7 +1,6 @@
 import type { RecordView } from '../../../state/keys/records.ts';
 import type { RpcExecutionHost } from './rpc-call.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
-import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import type { RpcRecord } from '../../../api/rpc/rpc-replies.ts';
 import type { Scan } from '../../service/kv-service.ts';
 
@@ -40,11 +39,3 @@ const converted = (
   collection !== undefined && client.canRead(clientFeature.collections)
     ? { version, flags, value, ttlMs, collection }
     : { version, flags, value, ttlMs };
-
-const TOO_LARGE = Buffer.from(
-  `-ERR the commands were executed, but the reply exceeds the limit of ${rpcLimits.readBytesMax} bytes\r\n`,
-);
-
-/** The state machine allows larger Redis replies than a frame holds. */
-export const fittingReply = (reply: Uint8Array): Uint8Array =>
-  reply.length > rpcLimits.readBytesMax ? TOO_LARGE : reply;

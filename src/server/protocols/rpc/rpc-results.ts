@@ -1,9 +1,9 @@
 import { RingQueue } from '../../../base/ring-queue.ts';
-import type { OpResult } from '../../../api/replies.ts';
+import { fittingReply, type OpResult } from '../../../api/replies.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
+import { resultsLost } from '../../../api/wire/op-failures.ts';
 import type { RpcCall, RpcExecutionHost } from './rpc-call.ts';
-import { fittingReply } from './rpc-records.ts';
 import type { CommandOutcome } from '../../service/kv-service.ts';
 
 const isUnusual = ({ status, value }: OpResult): boolean =>
@@ -56,9 +56,10 @@ export class RpcResults {
       const executed = this.#waiting.shift();
       if (executed === undefined) return;
       const { call, recorded } = executed;
-      const results = recorded?.() ?? null;
-      // The results are gone if the client has acknowledged them in the meantime.
-      call.answer(results === null ? encodeReply.batch(call.id, 'stale', []) : this.#reply(call, results));
+      const results = recorded?.() ?? 'results-lost';
+      if (results === 'results-lost') call.fail(resultsLost());
+      else if (results === 'stale') call.answer(encodeReply.batch(call.id, 'stale', []));
+      else call.answer(this.#reply(call, results));
     }
   }
 

@@ -171,6 +171,22 @@ export const sessionTraps: readonly Scenario[] = [
     },
   },
   {
+    name: 'RetryOfUnrecordedReply',
+    about: 'a request whose reply was too large to record is not executed again after a snapshot',
+    options: {
+      replica: SMALL_LOG,
+      checkpointBytes: 500,
+      requestTimeoutMs: 30_000,
+      clientTimeoutMs: 30_000,
+      mixesReleases: false,
+      kvLimits: { pooledReplyBytesMax: [256, 256] },
+    },
+    play(stage) {
+      const answer = retriedAfterSnapshot(stage);
+      stage.expect(!answer.ok && answer.outcome === 'unknown', 'the outcome is reported as unknown');
+    },
+  },
+  {
     name: 'RetryAfterSessionExpiry',
     about: 'after a session expires, requests are executed once in a new one',
     options: { servers: 3, sessionTtlMs: 300 },

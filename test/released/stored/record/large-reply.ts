@@ -1,10 +1,10 @@
 import { connect } from 'kvraft';
-import { REPLY_PART_BYTES } from '#dist/state/sessions/session-storage.js';
+import { REPLY_PART_BYTES } from '#dist/state/legacy/reply-parts.js';
 import { ProcessCluster } from '../../../support/processes.ts';
 import { NumberedBatches } from '../rpc.ts';
 import { saveCluster, stateStored } from './save.ts';
 
-/** Records a session with a reply of three parts, and a small reply after it. */
+/** Records a session with a reply that release 4 stores in three parts, and a small reply after it. */
 export async function recordLargeReply(file: string): Promise<void> {
   await using cluster = await ProcessCluster.create(1, { valueBytesMax: 4 * REPLY_PART_BYTES });
   cluster.startAll();
@@ -21,5 +21,5 @@ export async function recordLargeReply(file: string): Promise<void> {
     ]);
   await stateStored(cluster);
   await cluster.kill('SIGTERM', 0);
-  await saveCluster(file, 'One server with a session whose reply is stored in three parts.', cluster);
+  await saveCluster(file, 'One server with a session that has a large reply.', cluster);
 }
