@@ -155,7 +155,7 @@ export const limits = {
   frameBytesMax: 64 * MIB,
   /** The size of one snapshot chunk. */
   snapshotChunkBytes: 256 * KIB,
-  /** A snapshot frame with a large entry is split into chunks of this size, because it may not fit into a message. */
+  /** A snapshot frame with a large entry is split into chunks of this size. One from release 3 may not fit into a message. */
   snapshotChunkBytesMax: 2 * MIB,
   /**
    * A frame of a snapshot holds whole entries. The largest is a Redis reply that a session recorded at release 3. Its limit of
