@@ -142,6 +142,8 @@ const FEATURES = {
   requestMemory: 5,
   /** The replies that sessions record share a fixed space, servers mark their own batches, and a keep-alive can acknowledge replies. */
   boundedReplies: 5,
+  /** A server can store a script without running it, so read-only scripts stay out of the log. */
+  localScripts: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

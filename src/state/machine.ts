@@ -77,6 +77,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     RedisExecutor,
     | 'read'
     | 'peek'
+    | 'scriptOf'
     | 'scriptCount'
     | 'keyStatistics'
     | 'expiriesOf'

@@ -1,12 +1,12 @@
 /** Redis commands that arrive through RPC or HTTP. They always run as a MULTI block, so none of them blocks. */
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { needsLog, oversizedValue, type Command } from '../../state/redis/command.ts';
+import { oversizedValue, type Command } from '../../state/redis/command.ts';
 import { IMPORT, isImportCommand } from '../../api/redis/import.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { requestBytes, type RedisRequest } from '../../api/redis/request.ts';
 import { findCommand, namedKeys } from '../../state/redis/table.ts';
-import { Oversized } from '../service/kv-service.ts';
+import { Oversized, type KvService } from '../service/kv-service.ts';
 
 /** Returns an error unless the request is a block of data commands. This also keeps out the commands that only servers send. */
 export function blockFault(request: RedisRequest | null, valueBytesMax = Infinity): KvraftError | null {
@@ -46,8 +46,10 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
 }
 
 /** The block must have no fault. */
-export const isReadOnly = ({ commands, at }: RedisRequest): boolean =>
+export const isReadOnly = ({ commands, at }: RedisRequest, { redis }: KvService): boolean =>
   at !== undefined ||
   !commands.some((args) =>
-    isImportCommand(args) ? args[0] !== IMPORT.status : needsLog(findCommand(args) as Command, args),
+    isImportCommand(args)
+      ? args[0] !== IMPORT.status
+      : redis.scripts.needsLog(findCommand(args) as Command, args),
   );

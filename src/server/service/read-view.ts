@@ -9,6 +9,7 @@ import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '..
 import { timeBase, viewBytes, type RecordView } from '../../state/keys/records.ts';
 import type { Permissions } from '../../state/access/permissions.ts';
 import type { DatabaseExpiries } from '../../state/redis/expiry-totals.ts';
+import { usesScripts } from '../../state/redis/table.ts';
 import { describeRedis, keysReadBy } from '../../state/describe.ts';
 import { onlyKeyOf } from '../../api/transaction.ts';
 import type { Activity } from './activity/activity.ts';
@@ -227,6 +228,8 @@ export class ReadView {
     const principal = this.#principal;
     if (this.#admitted?.delete(request) !== true && !policy.isIdle(principal))
       this.#admit({ type: 'redis', request });
+    // Rate quotas need to learn which keys a script uses.
+    if (!machine.quotas.isEmpty && usesScripts(request)) machine.redis.reportAccesses();
     const { enforcedPermissions } = principal;
     const beganMs = clock.monotonicMs();
     const answer = machine.redis.read(
@@ -239,7 +242,10 @@ export class ReadView {
     if (stopsIfLong && answer.isLong) return answer;
     if (isFromClient)
       activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
-    if (answer.accesses !== null) gate.auditor?.recordAccesses(principal, request, answer.accesses);
+    if (answer.accesses !== null) {
+      gate.auditor?.recordAccesses(principal, request, answer.accesses);
+      policy.countUndeclared(principal, request, answer.accesses);
+    }
     if (answer.exceeded !== undefined) principal.refused(answer.exceeded, describeRedis(request));
     return answer;
   }

@@ -124,6 +124,8 @@ export class Database {
   readonly flushed: string[] = [];
   /** Changes to the rows of `RedisState`, where undefined removes one. */
   changedRows: Map<string, string | undefined> | null = null;
+  /** What the scripts of a local read need from the log (`KeepCommand`). */
+  scripts: (readonly [string, string, ...string[]])[] | null = null;
   /** Runs once the request's writes are committed. */
   readonly afterCommit: (() => void)[] = [];
   /** Set by a blocking command that found nothing. It is ignored in MULTI blocks and scripts. */

@@ -31,12 +31,13 @@ import { Aborted, LimitExceeded } from './aborted.ts';
 import type { BatchCache } from './batch-cache.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
+import { isKeepCommand, keepScript, type KeepCommand } from './commands/scripts.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
 import { Database, type Context, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { isImportCommand } from '../../api/redis/import.ts';
 import type { LiveImport } from './live-import.ts';
-import { scriptCount } from './lua/script-store.ts';
+import { scriptCount, storedScript } from './lua/script-store.ts';
 import {
   encodeAnySize,
   encodeReply,
@@ -59,7 +60,7 @@ import {
 } from '../../api/redis/request.ts';
 import type { DatabaseExpiries } from './expiry-totals.ts';
 import { MEMORY } from './request-memory.ts';
-import type { KeyStatistics, RedisState } from './state.ts';
+import type { KeyStatistics, RedisState, StoredScript } from './state.ts';
 import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
 import { COST, Work } from './work.ts';
 
@@ -106,6 +107,8 @@ export interface RedisAnswer {
   readonly blocked: Blocked | null;
   readonly accesses: readonly KeyAccess[] | null;
   readonly exceeded?: ExceededLimit | undefined;
+  /** The commands that must go through the log before the reply is sent, or null. */
+  readonly scripts: readonly KeepCommand[] | null;
 }
 
 export class RedisExecutor {
@@ -188,7 +191,7 @@ export class RedisExecutor {
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp, known);
-    const isChanged = watched?.some((key) => this.#hasChanged(key)) === true;
+    const isChanged = watched?.some((key) => this.#hasChanged(key, this.#current)) === true;
     const reply = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abortLogged);
     this.spentMs += work.end();
     const isAborted = reply instanceof Aborted;
@@ -256,16 +259,21 @@ export class RedisExecutor {
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp);
-    const outcome =
-      request.tag === undefined || state.observer === null
+    const isChanged = request.watched?.some((key) => this.#hasChanged(key, this.#visible)) === true;
+    const outcome = isChanged
+      ? NULL_ARRAY
+      : request.tag === undefined || state.observer === null
         ? execute(db, request, liveImport, this.#abortRead)
         : state.observer.executing(request.tag, () => execute(db, request, liveImport, this.#abortRead));
     const isAborted = outcome instanceof Aborted;
     const reply = isAborted ? new RedisError(work.describe(outcome)) : outcome;
     const encoded = encodeAnySize(reply, request.resp, this.#pulse);
     const { accesses, exceeded } = db;
-    return { reply, encoded, blocked: isAborted ? null : blockedOf(db, request), accesses, exceeded, isLong };
+    const blocked = isAborted ? null : blockedOf(db, request);
+    return { reply, encoded, blocked, accesses, exceeded, isLong, scripts: isAborted ? null : db.scripts };
   }
+
+  readonly scriptOf = (sha: string): StoredScript | null => storedScript(this.#parts.state, sha);
 
   get scriptCount(): number {
     return scriptCount(this.#parts.state);
@@ -364,8 +372,8 @@ export class RedisExecutor {
     return txn.commit(DONE);
   }
 
-  #hasChanged({ key, version, existed }: WatchedKey): boolean {
-    const record = this.#current(key);
+  #hasChanged({ key, version, existed }: WatchedKey, recordOf: Context['record']): boolean {
+    const record = recordOf(key);
     if (record !== undefined) return !existed || recordVersion(record) > version;
     return existed || this.#parts.state.mayBeCreatedAfter(key, version);
   }
@@ -476,6 +484,7 @@ function attempt(db: Database, args: readonly string[]): Reply {
 
 function replyTo(db: Database, args: readonly string[]): Reply {
   try {
+    if (isKeepCommand(args)) return keepScript(db, args);
     const command = findCommandAt(db.context.release, args) ?? unknownCommand(args);
     if (command instanceof RedisError) throw command;
     return runCommand(db, command, args);

@@ -72,12 +72,12 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
       const request: RedisRequest = { database: db, resp: 2, commands, watched: [] };
       const fault = blockFault(request, argumentBytesMax(store));
       if (fault !== null) throw fault;
-      if (ifVersion === undefined && isReadOnly(request))
+      if (ifVersion === undefined && isReadOnly(request, store.service))
         return read(
           store,
           exchange,
           query.consistency,
-          (view) => answerRead(store, request, view, exchange),
+          (view) => answerRead(store, request, view, exchange, Boolean(query.consistency)),
           request,
         );
       if (query.consistency) throw invalid('consistency=stale requires read-only commands without ifVersion');
@@ -97,14 +97,26 @@ function guarded(request: RedisRequest, version: number | undefined): RedisReque
   return { ...request, watched: [{ key: first.key, version, existed: true }] };
 }
 
-function answerRead(store: RedisStore, request: RedisRequest, view: ReadView, exchange: HttpExchange): void {
+/** A stale read stores no script, because it must work without a quorum. */
+function answerRead(
+  store: RedisStore,
+  request: RedisRequest,
+  view: ReadView,
+  exchange: HttpExchange,
+  isStale: boolean,
+): void {
   const { longAnswers } = store.admission;
   const result = new RedisReads(longAnswers).run(view, request);
-  if (result !== null) return answer(store, asText(result.encoded), exchange);
+  if (result !== null) {
+    if (result.scripts === null || isStale) return answer(store, asText(result.encoded), exchange);
+    return store.service.redis.scripts.keep(result.scripts, exchange.principal, () => {
+      if (!exchange.isOver) answer(store, asText(result.encoded), exchange);
+    });
+  }
   longAnswers.add(() => {
     exchange.principal.guard.run(() => {
       if (!exchange.isOver && exchange.hasCapacity(Infinity))
-        exchange.orFail(() => answerRead(store, request, view, exchange));
+        exchange.orFail(() => answerRead(store, request, view, exchange, isStale));
     });
     return false;
   });

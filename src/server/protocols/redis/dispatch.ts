@@ -2,7 +2,7 @@
 import { limits } from '../../../common/limits.ts';
 import { commandDenial } from '../../../state/access/permissions.ts';
 import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
-import { hasArity, needsLog, oversizedValue, type Command } from '../../../state/redis/command.ts';
+import { hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, status, type Reply } from '../../../api/redis/reply.ts';
 import { databasePrefix, requestBytes, type RedisRequest } from '../../../api/redis/request.ts';
 import {
@@ -206,8 +206,9 @@ function reject(client: RedisClient, args: Args, refusal: RedisError): string {
 function planData(client: RedisClient, command: Command, args: Args): Step {
   const request = { database: client.db, resp: client.resp, commands: [args] };
   const bytes = commandBytes(args);
-  const isRead = !needsLog(command, args);
-  const excess = isRead ? null : logExcess(client, request, bytes);
+  const isRead = !client.setup.service.redis.scripts.needsLog(command, args);
+  // A read-only script goes through the log if it is pipelined with a write.
+  const excess = isRead && !command.isScripting ? null : logExcess(client, request, bytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
   step.mayBlock = command.isBlocking;
@@ -310,17 +311,20 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
   endTransaction(client);
   if (isAborted) return '-EXECABORT Transaction discarded because of previous errors.\r\n';
   const commands: Args[] = [];
-  let isRead = watched.length === 0;
+  let isRead = true;
+  let hasScript = false;
   let needsFinish = false;
   for (const args of queued) {
     const command = lookUp(args, true) as Command | PortCommand;
     needsFinish ||= isPortCommand(command) || command.name === 'select' || command.name === 'scan';
     if (isPortCommand(command)) continue;
-    isRead &&= !needsLog(command, args);
+    isRead &&= !client.setup.service.redis.scripts.needsLog(command, args);
+    hasScript ||= command.isScripting;
     commands.push(args);
   }
   const request = { database, resp, commands, watched };
-  const excess = isRead ? null : logExcess(client, request, bytes + watchedBytes);
+  const isPlainRead = isRead && !hasScript && watched.length === 0;
+  const excess = isPlainRead ? null : logExcess(client, request, bytes + watchedBytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes + watchedBytes, isRead);
   if (!needsFinish) return step;

@@ -593,7 +593,15 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       if (answer === null) return this.#yield(() => this.#read(outcome));
       if (answer === '') this.#answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
-      else this.#finish(step, answer.encoded, answer.blocked);
+      else if (answer.scripts === null) this.#finish(step, answer.encoded, answer.blocked);
+      else {
+        this.#isBusy = true;
+        this.#setup.service.redis.scripts.keep(answer.scripts, this.principal, () => {
+          this.#isBusy = false;
+          this.#finish(step, answer.encoded, answer.blocked);
+          this.#run();
+        });
+      }
       if (this.#next === this.#steps.length || this.#isBusy || !this.#hasCapacity(Infinity)) break;
       if (clock.monotonicMs() >= endMs) return this.#yield(() => this.#read(outcome));
     }

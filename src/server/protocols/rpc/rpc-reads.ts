@@ -66,13 +66,15 @@ export class RpcReads {
       else {
         const answer = (outcome: ReadOutcome): void =>
           outcome.ok ? this.#answer(read, outcome) : this.#fail(read, outcome.error);
-        this.#service.read(this.#principal, read.call.deadlineMs, answer, true, () => plannedOf(read));
+        this.#service.read(this.#principal, read.call.deadlineMs, answer, true, () =>
+          plannedOf(read, this.#service),
+        );
       }
     }
     const [first] = linearizable;
     if (first === undefined) return;
     const answerAll = (outcome: ReadOutcome): void => this.#answerAll(linearizable, outcome);
-    const planned = (): PlannedRead[] => linearizable.flatMap(plannedOf);
+    const planned = (): PlannedRead[] => linearizable.flatMap((read) => plannedOf(read, this.#service));
     this.#service.read(this.#principal, first.call.deadlineMs, answerAll, false, planned);
   }
 
@@ -159,17 +161,15 @@ export class RpcReads {
       return;
     }
     try {
-      const reply = this.#read(call.id, request, view);
-      if (reply === null) this.#queue(read, view);
-      else call.answer(reply);
+      if (request.type !== 'redis') call.answer(this.#read(call.id, request, view));
+      else if (!this.#answerRedis(call, request.request, view)) this.#queue(read, view);
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
       call.fail(error);
     }
   }
 
-  /** Returns null if the read has to wait for its turn. */
-  #read(id: number, request: ReadRequest, view: ReadView): Buffer | null {
+  #read(id: number, request: Exclude<ReadRequest, { type: 'redis' }>, view: ReadView): Buffer {
     switch (request.type) {
       case 'get':
         return this.#get(id, request, view);
@@ -182,17 +182,23 @@ export class RpcReads {
         return encodeReply.access(id, view.accessPage(request.after));
       case 'history':
         return this.#history(id, request, view);
-      case 'redis':
-        return this.#readRedis(id, request.request, view);
     }
   }
 
-  #readRedis(id: number, request: RedisRequest | null, view: ReadView): Buffer | null {
+  /** Returns false if the read has to wait for its turn. */
+  #answerRedis(call: RpcCall, request: RedisRequest | null, view: ReadView): boolean {
     const fault = blockFault(request);
     if (fault !== null) throw fault;
-    if (request === null || !isReadOnly(request)) return encodeReply.redis(id, null);
+    if (request === null || !isReadOnly(request, this.#service)) {
+      call.answer(encodeReply.redis(call.id, null));
+      return true;
+    }
     const answer = this.#redis.run(view, request);
-    return answer && encodeReply.redis(id, fittingReply(asBytes(answer.encoded)));
+    if (answer === null) return false;
+    const reply = (): void => call.answer(encodeReply.redis(call.id, fittingReply(asBytes(answer.encoded))));
+    if (answer.scripts === null) reply();
+    else this.#service.redis.scripts.keep(answer.scripts, this.#principal, reply);
+    return true;
   }
 
   #versionOf({ past }: Pick<GetRequest, 'past'>, view: ReadView): number | null {
@@ -253,10 +259,10 @@ export class RpcReads {
   }
 }
 
-function plannedOf({ request }: Read): readonly PlannedRead[] {
+function plannedOf({ request }: Read, service: KvService): readonly PlannedRead[] {
   if (request.type === 'get') return request.past === undefined ? request.keys : [];
   const redis = request.type === 'redis' ? request.request : null;
-  return redis !== null && blockFault(redis) === null && isReadOnly(redis) ? [redis] : [];
+  return redis !== null && blockFault(redis) === null && isReadOnly(redis, service) ? [redis] : [];
 }
 
 const needsBarrier = (request: ReadRequest): boolean =>

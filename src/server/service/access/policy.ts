@@ -285,7 +285,7 @@ function missingForRedis(request: RedisRequest, permissions: Permissions): strin
     if (!permissions.may(right, key)) return onKey(right, key);
     if (!permissions.may('read', key)) return onKey('read', key);
   }
-  // A script need not name a key, but it runs on every replica and can evict the scripts of other users.
+  // A script need not name a key, but every replica stores it, and it can evict the scripts of other users.
   return !permissions.mayAny('read') && usesScripts(request) ? 'use scripts' : null;
 }
 
@@ -377,8 +377,10 @@ function tooNewRedis(ops: readonly Op[], release: number): KvraftError | null {
 }
 
 const runsScript = (request: AccessRequest): boolean =>
-  request.type === 'write' &&
-  request.ops.some((op) => op.op === 'redis' && op.request !== null && usesScripts(op.request));
+  request.type === 'redis'
+    ? usesScripts(request.request)
+    : request.type === 'write' &&
+      request.ops.some((op) => op.op === 'redis' && op.request !== null && usesScripts(op.request));
 
 const isAccessError = ({ code }: KvraftError): boolean =>
   code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';

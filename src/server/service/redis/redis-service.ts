@@ -8,6 +8,7 @@ import { AclLog } from './acl-log.ts';
 import { RedisClients } from './clients.ts';
 import { ScanCursors } from './cursors.ts';
 import type { ProbedReplica } from './lag-probe.ts';
+import { ReadOnlyScripts } from './read-only-scripts.ts';
 import { RedisStatistics } from './statistics.ts';
 import { Subscriptions, type TimeoutClock } from './subscriptions.ts';
 import { Tracking } from './tracking.ts';
@@ -31,6 +32,7 @@ export class RedisService {
   readonly subscriptions: Subscriptions;
   readonly tracking: Tracking;
   readonly cursors: ScanCursors;
+  readonly scripts: ReadOnlyScripts;
   readonly #write: WriteAlone;
   readonly #machine: WatchHub['machine'];
 
@@ -56,6 +58,7 @@ export class RedisService {
       if (!supports(hub.machine.release, 'sharedCursors')) return done();
       this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done);
     });
+    this.scripts = new ReadOnlyScripts(hub.machine, clock, (...command) => this.#run(...command));
     hub.machine.pubsub.onCursors = (fields) => this.cursors.learn(fields);
   }
 

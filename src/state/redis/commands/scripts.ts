@@ -1,4 +1,4 @@
-/** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log; see `lua/engine.ts`. */
+/** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log, unless it is read-only; see `lua/engine.ts`. */
 import { supports } from '../../../common/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
 import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf, runCommand } from '../command.ts';
@@ -33,6 +33,36 @@ const NOT_IN_SCRIPTS = new Set([
 /** The other commands of the port, as `name|first argument`. */
 const OF_THE_PORT =
   /^(command|info|lastsave|latency|module|pubsub|readonly|readwrite|slowlog|wait|waitaof)\||^(memory|object|xgroup|xinfo)\|help$/;
+
+/** The name of a server's own request. `findCommand` refuses a name with `|`, so no client or script can send it. */
+const KEEP = 'script|keep';
+
+/** Stores a script that a server has run outside the log, or without its text, marks it as used. Requires `localScripts`. */
+export type KeepCommand = readonly [name: string, sha: string, ...text: string[]];
+
+export const isKeepCommand = (args: readonly string[]): boolean => args[0] === KEEP;
+
+export function keepScript(db: Database, [, sha = '', text]: readonly string[]): Reply {
+  const script = store.findScript(db, sha);
+  if (script !== null) store.markUsed(db, sha, script);
+  else if (text !== undefined) add(db, sha, text, store.EVALUATED);
+  return OK;
+}
+
+/** An invalid shebang line can have the flag too. Its script fails wherever it runs. */
+const hasNoWritesFlag = (text: string): boolean =>
+  text.startsWith('#!') && text.slice(0, Math.max(0, text.indexOf('\n'))).includes('no-writes');
+
+/** Whether a command runs a script that cannot write. `scriptOf` looks up a stored script. */
+export function isReadOnlyScript(
+  { name }: Command,
+  [, script = '']: readonly string[],
+  scriptOf: (sha: string) => StoredScript | null,
+): boolean {
+  if (name === 'evalsha') return scriptOf(script.toLowerCase())?.mode === MODE.noWrites;
+  if (name === 'eval') return hasNoWritesFlag(script);
+  return name === 'eval_ro' || name === 'evalsha_ro';
+}
 
 /** Splits a script into its mode and its Lua source. The source keeps its line numbers. */
 function parseShebang(db: Database, text: string): { mode: string; source: string } {
@@ -142,15 +172,20 @@ function evaluate(db: Database, args: Args, table: Table, hasText: boolean, isRe
 
   const sha = hasText ? shaOf(db, args[1]) : args[1].toLowerCase();
   let script = store.findScript(db, sha);
-  if (script !== null) store.markUsed(db, sha, script);
-  else if (hasText) script = add(db, sha, args[1], store.EVALUATED);
-  else throw noScript();
+  const isLocal = db.context.isLocal === true;
+  if (script === null) {
+    if (!hasText) throw noScript();
+    // Outside the log, this lasts only until the end of the request.
+    script = add(db, sha, args[1], store.EVALUATED);
+    if (isLocal) (db.scripts ??= []).push([KEEP, sha, args[1]]);
+  } else if (!isLocal) store.markUsed(db, sha, script);
+  else if (store.needsMark(db, script)) (db.scripts ??= []).push([KEEP, sha]);
   if (isReadOnly && (script.mode === MODE.writes || script.mode === MODE.allowOom))
     fail('Can not execute a script with write flag using *_ro command.');
 
   const { index, resp, blocked } = db;
   db.isInScript = true;
-  db.isInReadOnlyScript = isReadOnly || script.mode === MODE.noWrites;
+  db.isInReadOnlyScript = isReadOnly || isLocal || script.mode === MODE.noWrites;
   db.quota.beginScript(
     script.mode === MODE.plain ? null : script.mode === MODE.writes ? 'enforced' : 'waived',
   );
@@ -203,7 +238,7 @@ const HELP = [
 ];
 
 export const scriptCommands = (table: Table): readonly Command[] => [
-  // The read-only forms go through the log too, because a leader sends heartbeats during long work only there.
+  // See `isReadOnlyScript` for those that need no log.
   logged('eval', -3, countedKeys(2), (db, args) => evaluate(db, args, table, true, false)),
   logged('eval_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, table, true, true)),
   logged('evalsha', -3, countedKeys(2), (db, args) => evaluate(db, args, table, false, false)),

@@ -1,5 +1,6 @@
 /** Loads Lua when the first script arrives. */
 import { createHash } from 'node:crypto';
+import { Aborted } from '../aborted.ts';
 import { LuaEngine } from './engine.ts';
 import { instrument } from './instrument.ts';
 
@@ -38,6 +39,8 @@ export function luaEngine(pulse: () => void, scriptBytesMax: number): LuaEngine 
     engine =
       typeof WebAssembly === 'undefined' ? undefined : new LuaEngine(readLuaModule(pulse, scriptBytesMax));
   } catch (cause) {
+    // A read that gives up because it is long does so from `pulse`.
+    if (cause instanceof Aborted) throw cause;
     throw new Error(`cannot load Lua for a Redis script: ${(cause as Error).message}`, { cause });
   }
   if (engine === undefined)

@@ -43,14 +43,22 @@ function setRow(db: Database, name: string, text: string | undefined): void {
 
 export function findScript(db: Database, sha: string): StoredScript | null {
   db.work.charge(COST.key);
-  const cache = db.changedRows === null ? db.context.state.scripts : null;
-  const cached = cache?.get(sha);
+  return db.changedRows === null ? storedScript(db.context.state, sha) : decodeScript(db, sha);
+}
+
+/** Like `findScript`, outside a request. */
+export function storedScript(state: RedisState, sha: string): StoredScript | null {
+  const cached = state.scripts.get(sha);
   if (cached !== undefined) return cached;
-  const row = sha.length === 40 ? db.row(`script/${sha}`) : undefined;
-  if (row === undefined) return null;
-  const script = { mode: row.charAt(0), pool: row.charAt(1), isUsed: row[2] === '+', digest: row.slice(3) };
-  cache?.set(copyText(sha), script);
+  const script = decodeScript(state, sha);
+  if (script !== null) state.scripts.set(copyText(sha), script);
   return script;
+}
+
+function decodeScript(rows: Pick<Database, 'row'>, sha: string): StoredScript | null {
+  const row = sha.length === 40 ? rows.row(`script/${sha}`) : undefined;
+  if (row === undefined) return null;
+  return { mode: row.charAt(0), pool: row.charAt(1), isUsed: row[2] === '+', digest: row.slice(3) };
 }
 
 /** Charges nothing, because a server reads the source only if it has not cached the compiled script. */
@@ -71,6 +79,20 @@ function entriesOf(db: Database, pool: Pool): string[] {
   const entries = db.row(`script-pool/${pool}`)?.split(' ') ?? [];
   db.work.charge(COST.key + COST.element * entries.length);
   return entries;
+}
+
+/** The cached scripts whose pool is at most half full. The cache gets new objects whenever a row changes. */
+const safeFromEviction = new WeakSet<StoredScript>();
+
+/** Whether a run outside the log has to mark its script as used. That takes a log entry, so it waits until evictions are near. */
+export function needsMark(db: Database, script: StoredScript): boolean {
+  if (script.isUsed || safeFromEviction.has(script)) return false;
+  const pool = script.pool === LOADED ? LOADED : EVALUATED;
+  const entries = entriesOf(db, pool);
+  const bytes = entries.reduce((sum, entry) => sum + sizeOf(entry), 0);
+  if (entries.length > POOLS[pool].countMax / 2 || bytes > POOLS[pool].bytesMax / 2) return true;
+  safeFromEviction.add(script);
+  return false;
 }
 
 export const scriptCount = (state: RedisState): number =>
