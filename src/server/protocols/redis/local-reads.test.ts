@@ -126,7 +126,7 @@ test('a short read overtakes the long read-only scripts of other clients', async
   const { open } = await redisStage(t);
   const bystander = await open();
   const script = ['EVAL_RO', 'local n = 0 for i = 1, 2e6 do n = n + 1 end return n', '0'];
-  await bystander.expect([script, ':2000000']);
+  await (await open()).expect([script, ':2000000']);
   const readers = await Promise.all(Array.from({ length: 12 }, () => open()));
   let answered = 0;
   const replies = readers.map(async (reader) => {
