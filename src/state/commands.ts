@@ -6,7 +6,7 @@ import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
 import { tooNew } from '../api/operations.ts';
 import { isKeyOp, type BatchCommand, type Op } from '../api/ops.ts';
-import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './txn/plain-batch.ts';
+import { decodePlainBatch, encodePlainBatch, isPlainBatch } from './txn/plain-batch.ts';
 
 /** The user id of the servers themselves. */
 export const SERVER = 1;
@@ -250,7 +250,7 @@ function encodeBatch({
  * release.
  */
 export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Command | null {
-  if (bytes[0] === PLAIN_BATCH) return known(decodePlainBatch(bytes), clusterRelease);
+  if (isPlainBatch(bytes)) return known(decodePlainBatch(bytes), clusterRelease);
   let fields: unknown;
   try {
     fields = packer.unpack(bytes);

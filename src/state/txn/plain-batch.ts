@@ -3,9 +3,8 @@
  * `append` without unusual options. Encoding one takes 0.4 µs, compared with 2 µs for MessagePack. All other
  * batches are logged as MessagePack; see `commands.ts`.
  *
- *     0xc1                      never the first byte of MessagePack
+ *     0xc1, or 0xc2             the latter if `isServer`; neither starts a MessagePack array
  *     session     uint
- *     0x00                      only if `isServer`
  *     number      uint          at least 1
  *     back        uint          number − lowest; less than number
  *     operations  uint          the number of operations that follow
@@ -30,6 +29,10 @@ import { isUint } from '../../api/fields.ts';
 import type { BatchCommand, Op, When } from '../../api/ops.ts';
 
 export const PLAIN_BATCH = 0xc1;
+const PLAIN_SERVER_BATCH = 0xc2;
+
+export const isPlainBatch = (bytes: Uint8Array): boolean =>
+  bytes[0] === PLAIN_BATCH || bytes[0] === PLAIN_SERVER_BATCH;
 
 /** These codes are stored in logs, so never reuse one. */
 const KIND = { setAlways: 1, setAbsent: 2, setPresent: 3, cas: 4, delete: 5, append: 6 } as const;
@@ -38,7 +41,7 @@ const kindOfSet = { always: KIND.setAlways, absent: KIND.setAbsent, present: KIN
 
 const UINT_BYTES_MAX = 8;
 /** Includes the two fields that follow the operations. */
-const HEADER_BYTES_MAX = 2 + 6 * UINT_BYTES_MAX;
+const HEADER_BYTES_MAX = 1 + 6 * UINT_BYTES_MAX;
 /** The maximum size of an operation without its key and value: the kind, two lengths, and the longest set of fields. */
 const OP_BYTES_MAX = 1 + 5 * UINT_BYTES_MAX;
 /** The minimum size of an operation: the kind, the key length, one key byte, and one more field. */
@@ -54,9 +57,8 @@ export function encodePlainBatch(batch: BatchCommand): Uint8Array | null {
     bytesMax += OP_BYTES_MAX + op.key.length + (op.op === 'delete' ? 0 : op.value.length);
   }
   const writer = new Writer(bytesMax);
-  writer.byte(PLAIN_BATCH);
+  writer.byte(batch.isServer === true ? PLAIN_SERVER_BATCH : PLAIN_BATCH);
   writer.uint(batch.session);
-  if (batch.isServer === true) writer.byte(0);
   writer.uint(batch.number);
   writer.uint(batch.number - batch.lowest);
   writer.uint(batch.ops.length);
@@ -69,15 +71,13 @@ export function encodePlainBatch(batch: BatchCommand): Uint8Array | null {
 }
 
 /**
- * Decodes bytes that start with `PLAIN_BATCH`, or returns null if they are malformed. The values are views of
+ * Decodes bytes that pass `isPlainBatch`, or returns null if they are malformed. The values are views of
  * the bytes.
  */
 export function decodePlainBatch(bytes: Uint8Array): BatchCommand | null {
   const reader = new Reader(bytes, 1);
   const session = reader.uint();
-  const next = reader.uint();
-  const isServer = next === 0;
-  const number = isServer ? reader.uint() : next;
+  const number = reader.uint();
   const back = reader.uint();
   const count = reader.uint();
   if (reader.failed || back >= number || count * OP_BYTES_MIN > reader.left) return null;
@@ -88,6 +88,7 @@ export function decodePlainBatch(bytes: Uint8Array): BatchCommand | null {
     ops.push(op);
   }
   const lowest = number - back;
+  const isServer = bytes[0] === PLAIN_SERVER_BATCH;
   const batch: BatchCommand = isServer
     ? { command: 'batch', session, number, lowest, atomic: false, ops, isServer }
     : { command: 'batch', session, number, lowest, atomic: false, ops };
