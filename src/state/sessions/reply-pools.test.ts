@@ -59,7 +59,7 @@ class Bench {
   }
 
   /** Lets new sessions run these operations, a millisecond apart, until one is deferred. Returns their batches. */
-  fill(ops: readonly Op[]): { held: BatchCommand[]; deferred: BatchCommand } {
+  exhaust(ops: readonly Op[]): { held: BatchCommand[]; deferred: BatchCommand } {
     const held: BatchCommand[] = [];
     for (; held.length < 200; this.nowMs++) {
       const batch = this.first(ops);
@@ -106,7 +106,7 @@ test("a server's replies are recorded up to its share, and its batches never wai
   const batches = Array.from({ length: 100 }, (_, at) => ({ ...first, number: at + 1 }));
   for (const batch of batches) assert.equal(statuses(bench.run(batch)), 'ok');
   assert.equal(batches.filter((batch) => bench.run(batch).status === 'ok').length, 5);
-  bench.fill([touch('a')]);
+  bench.exhaust([touch('a')]);
   assert.equal(statuses(bench.run(bench.first([touch('a')], { isServer: true }))), 'ok');
 });
 
@@ -114,7 +114,7 @@ test("a client's write waits while its reply does not fit, and smaller replies d
   const bench = new Bench();
   bench.put('a', MIB);
   bench.put('medium', 10 * KIB);
-  const { held } = bench.fill([touch('a')]);
+  const { held } = bench.exhaust([touch('a')]);
   assert.equal(held.length, 7);
   const swap = bench.first([append('b', 'x'), getset('a', 'new'), append('b', 'y')]);
   assert.equal(statuses(bench.run(swap)), 'ok,deferred,deferred');
@@ -135,7 +135,7 @@ test("a client's write waits while its reply does not fit, and smaller replies d
 test('a batch whose statuses do not fit is deferred whole, and stays so', () => {
   const bench = new Bench();
   const ops = Array.from({ length: 4_096 }, () => ({ op: 'check', key: 'a', version: null }) as const);
-  const { deferred, held } = bench.fill(ops);
+  const { deferred, held } = bench.exhaust(ops);
   const refusal = bench.run(deferred);
   for (const { session } of held) bench.run({ command: 'end-session', session });
   assert.ok(bench.machine.recordedReplyBytes < KIB);
@@ -168,7 +168,7 @@ test('a Redis reply that RPC cannot send is recorded as the error that its clien
 test('overdue replies are evicted oldest first, only for another reply, and their batches never run again', () => {
   const bench = new Bench();
   bench.put('a', MIB);
-  const { held, deferred } = bench.fill([touch('a'), append('log', 'x')]);
+  const { held, deferred } = bench.exhaust([touch('a'), append('log', 'x')]);
   bench.nowMs += 10 * replySparedMs;
   for (const { session } of held) bench.run({ command: 'keep-alive', session });
   assert.equal(statuses(bench.run(held[0]!)), 'ok,ok');
@@ -186,7 +186,7 @@ test('after an outage, clients get new time to fetch their replies', () => {
   const outage = { lastStampMs: 1, durationMs: 60_000 };
   assert.equal(bench.machine.resumeCommand(outage, false), null);
   bench.put('a', MIB);
-  const { deferred } = bench.fill([touch('a')]);
+  const { deferred } = bench.exhaust([touch('a')]);
   bench.machine.apply(bench.machine.resumeCommand(outage, false)!, (bench.nowMs += outage.durationMs));
   assert.equal(statuses(bench.run(next(deferred))), 'deferred');
   bench.nowMs += replySparedMs;
@@ -196,7 +196,7 @@ test('after an outage, clients get new time to fetch their replies', () => {
 test('a busy client cannot keep the space for large replies', () => {
   const bench = new Bench();
   bench.put('a', 9 * MIB);
-  const { held, deferred } = bench.fill([touch('a')]);
+  const { held, deferred } = bench.exhaust([touch('a')]);
   assert.equal(statuses(bench.run(next(held[0]!))), 'deferred');
   assert.equal(statuses(bench.run(next(deferred))), 'ok');
 });

@@ -77,7 +77,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
           store,
           exchange,
           query.consistency,
-          (view) => answerRead(store, request, view, exchange, Boolean(query.consistency)),
+          (view) => answerRead(store, request, view, exchange, query.consistency),
           request,
         );
       if (query.consistency) throw invalid('consistency=stale requires read-only commands without ifVersion');
