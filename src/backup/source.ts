@@ -38,7 +38,7 @@ export async function withSource<T>(
   use: (source: BackupSource) => Promise<T>,
 ): Promise<T> {
   const decrypter = await loadIdentities(options.identity);
-  const isPointInTime = (options.to ?? options.fromCluster) !== undefined;
+  const isPointInTime = (options.to ?? options.fromCluster ?? options.skipEntry) !== undefined;
   const finished = new AbortController();
   const signal = AbortSignal.any([finished.signal, ...(options.signal ? [options.signal] : [])]);
   const useStream = (name: string, read: () => Chunks, isSelected = false): Promise<T> => {
@@ -90,7 +90,7 @@ export async function withSource<T>(
     if (isPointInTime && parseS3Url(location) === null && !isDirectory(location))
       throw new KvraftError(
         'INVALID_ARGUMENT',
-        `--to and --from-cluster need the directory of a continuous backup, and ${location} is not a directory`,
+        `${options.skipEntry === undefined ? '--to and --from-cluster need' : '--skip-entry needs'} the directory of a continuous backup, and ${location} is not a directory`,
       );
     if (isPointInTime) return await useDirectory(await openStorage(location, signal));
     if (options.isRepeatable && parseS3Url(location) === null && !isDirectory(location))

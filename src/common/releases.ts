@@ -144,6 +144,8 @@ const FEATURES = {
   boundedReplies: 5,
   /** A server can store a script without running it, so read-only scripts stay out of the log. */
   localScripts: 5,
+  /** An unfinished recovery in `identity.json` can list requests to skip. A finished one needs no particular release. */
+  skippedRequests: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

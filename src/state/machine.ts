@@ -60,7 +60,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Called in the middle of each change, with its version and its key (empty for a flush). */
   onKeyChange: (version: number, key: string) => void = () => undefined;
 
-  /** Set only by the replay of a backup, which can stop in the middle of an entry. */
+  /** Set only by a `RequestGuard`. */
   gate: OperationGate | null = null;
   timer: OperationTimer | null = null;
 

@@ -42,7 +42,7 @@ export class SecureCluster {
   /** Null under Raft. */
   readonly views: PrimaryBackupCluster | null;
   readonly #certificates: string;
-  readonly #ca: string;
+  readonly ca: string;
 
   private constructor(
     servers: ProcessCluster,
@@ -53,7 +53,7 @@ export class SecureCluster {
     this.servers = servers;
     this.views = views;
     this.#certificates = certificates;
-    this.#ca = ca;
+    this.ca = ca;
   }
 
   /** Writes the configuration without starting anything. With monitors, the engine is primary-backup. */
@@ -88,7 +88,7 @@ export class SecureCluster {
 
   /** Connects to one server only, by default as the administrator. */
   connect(id: number, login?: object): Promise<Client> {
-    return connectWithTls(this.servers, [id], this.#ca, login);
+    return connectWithTls(this.servers, [id], this.ca, login);
   }
 
   /** Deletes data directories, such as `server-1`. */

@@ -2,6 +2,7 @@
 import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { entryIndexOf, skipReportLines, type RequestPosition } from '../../common/fatal-request.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
 import { DamagedBackup } from '../blocks.ts';
 import { decrypted, NoMatchingKey } from '../encryption.ts';
@@ -38,6 +39,8 @@ const SILENT_MS = 2_000;
 export interface ReplayOptions extends PointSelection {
   /** Reads all objects of the backup, and fails on any fault that a restore would work around. */
   readonly verify?: true | undefined;
+  /** The requests to leave out. */
+  readonly skipEntry?: readonly RequestPosition[] | undefined;
   readonly reporter: Reporter;
 }
 
@@ -90,11 +93,36 @@ export class Archive {
   /** Rebuilds the selected state in a temporary directory. */
   async replay(options: ReplayOptions): Promise<Replay> {
     const plan = select(this.#timelines, options, this.#storage.prefix);
-    const state = await this.#run(plan, options);
-    if (state.overshotFrom === null) return state;
-    // The version lies inside a transaction. As in the history, it refers to the state before that transaction.
-    await state[Symbol.asyncDispose]();
-    return this.#run({ ...plan, to: { by: 'version', value: state.overshotFrom } }, options);
+    const { skipEntry = [], reporter } = options;
+    const index = Math.min(...skipEntry.map(entryIndexOf));
+    const snapshots = plan.snapshots.filter((snapshot) => snapshot.index < index);
+    if (snapshots.length === 0)
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        `--skip-entry needs a snapshot from before log entry ${index}`,
+      );
+    let state = await this.#run({ ...plan, snapshots }, options);
+    if (state.overshotFrom !== null) {
+      // The version lies inside a transaction. As in the history, it refers to the state before that transaction.
+      await state[Symbol.asyncDispose]();
+      state = await this.#run(
+        { ...plan, snapshots, to: { by: 'version', value: state.overshotFrom } },
+        options,
+      );
+    }
+    const { skipReport } = state;
+    const missed = skipEntry.find(
+      (wanted) => !skipReport.skipped.some(({ position }) => position === wanted),
+    );
+    if (missed !== undefined) {
+      await state[Symbol.asyncDispose]();
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        `--skip-entry ${missed}: the replayed log has no such request`,
+      );
+    }
+    if (skipEntry.length > 0) for (const line of skipReportLines(skipReport)) reporter.notice(line);
+    return state;
   }
 
   /** Replays everything after `since`, and returns the flushes and mass deletions in it. */
@@ -118,7 +146,9 @@ export class Archive {
         'INVALID_CONFIG',
         'reading a continuous backup needs the kvraft package, instead of kvraft-client',
       );
-    const state = new module.Replay(plan, this.#storage.prefix, this.#signal, finder);
+    const { reporter, skipEntry: skips = [] } = options;
+    const setup = { prefix: this.#storage.prefix, signal: this.#signal, reporter, skips, finder };
+    const state = new module.Replay(plan, setup);
     try {
       await this.#install(state, plan, options);
       // This follows the first decryption, so that a wrong key is not reported as damage.

@@ -1,15 +1,29 @@
 /** Rebuilds one state of a continuous backup in a temporary store. Import this module on demand: in kvraft-client, it is empty. */
 import { createHash } from 'node:crypto';
+import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { CrashRecord } from '../../common/crash-record.ts';
 import { KvraftError } from '../../common/errors.ts';
+import {
+  FatalRequestError,
+  requestText,
+  type RequestPosition,
+  type SkipReport,
+} from '../../common/fatal-request.ts';
+import { temporaryDirectory } from '../../common/own-directories.ts';
+import type { Reporter } from '../../common/reporter.ts';
 import { limits } from '../../common/limits.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
+import type { Entry } from '../../replication/raft/types.ts';
 import { decodePage } from '../../replication/replica/log-export.ts';
 import type { HeldState } from '../../replication/store/store.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { BackupWriter } from '../../state/backup/writer.ts';
+import { RequestGuard } from '../../state/fatal/request-guard.ts';
+import { Skipper } from '../../state/fatal/skipper.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
+import { DEFERRED } from '../../state/txn/batch.ts';
 import { damaged } from '../blocks.ts';
 import type { Chunks } from '../storage/storage.ts';
 import type { DeletionFinder } from './deletions.ts';
@@ -18,29 +32,54 @@ import { markText, type Plan } from './selection.ts';
 import { TemporaryState } from './temporary-state.ts';
 import { timeText, type ArchiveObject, type Mark, type Segment } from './timelines.ts';
 
+export interface ReplaySetup {
+  /** The prefix of the storage. */
+  readonly prefix: string;
+  readonly signal: AbortSignal;
+  readonly reporter: Pick<Reporter, 'notice'>;
+  readonly skips: readonly RequestPosition[];
+  readonly finder: DeletionFinder | undefined;
+}
+
 export class Replay implements AsyncDisposable {
   readonly #plan: Plan;
   readonly #prefix: string;
   readonly #finder: DeletionFinder | undefined;
   readonly #state: TemporaryState;
   readonly #machine: KvStateMachine;
+  readonly #record: CrashRecord;
+  readonly #skipper: Skipper;
+  readonly #guard: RequestGuard;
   #held: HeldState | null = null;
   /** A wall-clock time at which the state was current. It goes back if the cluster's clock did. */
   #timeMs = 0;
   /** The version before the last transaction. */
   #previousVersion = 0;
 
-  /** `prefix` is that of the storage. */
-  constructor(plan: Plan, prefix: string, signal: AbortSignal, finder?: DeletionFinder) {
+  constructor(plan: Plan, { prefix, signal, reporter, skips, finder }: ReplaySetup) {
     this.#plan = plan;
     this.#prefix = prefix;
     this.#finder = finder;
     this.#state = new TemporaryState(`the backup in ${prefix || '.'}`, signal);
     const { machine } = this.#state;
-    machine.gate = (op, batch) => {
-      finder?.begin(machine, op, batch);
-      return this.#beginTransaction();
-    };
+    const { clusterId } = plan.period.timeline;
+    const name = `kvraft-replay-${process.geteuid?.() ?? 0}-${clusterId}`;
+    const record = new CrashRecord(join(temporaryDirectory(), name), clusterId);
+    this.#record = record;
+    this.#skipper = new Skipper(machine, skips, false);
+    this.#guard = new RequestGuard(machine, {
+      record,
+      triesAgain: record.isImproved,
+      skipper: this.#skipper,
+      admit: (op, batch) => {
+        finder?.begin(machine, op, batch);
+        return this.#beginTransaction() ? null : DEFERRED;
+      },
+      onSuspect: (request) =>
+        reporter.notice(
+          `an earlier run died in this entry; if this one dies now, skip ${requestText(request)} with kvraft restore --skip-entry ${request.position}`,
+        ),
+    });
     if (finder !== undefined) machine.onKeyChange = (_version, key) => finder.changed(machine, key);
     this.#machine = machine;
   }
@@ -52,6 +91,10 @@ export class Replay implements AsyncDisposable {
 
   get reached(): Pick<Mark, 'timeMs' | 'version'> {
     return { timeMs: this.#timeMs, version: this.#machine.version };
+  }
+
+  get skipReport(): SkipReport {
+    return this.#skipper.report;
   }
 
   /** Whether the requested state has been reached. */
@@ -77,7 +120,7 @@ export class Replay implements AsyncDisposable {
     if (head.snapshot === undefined) throw damaged(this.#prefix + name, 'it is not a snapshot');
     const machine = this.#machine;
     const apply: StateMachine['apply'] = (...command) => {
-      if (this.#beginTransaction()) machine.apply(...command);
+      if (this.#beginTransaction()) this.#guard.apply(...command);
       this.#finder?.end(machine);
     };
     await this.#state.install({ ...head.snapshot, index, term }, blocks, apply).catch((error: unknown) => {
@@ -97,7 +140,7 @@ export class Replay implements AsyncDisposable {
         // Further entries can have the same timestamp, so the state is complete only up to the millisecond before.
         this.#passTime(entry.stampMs + (this.#machine.epochMs ?? 0) - 1);
         if (this.isDone) return;
-        this.#state.apply(entry);
+        this.#applyEntry(entry);
         if (this.#state.needsCheckpoint) await this.#state.checkpoint();
       }
       if (this.isDone && after < segment.index) return;
@@ -110,6 +153,7 @@ export class Replay implements AsyncDisposable {
 
   /** False if the whole segment has been applied, and has led to another state than on the server. */
   matches({ index }: Segment, stateHash: string | undefined): boolean {
+    if (this.#skipper.concerns(this.index)) return true;
     const isWhole = this.index === index && !(this.#plan.to.by === 'version' && this.isDone);
     return !isWhole || stateHash === undefined || stateHash === this.#machine.stateHash();
   }
@@ -127,8 +171,9 @@ export class Replay implements AsyncDisposable {
     const backup = new StateBackup(held, stampMs);
     const { keys: _keys, ...facts } = backup.facts;
     const { clusterId } = this.#plan.period.timeline;
+    const skips = this.skipReport.skipped.map(({ position }) => position);
     const id = createHash('sha256')
-      .update(JSON.stringify([clusterId, this.index, facts]))
+      .update(JSON.stringify([clusterId, this.index, facts, ...skips]))
       .digest('hex')
       .slice(0, 32);
     const output: Uint8Array[] = [];
@@ -150,7 +195,21 @@ export class Replay implements AsyncDisposable {
   }
 
   [Symbol.asyncDispose](): Promise<void> {
+    this.#record.discard();
     return this.#state[Symbol.asyncDispose]();
+  }
+
+  #applyEntry(entry: Entry): void {
+    try {
+      this.#state.apply(entry);
+    } catch (error) {
+      if (!(error instanceof FatalRequestError)) throw error;
+      const skips = [...this.#skipper.positions, error.request.position].map(
+        (each) => `--skip-entry ${each}`,
+      );
+      const message = `the replay ${error.message}; give this command more memory, restore an earlier state with --to ${this.#previousVersion}, or leave the request out with kvraft restore ${skips.join(' ')}`;
+      throw new KvraftError('INVALID_ARGUMENT', message, { cause: error });
+    }
   }
 
   /** Returns false once the requested version has been reached. */

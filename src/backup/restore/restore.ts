@@ -1,5 +1,6 @@
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
+import type { RequestPosition } from '../../common/fatal-request.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { PointSelection } from '../archive/selection.ts';
 import type { Existing } from './prefix-keys.ts';
@@ -22,6 +23,8 @@ export interface RestoreRequest extends PointSelection {
   readonly into?: string;
   readonly existing?: Existing;
   readonly dryRun?: true;
+  /** The requests that the replay of a continuous backup leaves out. */
+  readonly skipEntry?: readonly RequestPosition[];
   /** The files with the secret keys of an encrypted backup. */
   readonly identity?: readonly string[];
 }

@@ -1,5 +1,6 @@
 /** The options of `kvraft backup` and `kvraft restore` that select encryption keys and points in time. */
 import { InvalidArgumentError, Option } from 'commander';
+import { isPosition } from '../../common/fatal-request.ts';
 import { parseMoment } from '../client/arguments.ts';
 import type { Point } from '../../backup/archive/selection.ts';
 
@@ -40,6 +41,17 @@ function parsePoint(text: string): Point {
 
 export const pointOption = (name: string, description: string): Option =>
   new Option(`${name} <version or time>`, description).argParser(parsePoint);
+
+export const skipEntryOption = (): Option =>
+  new Option(
+    '--skip-entry <position>',
+    'replay a continuous backup without this request, such as 4711:2:1; can be repeated',
+  ).argParser((text, earlier: readonly string[] | undefined) => {
+    if (isPosition(text)) return [...(earlier ?? []), text];
+    throw new InvalidArgumentError(
+      'use the position that kvraft restore or kvraft status printed, such as 4711:2:1',
+    );
+  });
 
 export const fromClusterOption = (): Option =>
   new Option('--from-cluster <id>', 'select a cluster, if the continuous backup has several');

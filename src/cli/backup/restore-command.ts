@@ -5,7 +5,7 @@ import { jsonOption } from '../client/arguments.ts';
 import { createReporter } from '../client/reporter.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
-import { fromClusterOption, identityOption, pointOption } from './options.ts';
+import { fromClusterOption, identityOption, pointOption, skipEntryOption } from './options.ts';
 import { existingChoices } from '../../backup/restore/prefix-keys.ts';
 import { reportJson, reportText } from './restore-report.ts';
 import { discardRestore } from '../../backup/restore/full.ts';
@@ -44,6 +44,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
       ),
     )
     .addOption(fromClusterOption())
+    .addOption(skipEntryOption())
     .addOption(new Option('--dry-run', 'report what would change, and change nothing').conflicts('discard'))
     .addOption(identityOption())
     .option('--discard', 'abandon an interrupted restore and delete its data')

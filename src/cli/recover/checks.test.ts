@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { NO_CONF } from '../../replication/raft/config.ts';
 import { memberId } from '../../replication/raft/types.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
-import { isAlone, objectionTo, type Peer, type Survey } from './checks.ts';
+import { bestForSkip, isAlone, objectionTo, objectionToSkip, type Peer, type Survey } from './checks.ts';
 
 const own: Survivor = {
   ...{
@@ -19,7 +19,14 @@ const own: Survivor = {
 };
 
 const peer = (id: number, log: Partial<Survivor> = {}, more: Partial<Peer> = {}): Peer => ({
-  ...{ id, clusterId: 'old', commitIndex: 9, isServing: false, survivor: { ...own, member: id, ...log } },
+  ...{
+    id,
+    clusterId: 'old',
+    commitIndex: 9,
+    lastApplied: 9,
+    isServing: false,
+    survivor: { ...own, member: id, ...log },
+  },
   ...more,
 });
 
@@ -67,4 +74,17 @@ test('a stopped server that the view service would appoint needs no recovery', (
   assert.match(under({ backup: 2, waiting: '' }), /without losing a write/);
   assert.equal(under({ inSync: false }), '');
   assert.equal(under({ clusterId: 'other' }), '');
+});
+
+test('a skip uses the server with all writes, and never undoes what a running server has applied', () => {
+  const stopped = { ...own, lastWrite: '10/2' };
+  const objection = (other: Peer): string =>
+    objectionToSkip({ own: stopped, peers: [other], monitors: [], silent: [] }, 10) ?? '';
+  const elected = peer(1, { lastIndex: 11, lastTerm: 3, lastWrite: '10/2' });
+  const longer = peer(2, { lastIndex: 11, lastWrite: '11/2' });
+  assert.equal(objection(elected), '');
+  assert.match(objection(longer), /^server 2 has a newer log/);
+  assert.match(objection({ ...elected, lastApplied: 10 }), /^server 1 has applied log entry 10/);
+  assert.equal(bestForSkip([peer(0, stopped), longer])?.id, 2);
+  assert.equal(bestForSkip([peer(0, stopped), elected])?.id, 0);
 });

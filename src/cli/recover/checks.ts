@@ -7,7 +7,7 @@ import type { MonitorStatus, ServerStatus } from '../../server/status/status.ts'
 /** A server that responds. */
 export interface Peer extends Pick<
   ServerStatus,
-  'id' | 'clusterId' | 'formerClusterIds' | 'commitIndex' | 'integrity'
+  'id' | 'clusterId' | 'formerClusterIds' | 'commitIndex' | 'lastApplied' | 'integrity' | 'places'
 > {
   /** Whether it has passed a read barrier. */
   readonly isServing: boolean;
@@ -41,9 +41,43 @@ export function objectionTo(survey: Survey): string | null {
     return `the cluster was already recovered, and server ${successor.id} belongs to the new one: start server ${id} with --rebuild to join it`;
   const peers = survey.peers.filter(({ clusterId }) => clusterId === own.clusterId);
   const objection = objectionAmong(peers, survey);
-  const damaged = peers.find((peer) => peer.id !== id && (peer.integrity?.damage ?? '') !== '');
+  const damaged = peers.find((peer) => peer.id !== id && isDamaged(peer));
   if (objection === null || damaged === undefined) return objection;
   return `${objection}. However, server ${damaged.id} is damaged: if it cannot repair itself, see docs/recovery.md#a-majority-is-damaged`;
+}
+
+const isDamaged = ({ integrity }: Peer): boolean =>
+  (integrity?.damage ?? '') !== '' && integrity?.fatalRequest === undefined;
+
+/** Whether a server's log can have writes that the survivor lacks. */
+const hasNewerWrites = (peer: Peer, own: Survivor): boolean =>
+  compareLogs(logOf(peer, own), own) > 0 &&
+  (own.lastWrite === undefined || peer.survivor?.lastWrite !== own.lastWrite);
+
+/** Of the running servers of one cluster, the one that has all writes and has applied the most. */
+export function bestForSkip(peers: readonly Peer[]): Peer | undefined {
+  const lacksWrites = ({ survivor }: Peer): boolean =>
+    survivor === null || peers.some((other) => hasNewerWrites(other, survivor));
+  const rank = (peer: Peer): number => 2 * Number(isDamaged(peer)) + Number(lacksWrites(peer));
+  return peers.toSorted((a, b) => rank(a) - rank(b) || b.lastApplied - a.lastApplied || a.id - b.id)[0];
+}
+
+/** Returns why the server must not be recovered without requests from the entry `index` on, or null. */
+export function objectionToSkip({ own, peers: all }: Survey, index: number): string | null {
+  const id = serverOf(own.member);
+  const successor = successorOf(own.clusterId, all);
+  if (successor !== undefined)
+    return `the cluster was already recovered, and server ${successor.id} belongs to the new one`;
+  const peers = all.filter((peer) => peer.clusterId === own.clusterId && peer.id !== id);
+  const serving = peers.find(({ isServing }) => isServing);
+  if (serving !== undefined)
+    return `server ${serving.id} has applied the whole log, so the others copy its data and no request needs to be skipped: see kvraft status`;
+  const ahead = peers.find((peer) => peer.lastApplied >= index && !isDamaged(peer));
+  if (ahead !== undefined)
+    return `server ${ahead.id} has applied log entry ${index}: start the servers that are down, or recover server ${ahead.id} instead`;
+  const newer = peers.find((peer) => hasNewerWrites(peer, own));
+  if (newer === undefined) return null;
+  return `server ${newer.id} has a newer log than server ${id}: repeat the command without an id, or stop it to give up its newer writes`;
 }
 
 /** `peers` are the servers of the survivor's own cluster. */

@@ -1,17 +1,17 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { isDamage } from '../../common/damage.ts';
-import { KvraftError } from '../../common/errors.ts';
+import type { KvraftError } from '../../common/errors.ts';
+import { fatalText, type FatalRequest } from '../../common/fatal-request.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { joinedConfig } from '../serve/join.ts';
 import { configOption, DEFAULT_CONFIG, parseServerId } from '../program/options.ts';
-import { counted } from '../../base/counted.ts';
-import { readAnswer } from '../terminal/read-answer.ts';
 import { ownId } from '../serve/own-id.ts';
 import { isAlone, objectionTo, type Survey } from './checks.ts';
+import { confirm, recoveredText, refused, silentText } from './dialog.ts';
+import { skipFatalRequests } from './skip-entry.ts';
 import { takeSurvey, type Cluster } from './survey.ts';
 import { withTarget, type Target } from './target.ts';
 
@@ -19,6 +19,7 @@ interface RecoverOptions {
   readonly config: string;
   readonly yes?: true;
   readonly dryRun?: true;
+  readonly skipEntry?: true;
 }
 
 export function registerRecover(program: Command): void {
@@ -29,22 +30,25 @@ export function registerRecover(program: Command): void {
     4: 'the disk is full, or the server has stopped responding',
     5: 'the outcome is unknown; repeat the command',
   })
-    .summary('recover a lost quorum')
+    .summary('recover a lost quorum, or skip a fatal request')
     .description(
       'after a majority is permanently lost, make a surviving server the only member of a new cluster, ' +
         'which the others then join; writes that only the lost servers had are gone',
     )
     .argument('[id]', 'ID of the surviving server (default: as for kvraft server)', parseServerId)
     .addOption(configOption())
+    .option(
+      '--skip-entry',
+      'continue without the request that crashes the servers, and rebuild the other members',
+    )
     .option('-y, --yes', 'do not ask for confirmation')
     .option('--dry-run', 'run the checks and show what may be lost, but do not recover')
     .action(async (given: number | undefined, options: RecoverOptions) => {
       const config = configOf(given, options.config);
       const cluster = { config, keys: await openClusterKeys(config) };
-      const id = given ?? ownId('server', config.servers);
-      await withTarget(cluster, id, (target) => recover(cluster, target, options)).catch((error: unknown) => {
-        throw isDamage(error) ? unrecoverable(id, error) : error;
-      });
+      const local = (): number => given ?? ownId('server', config.servers);
+      if (options.skipEntry) await skipFatalRequests(cluster, { ...options, given, local });
+      else await withTarget(cluster, local(), (target) => recover(cluster, target, options));
     });
 }
 
@@ -56,18 +60,6 @@ function configOf(id: number | undefined, file: string): ClusterConfig {
   );
 }
 
-const refused = (reason: string): KvraftError =>
-  new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
-
-/** Replaces the usual advice for damage, which needs a quorum. */
-function unrecoverable(id: number, cause: KvraftError): KvraftError {
-  const damage = cause.message.replace(/[:;] (restore it from|rebuild this server).*$/, '');
-  const message =
-    `server ${id} is damaged and cannot be recovered (${damage}): ` +
-    'recover another survivor, or restore a backup; see docs/recovery.md#the-survivor-is-damaged';
-  return new KvraftError(cause.code, message, { cause });
-}
-
 async function recover(cluster: Cluster, target: Target, options: RecoverOptions): Promise<void> {
   const { survivor } = target;
   const id = serverOf(survivor.member);
@@ -75,17 +67,26 @@ async function recover(cluster: Cluster, target: Target, options: RecoverOptions
     throw refused(`server ${id} has no data: choose a server that has`);
   if (target.isInterrupted)
     console.log(`The recovery of server ${id} was interrupted, and must be finished.`);
+  else if (target.fatalRequest !== undefined) throw cannotFinish(id, target.fatalRequest);
   else if (isAlone(survivor)) {
     console.log(`Server ${id} needs no recovery: it depends on no other server.`);
     return console.log(nextSteps(cluster, target));
   } else await approve(cluster, target, options);
   if (options.dryRun) return;
-  const { clusterId, keys, version } = await target.recover();
-  console.log(
-    `Recovered server ${id} as cluster ${clusterId}, with ${counted(keys, 'key')}; new versions are above ${version}.`,
-  );
+  const { recovered, attempt } = await target.attempt('keep');
+  if (attempt?.failure != null) throw cannotFinish(id, attempt.failure);
+  if (recovered === null)
+    throw refused(
+      `server ${id} died while it applied its log: repeat this command, which names the request if that happens again`,
+    );
+  console.log(recoveredText(id, recovered));
   console.log(nextSteps(cluster, target));
 }
+
+const cannotFinish = (id: number, request: FatalRequest): KvraftError =>
+  refused(
+    `server ${id} ${fatalText(request)}; give it more memory, or add --skip-entry to continue without that request`,
+  );
 
 /** Shows the consequences. Throws unless the checks pass and the operator agrees. */
 async function approve(cluster: Cluster, target: Target, { yes, dryRun }: RecoverOptions): Promise<void> {
@@ -105,12 +106,6 @@ async function approve(cluster: Cluster, target: Target, { yes, dryRun }: Recove
   await check();
 }
 
-async function confirm(): Promise<void> {
-  if (!process.stdin.isTTY) throw refused('confirm with --yes, or run this command in a terminal');
-  if ((await readAnswer('Type "recover" to continue: ')) !== 'recover')
-    throw refused('the recovery was not confirmed');
-}
-
 function consequences({ own, peers, silent }: Survey): string {
   const { member, clusterId, lastIndex, lastTerm, commitIndex, lastEntryAt, conf } = own;
   const id = serverOf(member);
@@ -124,10 +119,7 @@ function consequences({ own, peers, silent }: Survey): string {
       (peer) =>
         `Server ${peer.id} has ${peer.clusterId === clusterId ? 'no newer log' : 'no data of this cluster'}.`,
     ),
-    ...silent.map(
-      (other) =>
-        `Server ${other} does not respond. Make sure that it is lost or stopped, and not just unreachable.`,
-    ),
+    ...silent.map(silentText),
     '',
     `Recovery makes server ${id} the only member of a new cluster. It cannot be undone.`,
     `- All writes after entry ${lastIndex} are lost, even if they were acknowledged. So are later changes of users and tokens.`,

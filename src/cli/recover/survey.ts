@@ -42,22 +42,33 @@ async function askPeer(id: number, address: Address): Promise<Peer[]> {
   return [{ ...status, isServing, survivor }];
 }
 
-/** Asks at all configured addresses, and at those that the survivor has `recorded`. */
-export async function takeSurvey(
+/** The configured addresses of the servers, and those that a server has `recorded`. */
+export function serversOf(
   { config, keys }: Cluster,
-  own: Survivor,
   recorded: readonly KnownAddress[],
-): Promise<Survey> {
+): { id: number; address: Address }[] {
   const replicated = recorded.flatMap(({ id, at, to }) =>
     [at, to].flatMap((each) => (each == null ? [] : { id, hostname: each.host, logPort: each.logPort })),
   );
   const all = [...config.servers, ...replicated];
   const servers = new Map(all.map((server) => [`${server.hostname}:${server.logPort}`, server]));
-  const [responses, monitors] = await Promise.all([
-    Promise.all([...servers.values()].map((server) => askPeer(server.id, serverAddress(server, keys)))),
+  return [...servers.values()].map((server) => ({ id: server.id, address: serverAddress(server, keys) }));
+}
+
+export const askPeers = async (cluster: Cluster, recorded: readonly KnownAddress[]): Promise<Peer[]> =>
+  (await Promise.all(serversOf(cluster, recorded).map(({ id, address }) => askPeer(id, address)))).flat();
+
+export async function takeSurvey(
+  cluster: Cluster,
+  own: Survivor,
+  recorded: readonly KnownAddress[],
+): Promise<Survey> {
+  const { config, keys } = cluster;
+  const [peers, monitors] = await Promise.all([
+    askPeers(cluster, recorded),
     statusesOf<MonitorStatus>(config.monitors.map((monitor) => monitorAddress(monitor, keys))),
   ]);
-  const peers = responses.flat();
+  const all = serversOf(cluster, recorded);
   const ids = new Set([...all.map(({ id }) => id), ...own.conf.voters.map(serverOf)]);
   const silent = [...ids].filter(
     (id) => id !== serverOf(own.member) && !peers.some((peer) => peer.id === id),

@@ -1,7 +1,9 @@
 /** Gives access to the server to recover: through its peer port if it is running, and otherwise through its data directory. */
 import { existsSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDamage } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
+import type { FatalRequest } from '../../common/fatal-request.ts';
 import { silentLogger } from '../../base/logger.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { recordOf } from '../../replication/replica/envelope.ts';
@@ -17,12 +19,12 @@ import { dataSetup } from '../../server/runtime/data-setup.ts';
 import type { Verification } from '../../server/integrity/integrity.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import {
+  attemptRecovery,
   describeStopped,
-  recoverStopped,
   withStoppedMember,
   type StoppedServer,
 } from '../../server/recovery/stopped-member.ts';
-import type { Survivor } from '../../server/recovery/survivor.ts';
+import type { Attempt, RecoveryMode, Survivor } from '../../server/recovery/survivor.ts';
 import type { KnownAddress, ServerStatus } from '../../server/status/status.ts';
 import { reportError } from '../program/errors.ts';
 import { statusAt, type Cluster } from './survey.ts';
@@ -33,23 +35,51 @@ const ASK_EVERY_MS = 200;
 
 export type Recovered = Pick<ServerStatus, 'clusterId' | 'keys' | 'version'>;
 
+export interface Outcome {
+  /** Null if nothing was changed. */
+  readonly recovered: Recovered | null;
+  /** Null if the server has died meanwhile, or runs a version before 0.5.0. */
+  readonly attempt: Attempt | null;
+}
+
 export interface Target {
   readonly isRunning: boolean;
   /** Whether a recovery has begun and must be finished. */
   readonly isInterrupted: boolean;
   readonly survivor: Survivor;
+  /** The request at which a running server has stopped applying its log. */
+  readonly fatalRequest?: FatalRequest | undefined;
   /** The addresses of the members, as far as the server has recorded them. */
   readonly addresses: readonly KnownAddress[];
   /** Resolves once all of the server's data is verified. Rejects with `STORE_DAMAGED`. */
   verify(): Promise<void>;
-  recover(): Promise<Recovered>;
+  attempt(mode: RecoveryMode): Promise<Outcome>;
 }
 
-export async function withTarget(
+export function withTarget<Result>(
+  cluster: Cluster,
+  serverId: number,
+  use: (target: Target) => Promise<Result>,
+): Promise<Result> {
+  return openTarget(cluster, serverId, use).catch((error: unknown) => {
+    throw isDamage(error) ? unrecoverable(serverId, error) : error;
+  });
+}
+
+/** Replaces the usual advice for damage, which needs a quorum. */
+function unrecoverable(id: number, cause: KvraftError): KvraftError {
+  const damage = cause.message.replace(/[:;] (restore it from|rebuild this server).*$/, '');
+  const message =
+    `server ${id} is damaged and cannot be recovered (${damage}): ` +
+    'recover another survivor, or restore a backup; see docs/recovery.md#the-survivor-is-damaged';
+  return new KvraftError(cause.code, message, { cause });
+}
+
+async function openTarget<Result>(
   { config, keys }: Cluster,
   serverId: number,
-  use: (target: Target) => Promise<void>,
-): Promise<void> {
+  use: (target: Target) => Promise<Result>,
+): Promise<Result> {
   const configured = config.servers.find(({ id }) => id === serverId);
   if (configured === undefined)
     throw new KvraftError('INVALID_CONFIG', `the configuration has no server ${serverId}`);
@@ -72,7 +102,7 @@ export async function withTarget(
     // A damaged page could crash LMDB.
     verifyClosedStore(`${path}/state`, '', Infinity);
     const setup = { ...dataSetup({ config, serverId, logger: silentLogger, onFatal }), directory: path };
-    await withStoppedMember(setup, config.engine, (server) => use(stoppedTarget(server)));
+    return await use(await stoppedTarget((work) => withStoppedMember(setup, config.engine, work)));
   } finally {
     lock.release();
   }
@@ -91,24 +121,38 @@ function becomeOwnerOf(directory: string): string {
   return existsSync(directory) ? directory : '.';
 }
 
-function stoppedTarget(server: StoppedServer): Target {
-  const { identity, machine, store } = server;
-  return {
-    isRunning: false,
-    isInterrupted: identity.isRecovering,
+/** Each use opens the data again, because an attempt leaves changes in memory. */
+async function stoppedTarget(
+  open: <Result>(use: (server: StoppedServer) => Promise<Result>) => Promise<Result>,
+): Promise<Target> {
+  const described = await open(async (server) => ({
+    isInterrupted: server.identity.isRecovering,
     survivor: describeStopped(server),
     addresses: addressesIn(server),
-    async verify() {
-      // Everything else was verified when the directory was opened.
-      Array.from(store.scrubFiles());
-      // A state that the other servers have outvoted has valid checksums.
-      const verdict = server.verdicts.get('damaged');
-      if (verdict !== undefined) throw new KvraftError('STORE_DAMAGED', verdict.reason);
-    },
-    async recover() {
-      await recoverStopped(server);
-      return { clusterId: identity.clusterId, keys: machine.keyCount, version: machine.version };
-    },
+  }));
+  return {
+    isRunning: false,
+    ...described,
+    verify: () =>
+      open(async ({ store, verdicts }) => {
+        // Everything else was verified when the directory was opened.
+        Array.from(store.scrubFiles());
+        // A state that the other servers have outvoted has valid checksums.
+        const verdict = verdicts.get('damaged');
+        if (verdict !== undefined) throw new KvraftError('STORE_DAMAGED', verdict.reason);
+      }),
+    attempt: (mode) =>
+      open(async (server) => {
+        const { identity, machine } = server;
+        const attempt = await attemptRecovery(server, mode);
+        const { clusterId } = identity;
+        const isDone =
+          !identity.isRecovering && (described.isInterrupted || clusterId !== described.survivor.clusterId);
+        return {
+          attempt,
+          recovered: isDone ? { clusterId, keys: machine.keyCount, version: machine.version } : null,
+        };
+      }),
   };
 }
 
@@ -129,9 +173,14 @@ async function runningTarget(address: Address, status: ServerStatus): Promise<Ta
     const message = `server ${status.id} cannot recover while it runs, which needs kvraft 0.4.0: stop it, and repeat this command on its machine`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
-  const recover = (): Promise<Recovered> => recoverRunning(status.id, address, survivor.clusterId);
+  const attempt: Target['attempt'] = (mode) => attemptRunning(status.id, address, survivor.clusterId, mode);
   const verify = (): Promise<void> => verifyRunning(status.id, address);
-  return { isRunning: true, isInterrupted: false, survivor, addresses: status.places ?? [], verify, recover };
+  const described = {
+    survivor,
+    addresses: status.places ?? [],
+    fatalRequest: status.integrity?.fatalRequest,
+  };
+  return { isRunning: true, isInterrupted: false, ...described, verify, attempt };
 }
 
 async function verifyRunning(id: number, address: Address): Promise<void> {
@@ -148,20 +197,33 @@ async function verifyRunning(id: number, address: Address): Promise<void> {
   }
 }
 
-async function recoverRunning(id: number, address: Address, clusterId: string): Promise<Recovered> {
+async function attemptRunning(
+  id: number,
+  address: Address,
+  clusterId: string,
+  mode: RecoveryMode,
+): Promise<Outcome> {
   const ask = askAt(address);
-  const response = await ask({ ask: 'recover', clusterId }).catch((error: unknown) => {
+  const processId = await ask({ ask: 'process' });
+  const request = mode === 'keep' ? { ask: 'recover' } : { ask: 'skip-entry', isTrial: mode === 'trial' };
+  const response = await ask({ ...request, clusterId }).catch((error: unknown) => {
     // The server may close its port before the response is sent.
-    if (error instanceof KvraftError && error.outcome === 'unknown') return null;
+    if (error instanceof KvraftError && error.outcome === 'unknown') return { refusal: '' };
     throw error;
   });
-  const { refusal = '' } = Object(response) as { readonly refusal?: string };
+  const { refusal = `--skip-entry needs kvraft 0.5.0 on server ${id}` } = (response ?? {
+    refusal: 'the server is restarting: repeat the command',
+  }) as { readonly refusal?: string };
   if (refusal !== '') throw new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${refusal}`);
   for (const endMs = performance.now() + RECOVERY_MS_MAX; performance.now() < endMs;) {
-    const row = await statusRow(id, ask);
-    if (row.up && row.formerClusterIds?.includes(clusterId) === true) return row;
     await sleep(ASK_EVERY_MS);
+    const current = await ask({ ask: 'process' }).catch(() => null);
+    if (current === null || current === processId) continue;
+    const [row, [survivor]] = await Promise.all([statusRow(id, ask), survivorsOf([address])]);
+    if (!row.up || survivor === undefined) continue;
+    const recovered = row.formerClusterIds?.includes(clusterId) === true ? row : null;
+    return { recovered, attempt: survivor.attempt ?? null };
   }
-  const message = `server ${id} has not finished the recovery: see its log, and repeat this command`;
+  const message = `server ${id} has not finished the recovery: see its log, start it if it has died, and repeat this command`;
   throw new KvraftError('TIMEOUT', message, { outcome: 'unknown' });
 }

@@ -36,10 +36,13 @@ interface ApplierParts<Result> {
  * recovery or a restore computes the same state as the servers. The caller advances the store's position.
  */
 export class EntryApplier<Result> {
+  /** Receives the commands. It can be replaced between entries. */
+  machine: ApplierParts<Result>['machine'];
   readonly #parts: ApplierParts<Result>;
 
   constructor(parts: ApplierParts<Result>) {
     this.#parts = parts;
+    this.machine = parts.machine;
   }
 
   apply(entry: Entry): void {
@@ -58,7 +61,8 @@ export class EntryApplier<Result> {
   }
 
   #applyProposals(proposals: readonly Proposal[], { index, stampMs }: Entry): void {
-    const { machine, sliced, observer } = this.#parts;
+    const { machine } = this;
+    const { sliced, observer } = this.#parts;
     const [first] = proposals;
     if (first !== undefined && sliced.begun.size > 0) sliced.hear(first.origin, first.boot);
     let beginsEntry = true;

@@ -164,7 +164,7 @@ for (const [reader, allowed, change] of [
 
   test(`damaged entries are compacted although ${reader} lacks them`, () => {
     const { compaction, steps } = serverWith({ ...change, last: 700 });
-    compaction.discardDamaged(600);
+    compaction.discardThrough(600);
     compaction.run();
     assert.deepEqual(steps, [600]);
   });

@@ -68,8 +68,8 @@ export class LogCompaction {
   #cutShare: number;
   /** The cached size of the state on disk and the durable index at which it was read. Only checkpoints change it. */
   #state = { index: -1, bytes: 0 };
-  /** The log up to this index is damaged, so it is compacted even if a follower needs it. */
-  #damagedIndex = 0;
+  /** The log up to this index is damaged or fatal to a follower, so it is compacted even if a follower needs it. */
+  #discardedIndex = 0;
 
   constructor(parts: CompactionParts) {
     this.#parts = parts;
@@ -95,7 +95,7 @@ export class LogCompaction {
     // The store's own checkpoint threshold may be above the limit at which the replica stops applying entries.
     if (store.dirtyBytes > options.dirtyBytesMax || (machine.replayMs ?? 0) > REPLAY_MS_MAX)
       store.checkpoint();
-    this.#compact(this.#damagedIndex);
+    this.#compact(this.#discardedIndex);
     const { wantedCut } = wal;
     if (wantedCut !== null) this.#compact(Math.min(wantedCut, this.#neededAfter()));
     if (this.logBytes > this.#bytesMin) this.#limitSize();
@@ -107,8 +107,8 @@ export class LogCompaction {
   }
 
   /** Gives up the entries up to `index`, so that a follower that needs them gets a snapshot instead. */
-  discardDamaged(index: number): void {
-    this.#damagedIndex = Math.max(this.#damagedIndex, index);
+  discardThrough(index: number): void {
+    this.#discardedIndex = Math.max(this.#discardedIndex, index);
   }
 
   /** Compacts to well below the limit, so that compactions and the checkpoints that they need are rare. */

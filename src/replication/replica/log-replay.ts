@@ -7,7 +7,7 @@ import { EntryApplier } from './entry-applier.ts';
 import { AddressBook } from './members/address-book.ts';
 import { SlicedCommands } from './sliced-commands.ts';
 
-type Machine = Pick<StateMachine, 'apply' | 'upgrade'>;
+export type ReplayedMachine = Pick<StateMachine, 'apply' | 'upgrade'>;
 
 /** The configuration that an entry sets, or null if it is a normal entry. */
 export const confOf = ({ type, data }: Entry): ConfState | null =>
@@ -19,7 +19,7 @@ export class LogReplay {
   readonly #store: Store;
   readonly #applier: EntryApplier<unknown>;
 
-  constructor(store: Store, machine: Machine) {
+  constructor(store: Store, machine: ReplayedMachine) {
     this.sliced = new SlicedCommands(store);
     this.#store = store;
     const addressBook = new AddressBook(store);

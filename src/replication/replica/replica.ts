@@ -72,6 +72,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly #requests: Requests<Result>;
   readonly #sliced: SlicedCommands;
   readonly #snapshots: SnapshotTraffic;
+  readonly #applier: EntryApplier<Result>;
   readonly #unapplied: Unapplied;
   readonly #longWork: LongWork;
   readonly #reserve: SpaceReserve;
@@ -161,6 +162,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       upgrade: (record, stampMs) => this.#release.apply(record, stampMs),
       applyOther: (entry, record) => this.engine.execute?.(entry, record),
     });
+    this.#applier = applier;
     this.#unapplied = new Unapplied(parts, (entry) => {
       applier.apply(entry);
       this.hashes.applied(entry.index);
@@ -175,7 +177,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#compaction = new LogCompaction({ ...parts, snapshots: this.#snapshots, isNearlyFull });
     parts.storedLog.onDamage = (error, lastIndex) => {
       damage.report(error);
-      this.#compaction.discardDamaged(lastIndex);
+      this.#compaction.discardThrough(lastIndex);
     };
     const diskStalledMs = (): number => this.#longWork.diskStalledMs;
     const fitness = new Fitness(parts, {
@@ -330,6 +332,17 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#compaction.trim();
   }
 
+  /** Compacts the log up to an applied entry, even if a follower needs it, so that no server gets that entry from this one. */
+  discardLog(index: number): void {
+    this.#compaction.discardThrough(Math.min(index, this.#parts.store.position.index));
+    this.#schedule();
+  }
+
+  /** Passes all further commands to a wrapper of the state machine, or to the machine itself again. */
+  applyThrough(machine: Pick<StateMachine<Result>, 'apply'>): void {
+    this.#applier.machine = machine;
+  }
+
   status(): ReplicaStatus {
     const { identity, machine, store, space } = this.#parts;
     const node = this.#node;
@@ -466,7 +479,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#watchLeadership();
   }
 
-  /** Continues in quarantine after an exception about damage, and rethrows any other. */
+  /** Continues in quarantine after an exception about damage or a fatal request, and rethrows any other. */
   #contain(error: unknown): void {
     if (!this.damage.contain(error)) throw error;
     this.#withdraw();

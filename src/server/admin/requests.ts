@@ -34,7 +34,7 @@ import { planChange } from '../members/plan.ts';
 import { compact, readDisks, type CompactionHost } from '../space/compaction.ts';
 import type { LocalSpace } from '../space/local-space.ts';
 import { compactFields, usageFields, usageRequestOf } from '../space/requests.ts';
-import type { Survivor } from '../recovery/survivor.ts';
+import type { RecoveryMode, Survivor } from '../recovery/survivor.ts';
 import { visibleStatus, type ServerStatus } from '../status/status.ts';
 import { askLeader, type Ask, type FinishResponse } from '../peers/admin-client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
@@ -43,7 +43,7 @@ import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
 export interface AdminHost extends Member, PresenceParts, JoinParts {
-  readonly replica: Member['replica'];
+  readonly replica: Member['replica'] & { discardLog(index: number): void };
   readonly machine: CompactionHost['machine'];
   readonly directory: CompactionHost['directory'];
   readonly clock: Member['clock'];
@@ -56,8 +56,8 @@ export interface AdminHost extends Member, PresenceParts, JoinParts {
   readonly space: LocalSpace;
   readonly survivor: () => Survivor;
   /** Restarts this server as the only member of a new cluster. */
-  readonly onRecover: () => void;
-  readonly integrity: Pick<Integrity, 'report' | 'verify'>;
+  readonly onRecover: (mode: RecoveryMode) => void;
+  readonly integrity: Pick<Integrity, 'report' | 'verify' | 'joinSuccessor'>;
   /** Sends a LogPort request to a server. This server answers its own without a connection. */
   readonly ask: (server: number, message: object) => Promise<unknown>;
 }
@@ -135,6 +135,22 @@ const changeAtLeader = <Request>(shape: Shape<Request>, changeOf: (request: Requ
 const passesBarrier = ({ replica, clock }: Member, msMax: number): Promise<boolean> =>
   new Promise((resolve) => replica.readBarrier(clock.monotonicMs() + msMax, ({ ok }) => resolve(ok)));
 
+interface Refusal {
+  /** Empty if the request was accepted. */
+  readonly refusal: string;
+}
+
+async function beginRecovery(host: AdminHost, clusterId: string, mode: RecoveryMode): Promise<Refusal> {
+  const own = host.survivor();
+  if (clusterId === '' || own.clusterId !== clusterId || own.lastIndex === 0)
+    return { refusal: 'the server has no data of this cluster' };
+  if (await passesBarrier(host, CONFIRM_MS_MAX)) return { refusal: 'the server reaches a quorum' };
+  if (mode !== 'trial' && host.integrity.verify(false).state !== 'passed')
+    return { refusal: "the server's data has not passed verification: repeat the command" };
+  host.clock.nextTurn(() => host.onRecover(mode));
+  return { refusal: '' };
+}
+
 export const adminRequests = {
   /**
    * Whether a quorum is available. This uses a read barrier, because a leader does not notice at once that it
@@ -175,7 +191,7 @@ export const adminRequests = {
     handle: ({ integrity }: AdminHost, { restart }) => integrity.verify(restart),
   }),
   /** Starts a recovery unless `refusal` says why not. The request names the old cluster, so a duplicate has no effect. */
-  recover: peer<{ readonly clusterId: string }, { readonly refusal: string }, AdminHost>({
+  recover: peer<{ readonly clusterId: string }, Refusal, AdminHost>({
     needs: 'secret',
     shape: fields({ clusterId: text }),
     audit: ({ clusterId }, { refusal }) => ({
@@ -183,15 +199,38 @@ export const adminRequests = {
       target: clusterId,
       allowed: refusal === '',
     }),
-    async handle(host, { clusterId }) {
-      const own = host.survivor();
-      if (clusterId === '' || own.clusterId !== clusterId || own.lastIndex === 0)
-        return { refusal: 'the server has no data of this cluster' };
-      if (await passesBarrier(host, CONFIRM_MS_MAX)) return { refusal: 'the server reaches a quorum' };
-      if (host.integrity.verify(false).state !== 'passed')
-        return { refusal: "the server's data has not passed verification: repeat the command" };
-      host.clock.nextTurn(host.onRecover);
-      return { refusal: '' };
+    handle: (host, { clusterId }) => beginRecovery(host, clusterId, 'keep'),
+  }),
+  /** Like `recover`, without the fatal requests. The server reopens for a trial too, and then reports it in `survivor`. */
+  'skip-entry': peer<{ readonly clusterId: string; readonly isTrial: boolean }, Refusal, AdminHost>({
+    needs: 'secret',
+    shape: fields({ clusterId: text, isTrial: flag }),
+    audit: ({ clusterId, isTrial }, { refusal }) => ({
+      action: isTrial ? 'skip-entry-trial' : 'skip-entry',
+      target: clusterId,
+      allowed: refusal === '',
+    }),
+    handle: (host, { clusterId, isTrial }) => beginRecovery(host, clusterId, isTrial ? 'trial' : 'skip'),
+  }),
+  /** Rebuilds a server or a monitor whose cluster a recovery has replaced. */
+  rebuild: peer<
+    { readonly clusterId: string },
+    Refusal,
+    Member & { readonly integrity: Pick<Integrity, 'joinSuccessor'> }
+  >({
+    needs: 'secret',
+    shape: fields({ clusterId: text }),
+    audit: ({ clusterId }, { refusal }) =>
+      refusal === '' ? { action: 'rebuild', target: clusterId, allowed: true } : null,
+    handle: async ({ integrity }, { clusterId }) => ({ refusal: await integrity.joinSuccessor(clusterId) }),
+  }),
+  /** Sent by a server that cannot apply this entry, before it rebuilds itself. */
+  'discard-log': peer({
+    needs: 'secret',
+    shape: fields({ index: whole(0) }),
+    handle({ replica }: AdminHost, { index }) {
+      replica.discardLog(index);
+      return {};
     },
   }),
   process: peer({ needs: 'secret', shape: none, handle: ({ processId }: AdminHost) => processId }),

@@ -1,6 +1,7 @@
 import type { Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
+import { entryIndexOf } from '../../common/fatal-request.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
@@ -14,14 +15,18 @@ import type { Replica } from '../../replication/replica/replica.ts';
 import type { Store } from '../../replication/store/store.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { Wal } from '../../replication/wal/wal-types.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
 import { otherServers, serverAddress } from '../config/addresses.ts';
 import { serverDirectory, type ClusterConfig } from '../config/config.ts';
 import { endpointsOf, ownConfig } from '../config/configured-address.ts';
+import { askAt, statusesOf } from '../peers/admin-client.ts';
 import type { Directory } from '../peers/directory.ts';
 import { lastEndpoints } from '../members/known-addresses.ts';
-import type { IntegrityStatus } from '../status/status.ts';
+import { successorOf } from '../recovery/superseded.ts';
+import type { IntegrityStatus, ServerStatus } from '../status/status.ts';
+import { watchForCrashes } from './crash-watch.ts';
 import { readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
-import { repairObstacle, verdictObstacle, type DamagedServer } from './repair-rules.ts';
+import { LOG_HAS_ENTRY, repairObstacle, verdictObstacle, type DamagedServer } from './repair-rules.ts';
 import { reportsOf, reportsOfServing, type IntegrityReport } from './report.ts';
 import { resetStarts } from './start-check.ts';
 import { runningServers } from './uncaught.ts';
@@ -54,6 +59,7 @@ export interface IntegritySetup extends ClusterKeys {
 
 export interface IntegrityParts {
   readonly replica: Replica<unknown>;
+  readonly machine: KvStateMachine;
   readonly identity: Identity;
   readonly verdicts: Verdicts;
   readonly store: Store;
@@ -66,6 +72,7 @@ export interface IntegrityParts {
 export async function findObstacle(
   setup: IntegritySetup,
   identity: DamagedServer['identity'],
+  fatalIndex?: number,
 ): Promise<string> {
   const { config, serverId, logger } = setup;
   const others = otherServers(setup);
@@ -76,7 +83,7 @@ export async function findObstacle(
   return (
     verdictObstacle(new Verdicts({ vfs: nodeVfs, clock: nodeClock, directory, logger }, directoryId)) ||
     repairLimit(directory) ||
-    repairObstacle({ serverId, address, identity }, await reportsOfServing(others)) ||
+    repairObstacle({ serverId, address, identity, fatalIndex }, await reportsOfServing(others)) ||
     spaceObstacle(directory)
   );
 }
@@ -96,6 +103,7 @@ export class Integrity {
   #obstacle = '';
   #verification: Verification['state'] | null = null;
   #isStopped = false;
+  #recordCleanStop = (): void => undefined;
 
   constructor(setup: IntegritySetup, parts: IntegrityParts) {
     const { config, serverId, logger } = setup;
@@ -143,6 +151,7 @@ export class Integrity {
     const { config, knownDamage } = this.#setup;
     const { replica } = this.#parts;
     runningServers.add(replica.damage);
+    this.#recordCleanStop = watchForCrashes(this.#dataDirectory, this.#parts);
     if (knownDamage !== undefined) replica.damage.report(knownDamage.error);
     if (config.scrubIntervalMs === 0) return;
     this.#scrubber.start();
@@ -160,15 +169,17 @@ export class Integrity {
   close(): void {
     runningServers.delete(this.#parts.replica.damage);
     resetStarts(this.#dataDirectory);
+    this.#recordCleanStop();
   }
 
   status(): IntegrityStatus {
-    const { error, isQuarantined } = this.#parts.replica.damage;
+    const { error, isQuarantined, fatalRequest } = this.#parts.replica.damage;
     const [verdict] = this.#parts.verdicts.all;
     return {
       damage: error?.message ?? '',
       isQuarantined,
       ...(verdict !== undefined && { verdict: verdict.kind }),
+      ...(fatalRequest !== null && { fatalRequest }),
       repairObstacle: this.#obstacle,
       lastRepair: this.#lastRepair,
       lastScrubAt: this.#scrubber.completedAtMs,
@@ -182,9 +193,12 @@ export class Integrity {
     const { replica, store, directory } = this.#parts;
     const { damage, engine, isLeader } = replica;
     const { member, clusterId, leaderId, waiting, refusal } = replica.status();
+    const takesPart = leaderId !== -1 && waiting === '' && refusal === '';
     return {
       ...{ member, clusterId, isLeader, members: engine.members },
-      isSound: damage.error === null && leaderId !== -1 && waiting === '' && refusal === '',
+      isSound: damage.error === null && takesPart,
+      isStopped: damage.fatalRequest !== null && takesPart,
+      firstIndex: replica.node.firstIndex,
       ...votersOf(replica),
       addresses: directory.isReplicated ? directory.addresses : [],
       hashes: damage.isQuarantined ? [] : replica.hashes.upTo(store.position.index),
@@ -194,14 +208,30 @@ export class Integrity {
   /** Starts a scrub at full speed, or reports on the latest one. With `restart`, a finished one is repeated. */
   verify(restart: boolean): Verification {
     const { replica, verdicts } = this.#parts;
-    // The files of an excluded server can be intact, and it may be the best survivor.
-    const damage = verdicts.exclusion ? verdicts.get('damaged')?.reason : replica.damage.error?.message;
+    // The files of an excluded or stopped server can be intact, and it may be the best survivor.
+    const mayBeIntact = verdicts.exclusion !== undefined || replica.damage.fatalRequest !== null;
+    const damage = mayBeIntact ? verdicts.get('damaged')?.reason : replica.damage.error?.message;
     if (damage !== undefined) return { state: 'failed', damage };
     if (this.#verification === null || (restart && this.#verification !== 'running')) {
       this.#verification = 'running';
       void this.#scrubNow().then((hasPassed) => (this.#verification = hasPassed ? 'passed' : 'failed'));
     }
     return { state: this.#verification, damage: '' };
+  }
+
+  /** Starts the rebuild of this server if a recovery has replaced its cluster, which the caller names. Otherwise returns why not. */
+  async joinSuccessor(clusterId: string): Promise<string> {
+    const { identity, verdicts } = this.#parts;
+    if (clusterId === '' || identity.clusterId !== clusterId) return 'it has no data of this cluster';
+    const statuses = await statusesOf<ServerStatus>(otherServers(this.#setup));
+    if (successorOf(clusterId, statuses) === undefined) return 'it does not reach the recovered server';
+    const obstacle = verdictObstacle(verdicts) || spaceObstacle(this.#dataDirectory);
+    const error = new KvraftError('WRONG_CLUSTER', 'kvraft recover --skip-entry has replaced its cluster');
+    if (obstacle === '')
+      nodeClock.nextTurn(
+        () => this.#isStopped || this.#setup.onRepairable({ error, verdicts: verdicts.all }),
+      );
+    return obstacle;
   }
 
   async #scrubNow(): Promise<boolean> {
@@ -222,7 +252,13 @@ export class Integrity {
   async #tryRepair(): Promise<void> {
     const { logger, onRepairable } = this.#setup;
     const { identity, verdicts, replica } = this.#parts;
-    const found = await findObstacle(this.#setup, identity);
+    const { fatalRequest } = replica.damage;
+    const index = fatalRequest === null ? undefined : entryIndexOf(fatalRequest.position);
+    const found = await findObstacle(this.#setup, identity, index);
+    if (found === LOG_HAS_ENTRY)
+      await Promise.allSettled(
+        otherServers(this.#setup).map((at) => askAt(at)({ ask: 'discard-log', index })),
+      );
     // A verdict may have been reached meanwhile, or be only in memory.
     const obstacle = verdictObstacle(verdicts) || found;
     const { error } = replica.damage;

@@ -55,3 +55,15 @@ test('a repair never joins another cluster, undoes a removal or displaces a newe
   assert.equal(withoutIdentity('a'), '');
   assert.match(withoutIdentity('b'), /moved/);
 });
+
+test('of two servers that have stopped at a request, only the first counts on the other', () => {
+  const stopped = { isSound: false, isStopped: true };
+  assert.equal(repairObstacle({ ...own, fatalIndex: 7 }, reports({ firstIndex: 8 }, stopped)), '');
+  assert.match(
+    repairObstacle({ ...own, fatalIndex: 7 }, reports({ firstIndex: 7 }, stopped)),
+    /same entry again/,
+  );
+  assert.match(repairObstacle(own, reports({}, stopped)), /has found 1/);
+  const last = { ...own, serverId: 2, identity: { member: 2, clusterId: 'c' }, fatalIndex: 7 };
+  assert.match(repairObstacle(last, reports({}, { ...stopped, member: 0 })), /has found 1/);
+});

@@ -9,9 +9,14 @@ export interface DamagedServer {
   readonly address: Pick<ServerEndpoints, 'host' | 'logPort'>;
   /** Null if the identity file is what is damaged. */
   readonly identity: { readonly member: MemberId; readonly clusterId: string } | null;
+  /** Set if the damage is a fatal request, to the index of its entry. */
+  readonly fatalIndex?: number | undefined;
 }
 
 export const IS_CLONE = 'it is a clone, and a rebuild would displace the original';
+
+export const LOG_HAS_ENTRY =
+  'the others would send it the same entry again, until they have compacted their logs';
 
 /** Why only an operator can decide to rebuild a server with these verdicts, or an empty string. */
 export function verdictObstacle({ exclusion }: Verdicts): string {
@@ -21,7 +26,8 @@ export function verdictObstacle({ exclusion }: Verdicts): string {
 
 /**
  * Why a damaged server must keep its data for now, or an empty string if it can be rebuilt. A server reports itself as
- * damaged before it asks the others, so two servers cannot each count on the other.
+ * damaged before it asks the others, so two servers cannot each count on the other. Among servers that have stopped at a
+ * fatal request, each counts only on those with higher ids.
  */
 export function repairObstacle(own: DamagedServer, others: readonly IntegrityReport[]): string {
   const leader = others.find(({ isLeader, isSound }) => isLeader && isSound);
@@ -30,16 +36,21 @@ export function repairObstacle(own: DamagedServer, others: readonly IntegrityRep
   if ((own.identity?.clusterId || clusterId) !== clusterId)
     return 'the other servers belong to another cluster';
   if (!isCurrentMember(own, leader)) return 'this server has been removed, or is being replaced or moved';
+  const { fatalIndex, serverId } = own;
+  const canVote = ({ isSound, isStopped, member }: IntegrityReport): boolean =>
+    isSound || (fatalIndex !== undefined && isStopped === true && serverOf(member) > serverId);
   const sound = others.filter(
     (other) =>
-      other.isSound &&
+      canVote(other) &&
       other.clusterId === clusterId &&
       other.voters.includes(other.member) &&
       leader.voters.includes(other.member),
   );
-  return sound.length >= leader.quorum
-    ? ''
-    : `it needs ${leader.quorum} other voters that are undamaged, up to date and not out of disk space, and has found ${sound.length}`;
+  if (sound.length < leader.quorum)
+    return `it needs ${leader.quorum} other voters that are undamaged, up to date and not out of disk space, and has found ${sound.length}`;
+  const hasEntry = ({ isSound, firstIndex = Infinity }: IntegrityReport): boolean =>
+    isSound && firstIndex <= (fatalIndex ?? 0);
+  return sound.some(hasEntry) ? LOG_HAS_ENTRY : '';
 }
 
 /** A rebuild would bring a removed server back, or displace the server's newer incarnation. */

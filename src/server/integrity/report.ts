@@ -11,6 +11,10 @@ export interface IntegrityReport {
   readonly isLeader: boolean;
   /** Whether the server knows of no damage, has the cluster's state, can write to its disk, and is in contact with the leader. */
   readonly isSound: boolean;
+  /** Whether all that keeps it from being sound is a fatal request. It then still votes and stores entries. */
+  readonly isStopped?: boolean;
+  /** The first entry that it can send from its log. Absent before version 0.5.0. */
+  readonly firstIndex?: number;
   readonly members: readonly MemberId[];
   /** The members that keep the cluster available, and how many of them it needs. Empty while a membership change is in flight. */
   readonly voters: readonly MemberId[];
@@ -31,10 +35,13 @@ export async function reportsOf(servers: readonly Address[]): Promise<IntegrityR
 }
 
 /**
- * Like `reportsOf`, for the servers that pass a read barrier. The others may lack committed entries, or belong to a cluster
- * that a recovery has replaced.
+ * Like `reportsOf`, for the servers that pass a read barrier or have stopped at a fatal request. The others may lack committed
+ * entries, or belong to a cluster that a recovery has replaced.
  */
 export async function reportsOfServing(servers: readonly Address[]): Promise<IntegrityReport[]> {
   const isServing = await Promise.all(servers.map((address) => majorityServes([address])));
-  return reportsOf(servers.filter((_, at) => isServing[at]));
+  const [serving, others] = await Promise.all(
+    [true, false].map((wanted) => reportsOf(servers.filter((_, at) => isServing[at] === wanted))),
+  );
+  return [...(serving ?? []), ...(others ?? []).filter(({ isStopped }) => isStopped === true)];
 }

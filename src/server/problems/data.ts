@@ -55,7 +55,7 @@ const OBSTACLE_STEPS: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-const stepForObstacle = (obstacle: string): string =>
+export const stepForObstacle = (obstacle: string): string =>
   OBSTACLE_STEPS.find(([part]) => part.test(obstacle))?.[1] ??
   'start the servers that are down, and fix the problems of the others';
 
@@ -87,7 +87,8 @@ export const differentClusters: Rule = (facts) => {
 export const dataDamaged = perServer((server) => {
   const { integrity } = server;
   if (integrity === undefined || integrity.damage === '' || isExcluded(server)) return null;
-  const { damage, isQuarantined, repairObstacle } = integrity;
+  const { damage, isQuarantined, repairObstacle, fatalRequest } = integrity;
+  if (fatalRequest !== undefined) return null;
   const obstacle = repairObstacle === '' ? '' : `; it cannot repair itself yet: ${repairObstacle}`;
   return {
     severity: 'critical',
@@ -112,6 +113,13 @@ export const statesDiffer = perServer(({ integrity }) => {
 export const dataRepaired = perServer(({ integrity }, { nowMs }) => {
   const repair = integrity?.lastRepair ?? null;
   if (repair === null || nowMs - repair.at >= REPAIR_SHOWN_MS) return null;
+  if (/^cannot apply log entry|--skip-entry/.test(repair.damage))
+    return {
+      severity: 'notice',
+      summary: `replaced its data ${ageText(nowMs - repair.at)} ago, because of a request that it could not apply`,
+      nextStep:
+        'give it as much memory as the other servers; repairs.json in its data directory gives the cause, and you can delete the replaced-<n> directories there',
+    };
   const wasStale = repair.damage.includes('is an older copy');
   return {
     severity: 'notice',

@@ -51,6 +51,15 @@ const integrity = (change: Partial<IntegrityStatus>): { integrity: IntegrityStat
   },
 });
 
+const stopped = {
+  lastApplied: 49_999,
+  ...integrity({
+    damage: 'cannot apply',
+    isQuarantined: true,
+    fatalRequest: { position: '50000:2:3', command: 'evalsha', key: 'k', user: 'ada', cause: 'throws x' },
+  }),
+};
+
 const health = (change: Partial<HealthStatus>): Partial<ServerStatus> => ({
   health: {
     ...{ slowdown: null, syncMs: 3_000, pausedPercent: 80, uncommittedMs: 7_000, isCommitStalled: false },
@@ -160,6 +169,13 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /server 1 does not vote or serve.* => to keep its writes/,
     ],
     [cluster({}, { clusterId: 'old', waiting: 'to be rebuilt with --rebuild' }), /^critical \[1\]/],
+  ],
+  'fatal-request': [
+    [
+      { ...cluster(stopped, stopped), optionsText: " --config 'my config.json' --ca ca.pem" },
+      /^critical \[0,1\] servers 0, 1 cannot apply log entry 50000: request 50000:2:3 \(evalsha, key "k", user "ada"\) throws x => .*`kvraft recover --skip-entry --config 'my config.json'`/,
+    ],
+    [cluster({}, stopped), /^critical \[1\] .* => server 0 applied it, so nothing is lost: wait/],
   ],
   'data-damaged': [
     [
@@ -405,6 +421,14 @@ for (const code of Object.keys(RULES) as ProblemCode[])
       assert.match(textOf(problem as Problem), wanted);
     }
   });
+
+test('only administrators see the key and the user of a fatal request', () => {
+  const enforcedPermissions = new Permissions([{ read: [''], write: [''], manage: [] }]);
+  const visible = visibleStatus(stopped as ServerStatus, { enforcedPermissions });
+  const problems = findProblems(cluster(visible));
+  assert.equal(problems[0]?.code, 'fatal-request');
+  assert.doesNotMatch(JSON.stringify([visible, problems]), /evalsha|ada|"k\b|throws/);
+});
 
 test('a healthy cluster has no problems', () => {
   for (const observation of [

@@ -5,6 +5,7 @@ import * as copies from './copies.ts';
 import * as data from './data.ts';
 import * as disks from './disks.ts';
 import { factsOf, type Observation, type Rule } from './facts.ts';
+import { fatalRequest } from './fatal-request.ts';
 import * as limits from './limits.ts';
 import * as maintenance from './maintenance.ts';
 import * as progress from './progress.ts';
@@ -15,6 +16,7 @@ import { taskFailing } from './tasks.ts';
 export const RULES = {
   'certificate-expiring': maintenance.certificateExpiring,
   'connection-refused': maintenance.connectionRefused,
+  'fatal-request': fatalRequest,
   'no-quorum': availability.noQuorum,
   'disk-stalled': progress.diskStalled,
   'disk-unwritable': disks.diskUnwritable,

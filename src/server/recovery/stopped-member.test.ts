@@ -30,7 +30,7 @@ const put = (number: number, key: string): Uint8Array =>
 const slice = (id: number, command: Uint8Array, offset: number, end?: number): Uint8Array =>
   encodeSlice({ ...from, id, commandBytes: command.length, offset, bytes: command.subarray(offset, end) });
 
-/** A follower that knows only its first entry to be committed. The last entry removes it from the cluster. */
+/** A follower that knows only its first four entries to be committed. The last entry removes it from the cluster. */
 function survivor(): Server {
   const removal = encodeConfEntry({
     conf: { ...NO_CONF, voters: [1, 2] },
@@ -67,21 +67,21 @@ function survivor(): Server {
     prevLogIndex: 0,
     prevLogTerm: 0,
     entries,
-    leaderCommit: 1,
+    leaderCommit: 4,
   });
   server.run(200);
-  assert.deepEqual([replica.node.commitIndex, replica.node.lastIndex], [1, entries.length]);
+  assert.deepEqual([replica.node.commitIndex, replica.node.lastIndex], [4, entries.length]);
   return server;
 }
 
-/** Runs a recovery that checkpoints after every entry, for at most `steps` events. Returns whether it has ended. */
+/** Runs a recovery that checkpoints after every committed entry, for at most `steps` events. Returns whether it has ended. */
 async function recover(server: Server, steps: number, onOpen = (): void => undefined): Promise<boolean> {
   const setup = server.newProcess([0, 1, 2]);
   const outcome = { hasEnded: false };
   const recovery = withStoppedMember(setup, 'raft', async (member) => {
     onOpen();
     if (member.identity.recovery?.isFinished !== true)
-      await recoverStopped({ ...member, options: { ...setup.options, dirtyBytesMax: 0 } });
+      await recoverStopped({ ...member, options: { ...setup.options, dirtyBytesMax: 0 } }, 'keep', null);
   });
   void Promise.allSettled([recovery]).then(() => (outcome.hasEnded = true));
   for (let step = 0; step < steps && !outcome.hasEnded; step++) {

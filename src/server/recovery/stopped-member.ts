@@ -1,5 +1,7 @@
 /** Recovery of the data directories of servers and monitors that are not running. The caller holds the directory's lock. */
 import { versionAfter } from '../../api/version-margin.ts';
+import type { CrashRecord } from '../../common/crash-record.ts';
+import { FatalRequestError } from '../../common/fatal-request.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import { NO_CONF } from '../../replication/raft/config.ts';
 import type { EngineName } from '../../replication/replica/members/identity.ts';
@@ -11,9 +13,12 @@ import {
 } from '../../replication/replica/open-data-directory.ts';
 import { confOf } from '../../replication/replica/log-replay.ts';
 import { lastPosition, type StoppedMember } from '../../replication/replica/recovery/new-cluster.ts';
-import { recoverServer } from '../../replication/replica/recovery/recover-server.ts';
+import { prepareRecovery } from '../../replication/replica/recovery/recover-server.ts';
+import { RequestGuard } from '../../state/fatal/request-guard.ts';
+import { Skipper } from '../../state/fatal/skipper.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
-import { describeSurvivor, type Survivor } from './survivor.ts';
+import { openCrashRecord } from './crash-file.ts';
+import { describeSurvivor, lastWriteIn, type Attempt, type RecoveryMode, type Survivor } from './survivor.ts';
 
 type DataSetup<Machine extends StateMachine> = Omit<ReplicaSetup<Machine>, 'transport'>;
 type Opened<Machine extends StateMachine> = StoppedMember<Machine> &
@@ -43,22 +48,62 @@ export function describeStopped(server: StoppedServer): Survivor {
     initial.entries.map(confOf).findLast((each) => each !== null) ??
     new Membership(store).loadConf() ??
     (engine === 'raft' ? foundingConf(identity.foundingServers) : NO_CONF);
-  return describeSurvivor(server, { ...initial.hardState, lastIndex, lastTerm, lastStampMs }, conf);
+  const log = { ...initial.hardState, lastIndex, lastTerm, lastStampMs };
+  return describeSurvivor(server, log, conf, lastWriteIn(initial.entries.toReversed()));
 }
 
-/** Makes the server the only member of a new cluster, or finishes an interrupted attempt. */
-export async function recoverStopped(server: StoppedServer): Promise<void> {
+/**
+ * Makes the server the only member of a new cluster, or finishes an interrupted attempt. A trial, or an attempt that fails at a
+ * request, changes nothing. The caller must close the server afterwards. `record` lists the fatal requests, and receives
+ * further ones.
+ */
+export async function recoverStopped(
+  server: StoppedServer,
+  mode: RecoveryMode,
+  record: CrashRecord | null,
+): Promise<Attempt> {
   const { machine, identity, clock, logger } = server;
-  const nextVersion = (stampMs: number): number => {
+  const changeMachine = (stampMs: number): void => {
     const nowMs = clock.wallMs();
-    return versionAfter(machine.version, machine.epochMs === null ? nowMs : machine.epochMs + stampMs, nowMs);
+    const lastMs = machine.epochMs === null ? nowMs : machine.epochMs + stampMs;
+    machine.recover(versionAfter(machine.version, lastMs, nowMs), stampMs);
   };
-  // This throws if no versions are left, which must happen before anything changes.
-  if (!identity.isRecovering) nextVersion(lastPosition(server).stampMs);
-  await recoverServer(server, (stampMs) => machine.recover(nextVersion(stampMs), stampMs));
-  const { clusterId, recovery } = identity;
-  logger.warn(
-    { clusterId, formerClusterId: recovery?.formerClusterId },
-    'recovered: this server is now the only member of a new cluster',
-  );
+  const positions = [
+    ...((identity.isRecovering ? identity.recovery?.skips : null) ?? []),
+    ...((mode === 'keep' ? null : record?.fatal.keys()) ?? []),
+  ];
+  const skipper = new Skipper(machine, positions, mode !== 'keep');
+  const { apply } = new RequestGuard(machine, { record, skipper, triesAgain: record?.isImproved === true });
+  const replaying = {
+    machine: { apply, upgrade: machine.upgrade.bind(machine) },
+    skipsFrom: skipper.firstIndex,
+  };
+  try {
+    const finish = await prepareRecovery(server, replaying, changeMachine);
+    const { report } = skipper;
+    const skipped = report.skipped.map(({ position }) => position);
+    // Without a request to skip, this would be a recovery for which the caller has not checked the quorum.
+    if (mode === 'trial' || (mode === 'skip' && skipped.length === 0 && !identity.isRecovering))
+      return { ...report, failure: null };
+    await finish(skipped);
+    const { clusterId, recovery } = identity;
+    logger.warn(
+      { clusterId, formerClusterId: recovery?.formerClusterId, ...(skipped.length > 0 && report) },
+      'recovered: this server is now the only member of a new cluster',
+    );
+    return { ...report, failure: null };
+  } catch (error) {
+    if (!(error instanceof FatalRequestError)) throw error;
+    return { ...skipper.report, failure: error.request };
+  }
+}
+
+/** Like `recoverStopped`, with the crash record of the server's data directory. */
+export async function attemptRecovery(server: StoppedServer, mode: RecoveryMode): Promise<Attempt> {
+  const record = openCrashRecord(server.directory, server.identity);
+  try {
+    return await recoverStopped(server, mode, record);
+  } finally {
+    record.close();
+  }
 }

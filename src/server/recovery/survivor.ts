@@ -1,4 +1,5 @@
-import type { ConfState, MemberId } from '../../replication/raft/types.ts';
+import type { FatalRequest, SkipReport } from '../../common/fatal-request.ts';
+import type { ConfState, Entry, MemberId } from '../../replication/raft/types.ts';
 import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
 import type { Identity } from '../../replication/replica/members/identity.ts';
 import type { FirstView } from '../../replication/replica/recovery/recover-monitor.ts';
@@ -20,6 +21,37 @@ export interface Survivor {
   readonly firstView: FirstView | null;
   /** Set if the server distrusts its log, and so counts towards no quorum. */
   readonly isExcluded?: true;
+  /** The index and term of the last entry that is not just the start of a term. Absent if unknown, as before version 0.5.0. */
+  readonly lastWrite?: string;
+  /** The cluster that this server's last recovery has replaced, if that skipped requests. */
+  readonly skippedIn?: string;
+  /** The outcome of the recovery or trial that this server ran when it last opened its data. */
+  readonly attempt?: Attempt;
+}
+
+/** `keep` applies the whole log, and `skip` leaves out its fatal requests. `trial` only reports what `skip` would do. */
+export type RecoveryMode = 'keep' | 'skip' | 'trial';
+
+export interface Attempt extends SkipReport {
+  /** The request at which it has stopped without changing anything, or null. */
+  readonly failure: FatalRequest | null;
+}
+
+/** Each election appends an empty entry, so servers that cannot apply their logs still differ in those. */
+export function lastWriteIn(newestFirst: Iterable<Entry>): string | undefined {
+  for (const { index, term, data } of newestFirst) if (data.length > 0) return `${index}/${term}`;
+  return undefined;
+}
+
+/** The entries of a running server. */
+export function* newestEntries(
+  node: Pick<Core, 'firstIndex' | 'lastIndex' | 'entriesWithin'>,
+): Iterable<Entry> {
+  for (let index = node.lastIndex; index >= node.firstIndex; index--) {
+    const [entry] = node.entriesWithin(index, 1, Infinity);
+    if (entry === undefined) return;
+    yield entry;
+  }
 }
 
 interface SurvivorParts {
@@ -34,14 +66,17 @@ export function describeSurvivor(
   { identity, verdicts, machine }: SurvivorParts,
   log: Log,
   conf: ConfState,
+  lastWrite: string | undefined,
 ): Survivor {
-  const { member, clusterId, incarnation: folder } = identity;
+  const { member, clusterId, incarnation: folder, recovery } = identity;
   const { term, lastIndex, lastTerm, lastStampMs, commitIndex } = log;
   const { epochMs, release } = machine;
-  const awaitsMonitors = conf.voters.length === 0 && identity.recovery?.term === term;
+  const awaitsMonitors = conf.voters.length === 0 && recovery?.term === term;
   return {
     ...{ member, clusterId, lastIndex, lastTerm, commitIndex, conf },
     ...(verdicts.exclusion && { isExcluded: true }),
+    ...(lastWrite !== undefined && { lastWrite }),
+    ...(recovery?.isFinished === true && recovery.skips && { skippedIn: recovery.formerClusterId }),
     lastEntryAt: epochMs === null ? null : Math.round(epochMs + lastStampMs),
     firstView: awaitsMonitors ? { clusterId, release, number: term, server: member, folder } : null,
   };

@@ -1,4 +1,4 @@
-/** Opens a stale monitor as a new member, exactly as `--rebuild` does, once the others do not need its data. */
+/** Reopens a monitor exactly as `--rebuild` does: if it is stale and the others do not need its data, or after a recovery. */
 import type { Timer } from '../../base/clock.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
@@ -9,7 +9,8 @@ import type { Damage } from '../../replication/replica/integrity/damage.ts';
 import { isLaterIncarnation } from '../../replication/replica/members/membership.ts';
 import { RETRY_MS } from '../integrity/integrity.ts';
 import { majorityServes, statusesOf } from '../peers/admin-client.ts';
-import type { MonitorStatus } from '../status/status.ts';
+import { successorOf } from '../recovery/superseded.ts';
+import type { MonitorStatus, ServerStatus } from '../status/status.ts';
 
 export interface RunningViewServer {
   readonly status: () => MonitorStatus;
@@ -19,23 +20,41 @@ export interface RunningViewServer {
 export interface OpenMonitor extends RunningViewServer {
   readonly member: MemberId;
   readonly damage: Pick<Damage, 'onChange'>;
+  /** Handles the request `rebuild`, like `Integrity.joinSuccessor`. */
+  joinSuccessor: (clusterId: string) => Promise<string>;
 }
 
 interface RepairSetup {
   readonly others: readonly Address[];
+  readonly servers: readonly Address[];
   readonly reopen: (rebuilds: boolean) => Promise<OpenMonitor>;
   readonly onFatal: (error: Error) => void;
 }
 
-export function withRepairs(first: OpenMonitor, { others, reopen, onFatal }: RepairSetup): RunningViewServer {
+export function withRepairs(
+  first: OpenMonitor,
+  { others, servers, reopen, onFatal }: RepairSetup,
+): RunningViewServer {
   let monitor = first;
   let timer: Timer | null = null;
   let attempt = Promise.resolve();
   let isStopped = false;
-  const wantsRepair = (): boolean => !isStopped && monitor.status().verdict?.kind === 'stale';
+  let isSuperseded = false;
+  const wantsRepair = (): boolean =>
+    !isStopped && (isSuperseded || monitor.status().verdict?.kind === 'stale');
+
+  async function joinSuccessor(clusterId: string): Promise<string> {
+    const successor = successorOf(clusterId, await statusesOf<ServerStatus>(servers));
+    if (monitor.status().clusterId !== clusterId) return 'it has no data of this cluster';
+    if (successor === undefined) return 'it does not reach the recovered server';
+    isSuperseded = true;
+    watch();
+    return '';
+  }
 
   function watch(): void {
     monitor.damage.onChange = watch;
+    monitor.joinSuccessor = joinSuccessor;
     if (!wantsRepair()) return;
     timer ??= nodeClock.setTimer(RETRY_MS, () => {
       attempt = tryRepair().catch((error: unknown) =>
@@ -45,13 +64,14 @@ export function withRepairs(first: OpenMonitor, { others, reopen, onFatal }: Rep
   }
 
   async function tryRepair(): Promise<void> {
-    if ((await isDispensable(monitor, others)) && wantsRepair()) {
+    if ((isSuperseded || (await isDispensable(monitor, others))) && wantsRepair()) {
       await monitor.stop();
       monitor = await reopen(true).catch((error: unknown) => {
         // The others have lost their quorum meanwhile, and the data is unchanged.
         if (error instanceof KvraftError && error.code === 'UNREACHABLE') return reopen(false);
         throw error;
       });
+      isSuperseded = false;
     }
     timer = null;
     watch();

@@ -1,5 +1,6 @@
 import { KvraftError } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
+import { fatalText } from '../../common/fatal-request.ts';
 import { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Timer } from '../../base/clock.ts';
@@ -42,7 +43,14 @@ import { statusesOf } from '../peers/admin-client.ts';
 import { startSelfChecks } from './self-checks.ts';
 import { dataSetup } from './data-setup.ts';
 import { successorCheck } from '../recovery/superseded.ts';
-import { describeSurvivor } from '../recovery/survivor.ts';
+import {
+  describeSurvivor,
+  lastWriteIn,
+  newestEntries,
+  type Attempt,
+  type RecoveryMode,
+  type Survivor,
+} from '../recovery/survivor.ts';
 import { checkOpenFiles, clientCapacity } from '../ports/open-files.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { KnownAddresses } from '../members/known-addresses.ts';
@@ -91,9 +99,9 @@ export interface OpenSetup extends ServerSetup, IntegritySetup {
   /** With `rebuild`: the description of the damage that this rebuild repairs. */
   readonly repairs?: string;
   /** Make this server the only member of a new cluster before it starts. */
-  readonly recovers?: boolean;
+  readonly recovers?: RecoveryMode;
   /** Called when `kvraft recover` asks for that. The caller must stop the server, and open it again with `recovers`. */
-  readonly onRecover: () => void;
+  readonly onRecover: (mode: RecoveryMode) => void;
 }
 
 export interface RunningServer {
@@ -154,9 +162,8 @@ export async function openServer(
     if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, dataDirectory);
     if (config.scrubIntervalMs !== 0) await verifyAtStart(dataDirectory, nodeClock, setup.logger);
-    if (setup.recovers === true || Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true)
-      await recover(setup);
-    server = new Server(setup, { own, dataDirectory, known, exceptions, opened }, lock, transport);
+    const attempt = await recoverIfDue(setup, dataDirectory);
+    server = new Server(setup, { own, dataDirectory, known, exceptions, opened, attempt }, lock, transport);
     await server.start();
     return server;
   } catch (error) {
@@ -197,9 +204,21 @@ async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
   if (setup.repairs !== undefined) await recordRepair(dataDirectory, setup.repairs, earlier, logger);
 }
 
-async function recover(setup: OpenSetup): Promise<void> {
-  const { recoverStopped, withStoppedMember } = await import('../recovery/stopped-member.ts');
-  await withStoppedMember(dataSetup(setup), setup.config.engine, recoverStopped);
+/** Runs the recovery that was requested or interrupted. Returns null if there is none. */
+async function recoverIfDue(setup: OpenSetup, dataDirectory: string): Promise<Attempt | null> {
+  const isInterrupted = Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true;
+  const mode = isInterrupted ? 'keep' : setup.recovers;
+  if (mode === undefined) return null;
+  const { attemptRecovery, withStoppedMember } = await import('../recovery/stopped-member.ts');
+  const attempt = await withStoppedMember(dataSetup(setup), setup.config.engine, (member) =>
+    attemptRecovery(member, mode),
+  );
+  if (!isInterrupted || attempt.failure === null) return attempt;
+  const advice = `give it more memory, or run kvraft recover ${setup.serverId} --skip-entry on this machine`;
+  throw new KvraftError(
+    'INVALID_CONFIG',
+    `the recovery of this server ${fatalText(attempt.failure)}; ${advice}`,
+  );
 }
 
 function transportOptions(
@@ -237,6 +256,7 @@ interface ServerParts {
   readonly exceptions: ExceptionLog;
   /** Receives the store and the log, which must be closed if the start fails. */
   readonly opened: OpenPart[];
+  readonly attempt: Attempt | null;
 }
 
 function openEngine(owner: ServerSetup, { known, opened }: ServerParts, transport: TcpTransport): OpenEngine {
@@ -370,8 +390,7 @@ class Server implements OpenServer {
       leaseHolders: service.gate.leaseHolders,
       watches: service.watch,
       onRecover: setup.onRecover,
-      survivor: () =>
-        describeSurvivor(this.#open, replica.node, replica.node.confStateAt(replica.node.lastIndex)),
+      survivor: () => this.#describeSurvivor(parts.attempt),
       integrity: this.#integrity,
       status: () => this.status(),
     });
@@ -397,6 +416,13 @@ class Server implements OpenServer {
     });
     this.#followAddresses(parts.known);
     this.#selfChecks = startSelfChecks(nodeClock, logger, setup, () => parts.known?.save());
+  }
+
+  #describeSurvivor(attempt: Attempt | null): Survivor {
+    const { node } = this.#open.replica;
+    const conf = node.confStateAt(node.lastIndex);
+    const survivor = describeSurvivor(this.#open, node, conf, lastWriteIn(newestEntries(node)));
+    return { ...survivor, ...(attempt !== null && { attempt }) };
   }
 
   get #measured(): MeasuredParts {

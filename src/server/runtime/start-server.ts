@@ -6,6 +6,7 @@ import { openClusterKeys } from '../security/cluster-secret.ts';
 import { checkConfigWarnings } from '../config/warnings.ts';
 import { serverDirectory } from '../config/config.ts';
 import type { FoundDamage } from '../integrity/integrity.ts';
+import type { RecoveryMode } from '../recovery/survivor.ts';
 import { openOrRepair, repairStopped } from './repair.ts';
 import { REMOVED, watchMembership, type MembershipState } from '../members/membership-check.ts';
 import { openServer, type OpenServer, type RunningServer, type ServerSetup } from './server.ts';
@@ -39,8 +40,8 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     if (isRunning) await (reopening ??= run());
   }
 
-  function onRecover(): void {
-    void reopen(() => openServer({ ...setup, rebuild: false, recovers: true }));
+  function onRecover(recovers: RecoveryMode): void {
+    void reopen(() => openServer({ ...setup, rebuild: false, recovers }));
   }
 
   function onRepairable(damage: FoundDamage): void {

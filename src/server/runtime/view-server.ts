@@ -61,6 +61,7 @@ export async function startViewServer(setup: ViewServerSetup): Promise<RunningVi
   const others = config.monitors.filter((each) => each !== own).map((each) => monitorAddress(each, keys));
   return withRepairs(await openMonitor({ ...setup, logger }, keys), {
     others,
+    servers: config.servers.map((server) => serverAddress(server, keys)),
     reopen: (rebuilds) => openMonitor({ ...setup, logger, rebuild: rebuilds }, keys),
     onFatal: setup.onFatal,
   });
@@ -86,10 +87,16 @@ async function openMonitor(
     onException: new ExceptionLog(nodeClock, logger).report,
     onAdmin: (request, respond, _from, guard) => {
       if (open === null || viewServer === null) return respond(null);
-      const { serving, 'finish-upgrade': finish } = adminRequests;
+      const { serving, 'finish-upgrade': finish, rebuild } = adminRequests;
       const { status } = viewServer;
-      const member = { replica: open.replica, clock: nodeClock, status, addressOf: () => undefined };
-      void answerPeer({ serving, 'finish-upgrade': finish }, member, request).then(
+      const member = {
+        replica: open.replica,
+        clock: nodeClock,
+        status,
+        addressOf: () => undefined,
+        integrity: viewServer,
+      };
+      void answerPeer({ serving, 'finish-upgrade': finish, rebuild }, member, request).then(
         respond,
         (error: unknown) => guard.fail(error),
       );
@@ -195,6 +202,7 @@ function running(
   return {
     member: replica.node.id,
     damage: replica.damage,
+    joinSuccessor: async () => 'it is starting',
     status: () => {
       const { role, term, leaderId, commitIndex, clusterId, members, release, upgrade } = replica.status();
       const { state, waiting } = viewServer.status();

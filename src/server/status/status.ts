@@ -10,6 +10,7 @@ import type { FailedLogin } from '../service/access/failed-logins.ts';
 import type { Principal } from '../service/access/principal.ts';
 import type { RecentRefusal } from '../service/refusals.ts';
 import type { Failure } from '../../common/failure-log.ts';
+import type { FatalRequest } from '../../common/fatal-request.ts';
 import type { SpaceLevel } from '../../common/state-machine.ts';
 import type { Validity } from '../../common/tls/key-files.ts';
 import type { BackupSchedule } from '../../state/backup/restore.ts';
@@ -41,6 +42,8 @@ export interface IntegrityStatus {
   readonly isQuarantined: boolean;
   /** The reason for the quarantine. Only a `damaged` server still votes. */
   readonly verdict?: VerdictKind;
+  /** Set if the damage is a request that the server cannot apply. Its files are then intact. */
+  readonly fatalRequest?: FatalRequest;
   /** Why the server cannot repair itself yet, or empty. */
   readonly repairObstacle: string;
   readonly lastRepair: { readonly at: number; readonly damage: string } | null;
@@ -257,6 +260,9 @@ const HIDDEN_DAMAGE = 'only administrators see the details';
 const withoutDetails = (integrity: IntegrityStatus): IntegrityStatus => ({
   ...integrity,
   damage: integrity.damage && HIDDEN_DAMAGE,
+  ...(integrity.fatalRequest && {
+    fatalRequest: { position: integrity.fatalRequest.position, command: HIDDEN_DAMAGE, cause: 'fails' },
+  }),
   lastRepair: integrity.lastRepair && { ...integrity.lastRepair, damage: HIDDEN_DAMAGE },
 });
 

@@ -7,11 +7,16 @@ import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 import { handlerOf } from './handlers.ts';
 
-const DEFERRED = failed('deferred');
+export const DEFERRED = failed('deferred');
 const DONE: OpResult = { status: 'ok', version: 0 };
 
-/** Called before each transaction of a batch, with its first operation. If it returns false, the rest of the batch is deferred. */
-export type OperationGate = (op: Op, batch: BatchCommand) => boolean;
+/** Lets a replay follow the transactions of a batch, and keep them from running. */
+export interface OperationGate {
+  /** Called before each transaction, with its first operation. Returns null to run it, or else the result of its operations. */
+  admit(op: Op, batch: BatchCommand): OpResult | null;
+  /** Called after the last transaction of a plain batch. */
+  end(): void;
+}
 
 /** Measures how long the operations of a command run. It has no effect on the state. */
 export interface OperationTimer {
@@ -32,7 +37,8 @@ export function runBatch(
   if (txn.replySpace?.allows(0) === false) return ops.map(() => DEFERRED);
   if (fence !== undefined && !isHeld(txn, fence)) return ops.map(() => failed('fenced'));
   if (!atomic) return runPlain(txn, batch, gate, timer);
-  if (ops[0] !== undefined && gate?.(ops[0], batch) === false) return ops.map(() => DEFERRED);
+  const instead = ops[0] === undefined ? null : (gate?.admit(ops[0], batch) ?? null);
+  if (instead !== null) return ops.map(() => instead);
   assert(ops.every(isKeyOp), 'an atomic batch has operations on keys only');
   return runAtomic(txn, ops, timer);
 }
@@ -56,7 +62,7 @@ function runPlain(
   const { ops } = batch;
   let last = DONE;
   const apply = (op: Op): OpResult =>
-    last.status === 'deferred' || gate?.(op, batch) === false ? DEFERRED : runAlone(txn, op);
+    last.status === 'deferred' ? DEFERRED : (gate?.admit(op, batch) ?? runAlone(txn, op));
   const results = new Array<OpResult>(ops.length);
   for (let at = 0; at < ops.length; at++) {
     const op = ops[at] as Op;
@@ -64,6 +70,7 @@ function runPlain(
     results[at] = last;
     timer?.lap();
   }
+  gate?.end();
   return results;
 }
 

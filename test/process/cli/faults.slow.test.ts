@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterState } from '#dist/api/http/cluster.js';
 import type { Problem } from '#dist/api/http/problems.js';
 import { CLIENT_FAULTS } from '../../support/faults/client-faults.ts';
+import { FATAL_REQUESTS } from '../../support/faults/fatal-requests.ts';
 import { FaultCluster } from '../../support/faults/fault-cluster.ts';
 import type { Fault } from '../../support/faults/fault.ts';
 import { HOST_FAULTS } from '../../support/faults/host-faults.ts';
@@ -96,7 +97,13 @@ async function diagnose(cluster: FaultCluster, fault: Fault): Promise<void> {
 }
 
 describe('the status names the cause first, and its advice works', { concurrency: 6, skip }, () => {
-  for (const fault of [...PROGRESS_FAULTS, ...MEMBER_FAULTS, ...HOST_FAULTS, ...CLIENT_FAULTS])
+  for (const fault of [
+    ...PROGRESS_FAULTS,
+    ...MEMBER_FAULTS,
+    ...HOST_FAULTS,
+    ...CLIENT_FAULTS,
+    ...FATAL_REQUESTS,
+  ])
     test(`${fault.name} (${fault.engine ?? 'raft'})`, async (t) => {
       await using cluster = await FaultCluster.create({
         ...fault,

@@ -4,12 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { commandIn } from '../../support/command.ts';
 import { restorable } from '../../support/continuous-backup.ts';
+import { plantBug, POISON, supervise, untilStopped } from '../../support/faults/fatal-requests.ts';
 import { blocksOf, readDocument } from '../../support/printed-session.ts';
 import { executableOf, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
@@ -78,6 +79,28 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       await cluster.views?.inSync();
       await runBlock();
       await until('the monitor has the views', async () => (await cluster.views?.monitorStatus(2))?.inSync);
+    },
+  },
+  'A request crashes the servers': {
+    async play({ cluster, runBlock }) {
+      const { servers } = cluster;
+      plantBug(servers, 'heap');
+      for (const id of servers.ids) servers.configure(id, { auditLog: { file: `audit-${id}.log` } });
+      await servers.kill('SIGTERM', ...servers.ids);
+      using _ = supervise(servers);
+      await cluster.whole();
+      const { folder: cwd } = servers;
+      // The value makes it a sliced command.
+      const request = ['XADD', 'jobs\u001b[2J', `${POISON}-1`, ...Array(12).fill('x'.repeat(120_000))];
+      await commandIn({ cwd, env: asAdmin }, 'redis', '--timeout', '3s', ...request).ended();
+      await untilStopped(servers);
+      const named = /request \d+:1:1 \(xadd, key "redis\/0\/jobs\\x1b\[2J", user "ada"\)/;
+      const login = ['--servers', `127.0.0.1:${servers.address(0).ClientPort}`, '--ca', cluster.ca];
+      for (const options of [[], login])
+        assert.match((await commandIn({ cwd, env: asAdmin }, 'status', ...options).ended()).stdout, named);
+      assert.match(await runBlock(), named);
+      const audit = servers.ids.map((id) => readFileSync(join(cwd, `audit-${id}.log`), 'utf8')).join('');
+      assert.equal(audit.match(/"action":"(skip-entry|rebuild)"/g)?.length, 3);
     },
   },
   'A majority is lost': {

@@ -1,5 +1,6 @@
 import { isDamage } from '../../../common/damage.ts';
 import { KvraftError } from '../../../common/errors.ts';
+import { FatalRequestError, type FatalRequest } from '../../../common/fatal-request.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { Store } from '../../store/store.ts';
@@ -24,6 +25,8 @@ interface DamageLoop {
  * leadership. If its state can no longer be trusted, it is also *quarantined*: it applies nothing, serves nothing and
  * sends no snapshot, but still votes and stores entries, because the others may need it for their quorum. If its log
  * cannot be trusted, it is also *excluded*: it takes no part in replication at all. `Verdicts` keeps both across restarts.
+ *
+ * A fatal request also quarantines a replica, but only until it restarts, because its files are intact.
  */
 export class Damage {
   /** The most serious damage so far, or null. */
@@ -51,10 +54,19 @@ export class Damage {
   /** The error for clients during a quarantine. It omits the details, which can name a key. */
   get refusal(): KvraftError | null {
     if (!this.isQuarantined) return null;
-    const reason = this.isClone
-      ? 'this server is a clone'
-      : 'the data of this server is damaged and awaits repair';
-    return new KvraftError('NOT_LEADER', `${reason}; try another server`, { retryable: true });
+    return new KvraftError('NOT_LEADER', `${this.#refusalReason}; try another server`, { retryable: true });
+  }
+
+  get #refusalReason(): string {
+    if (this.isClone) return 'this server is a clone';
+    return this.fatalRequest === null
+      ? 'the data of this server is damaged and awaits repair'
+      : 'this server cannot apply a log entry: see kvraft status';
+  }
+
+  /** The request at which the replica has stopped applying the log, unless it has found worse since. */
+  get fatalRequest(): FatalRequest | null {
+    return this.error instanceof FatalRequestError ? this.error.request : null;
   }
 
   get isClone(): boolean {
@@ -93,10 +105,14 @@ export class Damage {
     if (this.error === null) this.#record(error);
   }
 
-  /** Quarantines the replica if the error is about damage. Returns false if the caller must treat the error as fatal. */
+  /** Quarantines the replica if the error is about damage or a fatal request. Returns false if the caller must treat the error as fatal. */
   contain(error: unknown): boolean {
-    if (!isDamage(error)) return false;
+    if (!(error instanceof FatalRequestError) && !isDamage(error)) return false;
     if (this.#isStateDamaged) return true;
+    if (error instanceof FatalRequestError) {
+      this.#quarantine(error, `this server ${error.message}; see kvraft status`);
+      return true;
+    }
     const isContained = this.mayQuarantine();
     if (isContained || this.recordsFatal)
       this.#parts.verdicts.record({ kind: 'damaged', reason: error.message });
@@ -112,12 +128,12 @@ export class Damage {
     this.mayQuarantine = mayQuarantine;
   }
 
-  #quarantine(error: KvraftError): void {
+  #quarantine(error: KvraftError, message?: string): void {
     this.#isStateDamaged = true;
     this.isQuarantined = true;
     // An entry may be half applied, so no checkpoint must follow.
     this.#parts.store.fail(error);
-    this.#record(error);
+    this.#record(error, message);
   }
 
   #exclude(verdict: Verdict): void {
@@ -130,7 +146,8 @@ export class Damage {
   #record(error: KvraftError, message = `the data of this server is damaged: ${error.message}`): void {
     this.error = error;
     const { isQuarantined } = this;
-    this.#parts.logger.error({ isQuarantined }, message);
+    const bug = error instanceof FatalRequestError && error.cause instanceof Error ? error.cause : null;
+    this.#parts.logger.error({ isQuarantined, ...(bug && { stack: bug.stack }) }, message);
     this.#loop.schedule();
     this.onChange();
   }

@@ -1,6 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../../base/assert.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
+import type { RequestPosition } from '../../../common/fatal-request.ts';
 import type { Prng } from '../../../base/prng.ts';
 import {
   describeRelease,
@@ -58,6 +59,8 @@ export interface Recovery {
   readonly index: number;
   readonly term: number;
   readonly isFinished: boolean;
+  /** The requests of the old log that are not applied. Absent if there are none. */
+  readonly skips?: readonly RequestPosition[];
 }
 
 /** The identity as stored on disk. */
@@ -235,9 +238,10 @@ export class Identity {
   }
 
   /** Moves the directory to a new cluster. Until `finishRecovery`, builds that could not finish the recovery refuse it. */
-  beginRecovery(clusterId: string, index: number, term: number): void {
-    const recovery = { formerClusterId: this.clusterId, index, term, isFinished: false };
-    const needs = needFor(Math.max(this.needs.release, releaseOf('recovery')));
+  beginRecovery(clusterId: string, plan: Omit<Recovery, 'isFinished'>): void {
+    const recovery = { ...plan, isFinished: false };
+    const feature = plan.skips === undefined ? 'recovery' : 'skippedRequests';
+    const needs = needFor(Math.max(this.needs.release, releaseOf(feature)));
     this.#save(withNeeds({ ...this.#file, clusterId, pins: {}, recovery }, needs));
   }
 

@@ -1,13 +1,14 @@
 /**
  * Turns a data directory on which no replica runs into the start of a new cluster (docs/adr/0047-recovery-in-place.md):
  *
- * 1. The caller records the recovery in the identity. From then on, the directory cannot return to its old cluster.
- * 2. An empty entry of a new term is appended to the log.
- * 3. The whole log is applied. The changes for the new cluster are applied with that last entry, in one checkpoint.
- * 4. The log is discarded. It does not contain these changes, so all other members must start from a snapshot.
+ * 1. The whole log is applied, followed by the changes for the new cluster. Nothing that the old cluster could contradict
+ *    reaches the disk, so a crash or a failure here changes nothing.
+ * 2. The caller records the recovery in the identity. From then on, the directory cannot return to its old cluster.
+ * 3. An empty entry of a new term is appended to the log, and the state is saved at its position.
+ * 4. The log is discarded. It does not contain the changes, so all other members must start from a snapshot.
  * 5. The identity records that the recovery is finished.
  *
- * Each step is atomic. After a crash, `finishRecovery` continues with the first step that is not durable.
+ * After a crash in steps 3 to 5, all steps are repeated with the recorded plan, and skip what is already durable.
  */
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -18,10 +19,10 @@ import { NO_MEMBER, type Entry } from '../../raft/types.ts';
 import type { Position } from '../../store/store.ts';
 import type { Done } from '../../wal/vfs.ts';
 import { releaseNeeded } from '../cluster-release.ts';
-import { LogReplay } from '../log-replay.ts';
+import { LogReplay, type ReplayedMachine } from '../log-replay.ts';
+import type { Recovery } from '../members/identity.ts';
 import type { OpenDataDirectory } from '../open-data-directory.ts';
 import type { ReplicaOptions } from '../options.ts';
-import type { SlicedCommands } from '../sliced-commands.ts';
 
 const SPACE_CHECK_MS = 1_000;
 
@@ -42,11 +43,55 @@ export const lastPosition = ({ initial }: Pick<StoppedMember, 'initial'>): Posit
     stampMs: initial.appliedStampMs,
   };
 
-/** Runs steps 2 to 5. `changeState` makes the changes of step 3. Rejects with `NO_SPACE` if the disk is full. */
-export async function finishRecovery(
+/** How the old log is applied. */
+export interface Replaying {
+  readonly machine: ReplayedMachine;
+  /** The first entry that is not applied as the old cluster would, or Infinity. */
+  readonly skipsFrom: number;
+}
+
+/**
+ * Runs step 1, up to the position `start` of the new cluster. Entries beyond the commit index are included, because a leader
+ * acknowledges a write before its followers learn that it is committed.
+ */
+export async function prepareState(
   member: StoppedMember,
+  start: Pick<Recovery, 'index' | 'term'>,
+  replaying: Replaying,
   changeState: (stampMs: number) => void,
 ): Promise<void> {
+  const { store, machine, initial, options } = member;
+  const { index, term } = start;
+  if (store.position.index >= index) return;
+  // The store saves no state that is ahead of this index.
+  const settledIndex = Math.min(initial.hardState.commitIndex, replaying.skipsFrom - 1, index - 1);
+  store.setLogDurable(settledIndex);
+  const replay = new LogReplay(store, replaying.machine);
+  store.beforeFreeze = (bytesMax) => {
+    replay.sliced.save();
+    return machine.save(bytesMax);
+  };
+  try {
+    for (const entry of initial.entries) {
+      if (entry.index <= store.position.index || entry.index >= index) continue;
+      replay.apply(entry);
+      if (store.dirtyBytes > options.dirtyBytesMax && entry.index <= settledIndex)
+        await written(member, (done) => store.whenDurable(done));
+    }
+    const { stampMs } = lastPosition(member);
+    replay.sliced.retain([]);
+    changeState(stampMs);
+    store.advance({ index, term, stampMs });
+  } catch (error) {
+    // An entry may be half applied, so no checkpoint must follow.
+    store.onFatal = () => undefined;
+    store.fail(new Error('the recovery has failed', { cause: error }));
+    throw error;
+  }
+}
+
+/** Runs steps 3 to 5. Rejects with `NO_SPACE` if the disk is full. */
+export async function finishRecovery(member: StoppedMember): Promise<void> {
   const { identity, store, wal } = member;
   assert(identity.recovery !== null, 'the recovery has begun');
   const { index, term } = identity.recovery;
@@ -57,34 +102,9 @@ export async function finishRecovery(
     await written(member, (done) => wal.append({ hardState, entries, mustSync: true }, () => done(null)));
   }
   store.setLogDurable(index);
-  if (store.position.index < index) {
-    const sliced = await applyBefore(index, member);
-    sliced.retain([]);
-    changeState(stampMs);
-    store.advance({ index, term, stampMs });
-  }
   await written(member, (done) => store.whenDurable(done));
   await written(member, (done) => wal.reset(index, term, hardState, () => done(null)));
   identity.finishRecovery(releaseNeeded(store, []));
-}
-
-/**
- * Applies all entries before `index`, and returns the commands that remain incomplete. Entries beyond the commit index
- * are included, because a leader acknowledges a write before its followers learn that it is committed.
- */
-async function applyBefore(index: number, member: StoppedMember): Promise<SlicedCommands> {
-  const { store, machine, initial, options } = member;
-  const replay = new LogReplay(store, machine);
-  store.beforeFreeze = (bytesMax) => {
-    replay.sliced.save();
-    return machine.save(bytesMax);
-  };
-  for (const entry of initial.entries) {
-    if (entry.index <= store.position.index || entry.index >= index) continue;
-    replay.apply(entry);
-    if (store.dirtyBytes > options.dirtyBytesMax) await written(member, (done) => store.whenDurable(done));
-  }
-  return replay.sliced;
 }
 
 /** Waits for a write. The log and the store would retry forever on a full disk, so this rejects instead. */

@@ -1,36 +1,60 @@
 import { excludes } from '../integrity/verdicts.ts';
-import { assert } from '../../../base/assert.ts';
 import type { Prng } from '../../../base/prng.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { RequestPosition } from '../../../common/fatal-request.ts';
 import { NO_CONF } from '../../raft/config.ts';
 import { serverOf } from '../../raft/types.ts';
+import { isOutOfSpace } from '../../store/backend.ts';
 import type { ServerEntry } from '../envelope.ts';
 import { AddressBook } from '../members/address-book.ts';
 import { randomHex, type EngineName } from '../members/identity.ts';
 import { Membership } from '../members/membership.ts';
 import { addFormerCluster } from './former-clusters.ts';
-import { finishRecovery, lastPosition, type StoppedMember } from './new-cluster.ts';
+import {
+  finishRecovery,
+  lastPosition,
+  prepareState,
+  type Replaying,
+  type StoppedMember,
+} from './new-cluster.ts';
 
 /**
- * Makes a server the only member of a new cluster, or finishes an interrupted attempt. `changeMachine` is called once the
- * whole log is applied.
+ * Computes the state of a new cluster whose only member is this server. `changeMachine` is called once the whole log is
+ * applied. Nothing changes until the caller runs the returned function, with the requests that were skipped. That also
+ * finishes an interrupted attempt.
  */
-export function recoverServer(
+export async function prepareRecovery(
   member: StoppedMember & { readonly engine: EngineName; readonly prng: Prng },
+  replaying: Replaying,
   changeMachine: (stampMs: number) => void,
-): Promise<void> {
-  const { identity, store, initial, engine, prng } = member;
-  if (!identity.isRecovering)
-    identity.beginRecovery(randomHex(prng, 4), lastPosition(member).index + 1, initial.hardState.term + 1);
-  // These verdicts compare the log with that of the old cluster. In the new one, this log is the reference.
-  for (const { kind } of member.verdicts.all) if (excludes(kind)) member.verdicts.remove(kind);
-  return finishRecovery(member, (stampMs) => {
-    assert(identity.recovery !== null, 'the recovery has begun');
+): Promise<(skips: readonly RequestPosition[]) => Promise<void>> {
+  const { identity, store, initial, engine, prng, verdicts } = member;
+  const begun = identity.isRecovering ? identity.recovery : null;
+  const clusterId = begun === null ? randomHex(prng, 4) : identity.clusterId;
+  const plan = begun ?? {
+    formerClusterId: identity.clusterId,
+    index: lastPosition(member).index + 1,
+    term: initial.hardState.term + 1,
+  };
+  await prepareState(member, plan, replaying, (stampMs) => {
     changeMachine(stampMs);
-    addFormerCluster(store, identity.recovery.formerClusterId);
+    addFormerCluster(store, plan.formerClusterId);
     if (engine !== 'raft') return;
-    new Membership(store).restart(identity.clusterId, { ...NO_CONF, voters: [identity.member] });
+    new Membership(store).restart(clusterId, { ...NO_CONF, voters: [identity.member] });
     expectOthers(new AddressBook(store), serverOf(identity.member));
   });
+  return (skipped) => {
+    const skips = [...new Set([...(begun?.skips ?? []), ...skipped])];
+    try {
+      identity.beginRecovery(clusterId, { ...plan, ...(skips.length > 0 && { skips }) });
+    } catch (error) {
+      if (!(error instanceof Error && isOutOfSpace(error))) throw error;
+      throw new KvraftError('NO_SPACE', `${error.message}: free some space and try again`);
+    }
+    // These verdicts compare the log with that of the old cluster. In the new one, this log is the reference.
+    for (const { kind } of verdicts.all) if (excludes(kind)) verdicts.remove(kind);
+    return finishRecovery(member);
+  };
 }
 
 /** Turns the other servers into pending additions, so that they can join at their addresses without `kvraft member add`. */
