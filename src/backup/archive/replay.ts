@@ -160,6 +160,8 @@ export class Replay implements AsyncDisposable {
 
   /** Encodes the state as an ordinary backup. The same state has the same id, so that an interrupted restore can resume. */
   async *backup(highestVersion: number): Chunks {
+    // From here on, a death has nothing to do with the log.
+    this.#record.discard();
     if (this.#machine.isHalfRestored)
       throw new KvraftError(
         'NOT_FOUND',

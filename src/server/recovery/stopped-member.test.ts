@@ -59,17 +59,23 @@ function survivor(): Server {
   }));
   const server = lonelyServer();
   const { replica } = server.start(0, 1, 2);
-  replica.peers.onMessage(1, {
-    type: 'AppendEntries',
-    from: 1,
-    to: 0,
-    term: 1,
-    prevLogIndex: 0,
-    prevLogTerm: 0,
-    entries,
-    leaderCommit: 4,
-  });
-  server.run(200);
+  // A commit index reaches the disk only with later entries.
+  for (const [start, end] of [
+    [0, 4],
+    [4, entries.length],
+  ] as const) {
+    replica.peers.onMessage(1, {
+      type: 'AppendEntries',
+      from: 1,
+      to: 0,
+      term: 1,
+      prevLogIndex: start,
+      prevLogTerm: Math.min(start, 1),
+      entries: entries.slice(start, end),
+      leaderCommit: start,
+    });
+    server.run(100);
+  }
   assert.deepEqual([replica.node.commitIndex, replica.node.lastIndex], [4, entries.length]);
   return server;
 }

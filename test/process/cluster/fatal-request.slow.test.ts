@@ -15,6 +15,7 @@ import {
   withBug,
   type Bug,
 } from '../../support/faults/fatal-requests.ts';
+import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
@@ -170,7 +171,8 @@ for (const ids of [[2], [1, 2]])
   });
 
 test('a single server refuses clients at once, and tries again when it is restarted', { skip }, async () => {
-  await using cluster = await ProcessCluster.create(1);
+  const [HttpPort] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, {}, () => ({ HttpPort }));
   plantBug(cluster, 'kill');
   await startWithPoison(cluster);
   {
@@ -178,10 +180,14 @@ test('a single server refuses clients at once, and tries again when it is restar
     await sendPoison(cluster);
     await untilStopped(cluster);
   }
-  const text = await cluster.client(0);
-  assert.match(await text.set('key', 'value'), /^ERR_REDIRECT/);
-  text.close();
+  const response = await fetch(`http://127.0.0.1:${HttpPort}/v1/keys/before`);
+  assert.match(await response.text(), /this server cannot apply a log entry/);
   await cluster.kill('SIGKILL', 0);
+  plantBug(cluster, 'exception');
+  cluster.start(0);
+  await untilStopped(cluster);
+  assert.match((await firstProblem(cluster))?.summary ?? '', /throws RangeError: a planted bug/);
+  await cluster.kill('SIGTERM', 0);
   cluster.launchers.clear();
   cluster.start(0);
   assert.deepEqual(await valuesOf(cluster, 'counter', 'after'), ['6660002', '2']);

@@ -89,6 +89,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       await servers.kill('SIGTERM', ...servers.ids);
       using _ = supervise(servers);
       await cluster.whole();
+      const tokens = await createTokens(cluster);
       const { folder: cwd } = servers;
       // The value makes it a sliced command.
       const request = ['XADD', 'jobs\u001b[2J', `${POISON}-1`, ...Array(12).fill('x'.repeat(120_000))];
@@ -96,8 +97,18 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       await untilStopped(servers);
       const named = /request \d+:1:1 \(xadd, key "redis\/0\/jobs\\x1b\[2J", user "ada"\)/;
       const login = ['--servers', `127.0.0.1:${servers.address(0).ClientPort}`, '--ca', cluster.ca];
-      for (const options of [[], login])
-        assert.match((await commandIn({ cwd, env: asAdmin }, 'status', ...options).ended()).stdout, named);
+      const statusWith = async (KVRAFT_TOKEN: string): Promise<string> => {
+        const { stdout, stderr } = await commandIn(
+          { cwd, env: { KVRAFT_TOKEN } },
+          'status',
+          ...login,
+        ).ended();
+        return stdout + stderr;
+      };
+      assert.match(await statusWith(tokens.admin), named);
+      const hidden = await statusWith(tokens.guest);
+      assert.match(hidden, /\[fatal-request\]/);
+      assert.doesNotMatch(hidden, /xadd|jobs|ada/);
       assert.match(await runBlock(), named);
       const audit = servers.ids.map((id) => readFileSync(join(cwd, `audit-${id}.log`), 'utf8')).join('');
       assert.equal(audit.match(/"action":"(skip-entry|rebuild)"/g)?.length, 3);
@@ -137,6 +148,15 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     },
   },
 };
+
+async function createTokens(cluster: SecureCluster): Promise<{ admin: string; guest: string }> {
+  await using db = await cluster.connect(0);
+  await db.access.setUser('guest', { roles: [] });
+  return {
+    admin: (await db.access.createToken('ada')).token,
+    guest: (await db.access.createToken('guest')).token,
+  };
+}
 
 const IN_DIRECTORY = { 's3://bucket/kvraft/': 'archive' };
 

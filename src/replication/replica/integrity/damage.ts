@@ -102,7 +102,7 @@ export class Damage {
 
   /** Records damage that cannot cause a wrong result, so that the replica continues to serve. */
   report(error: KvraftError): void {
-    if (this.error === null) this.#record(error);
+    if (this.error === null || this.fatalRequest !== null) this.#record(error);
   }
 
   /** Quarantines the replica if the error is about damage or a fatal request. Returns false if the caller must treat the error as fatal. */

@@ -30,7 +30,7 @@ export interface ScrubberParts {
   readonly identity: Pick<Identity, 'verify'>;
   readonly wal: Pick<Wal, 'scrub'>;
   readonly store: Pick<Store, 'scrubEntries' | 'scrubFiles' | 'fail'>;
-  readonly damage: Pick<Damage, 'report'>;
+  readonly damage: Pick<Damage, 'report'> & Partial<Pick<Damage, 'fatalRequest'>>;
   readonly clock: Clock;
   readonly prng: Prng;
   readonly logger: Logger;
@@ -97,7 +97,10 @@ export class Scrubber {
     const { store, damage, clock } = this.#parts;
     this.#hasFailed = false;
     // Damage among the entries can hide a key from reads, so the state must not be used any more.
-    const hasEntries = yield* this.#attempt(store.scrubEntries(), (error) => store.fail(error));
+    // After a fatal request, it is not used anyway, and the store reports no further failure.
+    const hasEntries = yield* this.#attempt(store.scrubEntries(), (error) =>
+      damage.fatalRequest == null ? store.fail(error) : damage.report(error),
+    );
     const hasFiles = yield* this.#attempt(this.#verifyFiles(), (error) => damage.report(error));
     if (!this.#hasFailed) this.#failures.succeeded('scrub');
     if (!hasEntries || !hasFiles) return false;

@@ -1,10 +1,9 @@
 import { excludes } from '../integrity/verdicts.ts';
 import type { Prng } from '../../../base/prng.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { hasCode, KvraftError, messageOf } from '../../../common/errors.ts';
 import type { RequestPosition } from '../../../common/fatal-request.ts';
 import { NO_CONF } from '../../raft/config.ts';
 import { serverOf } from '../../raft/types.ts';
-import { isOutOfSpace } from '../../store/backend.ts';
 import type { ServerEntry } from '../envelope.ts';
 import { AddressBook } from '../members/address-book.ts';
 import { randomHex, type EngineName } from '../members/identity.ts';
@@ -48,8 +47,8 @@ export async function prepareRecovery(
     try {
       identity.beginRecovery(clusterId, { ...plan, ...(skips.length > 0 && { skips }) });
     } catch (error) {
-      if (!(error instanceof Error && isOutOfSpace(error))) throw error;
-      throw new KvraftError('NO_SPACE', `${error.message}: free some space and try again`);
+      if (!hasCode(error, 'ENOSPC') && !hasCode(error, 'EDQUOT')) throw error;
+      throw new KvraftError('NO_SPACE', `${messageOf(error)}: free some space and try again`);
     }
     // These verdicts compare the log with that of the old cluster. In the new one, this log is the reference.
     for (const { kind } of verdicts.all) if (excludes(kind)) verdicts.remove(kind);
