@@ -23,7 +23,6 @@ import { BackupWriter } from '../../state/backup/writer.ts';
 import { RequestGuard } from '../../state/fatal/request-guard.ts';
 import { Skipper } from '../../state/fatal/skipper.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
-import { DEFERRED } from '../../state/txn/batch.ts';
 import { damaged } from '../blocks.ts';
 import type { Chunks } from '../storage/storage.ts';
 import type { DeletionFinder } from './deletions.ts';
@@ -73,7 +72,7 @@ export class Replay implements AsyncDisposable {
       skipper: this.#skipper,
       admit: (op, batch) => {
         finder?.begin(machine, op, batch);
-        return this.#beginTransaction() ? null : DEFERRED;
+        return this.#beginTransaction();
       },
       onSuspect: (request) =>
         reporter.notice(

@@ -30,10 +30,11 @@ export function registerRecover(program: Command): void {
     4: 'the disk is full, or the server has stopped responding',
     5: 'the outcome is unknown; repeat the command',
   })
-    .summary('recover a lost quorum, or skip a fatal request')
+    .summary('recover a lost quorum')
     .description(
       'after a majority is permanently lost, make a surviving server the only member of a new cluster, ' +
-        'which the others then join; writes that only the lost servers had are gone',
+        'which the others then join; writes that only the lost servers had are gone; ' +
+        'with --skip-entry, do that without a request that crashes the servers',
     )
     .argument('[id]', 'ID of the surviving server (default: as for kvraft server)', parseServerId)
     .addOption(configOption())

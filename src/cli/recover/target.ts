@@ -5,6 +5,7 @@ import { isDamage } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { FatalRequest } from '../../common/fatal-request.ts';
 import { silentLogger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { recordOf } from '../../replication/replica/envelope.ts';
 import { AddressBook } from '../../replication/replica/members/address-book.ts';
@@ -15,6 +16,8 @@ import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { serverAddress } from '../../server/config/addresses.ts';
 import { askAt, statusRow, survivorsOf } from '../../server/peers/admin-client.ts';
 import { serverDirectory } from '../../server/config/config.ts';
+import type { AuditConfig } from '../../server/config/security.ts';
+import { AuditLog } from '../../server/security/audit-log.ts';
 import { dataSetup } from '../../server/runtime/data-setup.ts';
 import type { Verification } from '../../server/integrity/integrity.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
@@ -102,7 +105,9 @@ async function openTarget<Result>(
     // A damaged page could crash LMDB.
     verifyClosedStore(`${path}/state`, '', Infinity);
     const setup = { ...dataSetup({ config, serverId, logger: silentLogger, onFatal }), directory: path };
-    return await use(await stoppedTarget((work) => withStoppedMember(setup, config.engine, work)));
+    return await use(
+      await stoppedTarget((work) => withStoppedMember(setup, config.engine, work), config.audit),
+    );
   } finally {
     lock.release();
   }
@@ -124,6 +129,7 @@ function becomeOwnerOf(directory: string): string {
 /** Each use opens the data again, because an attempt leaves changes in memory. */
 async function stoppedTarget(
   open: <Result>(use: (server: StoppedServer) => Promise<Result>) => Promise<Result>,
+  audit: AuditConfig | null,
 ): Promise<Target> {
   const described = await open(async (server) => ({
     isInterrupted: server.identity.isRecovering,
@@ -148,12 +154,29 @@ async function stoppedTarget(
         const { clusterId } = identity;
         const isDone =
           !identity.isRecovering && (described.isInterrupted || clusterId !== described.survivor.clusterId);
+        if (isDone && audit !== null) await record(audit, mode, identity.recovery?.formerClusterId ?? '');
         return {
           attempt,
           recovered: isDone ? { clusterId, keys: machine.keyCount, version: machine.version } : null,
         };
       }),
   };
+}
+
+/** Writes the audit record that a running server would have written. */
+async function record(config: AuditConfig, mode: RecoveryMode, clusterId: string): Promise<void> {
+  const log = new AuditLog(config, nodeClock, silentLogger);
+  const action = mode === 'keep' ? 'recover' : 'skip-entry';
+  log.record({
+    atMs: Date.now(),
+    user: '',
+    from: '',
+    protocol: 'admin',
+    action,
+    target: clusterId,
+    allowed: true,
+  });
+  await log.close();
 }
 
 /** The addresses in the state, and in the log entries that follow it. */

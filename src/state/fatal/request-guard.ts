@@ -21,8 +21,8 @@ export interface GuardOptions {
   /** Whether to execute the requests that the record lists as fatal, instead of stopping at the first. */
   readonly triesAgain: boolean;
   readonly skipper?: Skipper | undefined;
-  /** Decides about the operations that are not skipped. */
-  readonly admit?: OperationGate['admit'];
+  /** Called before each transaction that is not skipped. If it returns false, the rest of the batch is deferred. */
+  readonly admit?: (op: Op, batch: BatchCommand) => boolean;
   /** Called before each request of a suspect entry. */
   readonly onSuspect?: (request: LoggedRequest) => void;
 }
@@ -79,7 +79,7 @@ export class RequestGuard implements OperationGate {
     const logged = this.#logged;
     if (logged !== null && skipper?.skips(logged, part) === true) return SKIPPED;
     if (logged !== null && this.#isSuspect) onSuspect?.(nameRequest(logged, part, this.#machine.access));
-    return admit?.(op, batch) ?? null;
+    return admit?.(op, batch) === false ? failed('deferred') : null;
   }
 
   end(): void {

@@ -7,7 +7,7 @@ import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 import { handlerOf } from './handlers.ts';
 
-export const DEFERRED = failed('deferred');
+const DEFERRED = failed('deferred');
 const DONE: OpResult = { status: 'ok', version: 0 };
 
 /** Lets a replay follow the transactions of a batch, and keep them from running. */

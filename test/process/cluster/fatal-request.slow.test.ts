@@ -51,7 +51,7 @@ async function startWithPoison(cluster: ProcessCluster): Promise<void> {
 /** Sends one batch with the fatal increment in its middle. */
 async function sendPoison(
   cluster: ProcessCluster,
-  more = (_: Client): Promise<unknown>[] => [],
+  more: (db: Client) => Promise<unknown>[] = () => [],
 ): Promise<void> {
   await using db = await clientOf(cluster, 3_000);
   await db.put('session', 'open');
@@ -194,7 +194,7 @@ test('a single server refuses clients at once, and tries again when it is restar
 });
 
 test('a recovery that dies on a request changes nothing, and then names and skips it', { skip }, async () => {
-  await using cluster = await ProcessCluster.create(3, SETTINGS);
+  await using cluster = await ProcessCluster.create(3, { ...SETTINGS, auditLog: { file: 'audit.log' } });
   await startWithPoison(cluster);
   await cluster.converged();
   await cluster.kill('SIGTERM', 0);
@@ -212,6 +212,7 @@ test('a recovery that dies on a request changes nothing, and then names and skip
   assert.equal(identityOf(cluster), identity);
 
   assert.match((await recover('--skip-entry')).stdout, /Recovered server 0[^]*repeat this command/);
+  assert.match(readFileSync(join(cluster.folder, 'audit.log'), 'utf8'), /"action":"skip-entry"/);
   cluster.startAll();
   await cluster.up();
   const { code, stdout, stderr } = await run(cluster, 'recover', '--skip-entry');
