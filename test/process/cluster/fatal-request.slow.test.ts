@@ -43,8 +43,11 @@ async function valuesOf(cluster: ProcessCluster, ...keys: string[]): Promise<(st
 
 async function startWithPoison(cluster: ProcessCluster): Promise<void> {
   cluster.startAll();
+  const isReady = async (id: number): Promise<boolean> => (await cluster.status(id))?.upgrade === '';
+  await until('the cluster has its version', async () =>
+    (await Promise.all(cluster.ids.map(isReady))).every(Boolean),
+  );
   await using db = await clientOf(cluster);
-  await until('the cluster has its version', async () => (await cluster.status(0))?.upgrade === '');
   await Promise.all(['counter', 'second'].map((key) => db.put(key, POISON)));
 }
 
