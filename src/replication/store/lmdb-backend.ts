@@ -3,7 +3,6 @@ import { assert } from '../../base/assert.ts';
 import type { Scrub } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
-import { limits } from '../../common/limits.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { FILES, nameOfChunk, type StateFile } from '../../common/state-files.ts';
 import {
@@ -45,7 +44,8 @@ const SHRINK_SHARE_MIN = 1 / 8;
 const AUTOMATIC_SHRINK_BYTES_MIN = 64 * MIB;
 /** The number of checkpoints between automatic attempts, after one has failed. */
 const SHRINK_RETRY_CHECKPOINTS = 100;
-/** As much can wait for the value files as a checkpoint writes, but at least this. */
+/** A server with small checkpoints has little memory, so less can wait for its value files. */
+const WAITING_PER_CHECKPOINTED = 4;
 const WAITING_BYTES_MIN = 8 * MIB;
 const SCRUB_STEP_BYTES = 64 * 1024;
 /** An incoming snapshot waits for its files only after this many bytes, or a slow disk would take a sync for each chunk. */
@@ -61,10 +61,12 @@ export function openLmdbStore(
   prefetcher = newPrefetcher(options),
 ): Store {
   const backend = new LmdbBackend(directory, startThread, prefetcher);
-  backend.files.waitingBytesMax = Math.max(
-    options.checkpointBytes ?? limits.checkpointBytes,
+  const { files } = backend;
+  const waitingBytes = Math.max(
+    WAITING_PER_CHECKPOINTED * (options.checkpointBytes ?? Infinity),
     WAITING_BYTES_MIN,
   );
+  files.waitingBytesMax = Math.min(files.waitingBytesMax, waitingBytes);
   return new OverlayStore(backend, options);
 }
 

@@ -3,7 +3,6 @@ import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import { damageOfRead, type Scrub } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import {
   FILES,
@@ -99,7 +98,7 @@ export class VfsFiles implements StateFiles {
    * While this much is waiting to be written, appends block. The queue only advances between turns of the event loop, and one log entry
    * can append gigabytes.
    */
-  waitingBytesMax: number = limits.checkpointBytes;
+  waitingBytesMax = 64 * 1024 * 1024;
   /** The size of the removed files whose blocks are being freed. */
   #freeingBytes = 0;
   reportDamage: (error: Error) => void = () => undefined;
