@@ -6,7 +6,7 @@ const HEAP_CHECK_MS = 5_000;
 const HEAP_CHECK_STEPS = 32;
 /** V8 would let a large heap grow fourfold, which is too much for a request that keeps hundreds of megabytes alive. */
 const LONG_WORK_GROWTH_PERCENT = 30;
-/** Below this share of a core, a young generation of this size grows no further. A larger one would only hold garbage. */
+/** Below this load, a young generation of this size grows no further. A larger one would only hold garbage. */
 const LIGHT_SHARE_MAX = 0.3;
 const LIGHT_YOUNG_BYTES = 6 * 1024 * 1024;
 const YOUNG_GROWTH_FACTOR = 4;
@@ -17,13 +17,18 @@ export const youngGeneration = (): { readonly space_size: number; readonly space
     space_used_size: 0,
   };
 
-/** Returns a function that gives the share of one core that the process has used since its previous call. */
-function processorMeter(): () => number {
-  let last = { cpuMs: 0, atMs: 0 };
+/**
+ * Returns a function that gives the load since its previous call, from 0 to 1. The event loop alone also looks busy while the process
+ * waits for a processor, and the processor time alone while other threads compile.
+ */
+function loadMeter(): () => number {
+  let last = { cpu: process.cpuUsage(), loop: performance.eventLoopUtilization() };
   return () => {
-    const [before, { user, system }] = [last, process.cpuUsage()];
-    last = { cpuMs: (user + system) / 1_000, atMs: performance.now() };
-    return (last.cpuMs - before.cpuMs) / (last.atMs - before.atMs);
+    const before = last;
+    last = { cpu: process.cpuUsage(), loop: performance.eventLoopUtilization() };
+    const { idle, active } = performance.eventLoopUtilization(last.loop, before.loop);
+    const cpuMs = (last.cpu.user + last.cpu.system - before.cpu.user - before.cpu.system) / 1_000;
+    return Math.min(active, cpuMs) / Math.max(idle + active, 1);
   };
 }
 
@@ -40,7 +45,7 @@ const ownProcess = (): HeapOwner => ({
   clock: nodeClock,
   heapBytes: () => getHeapStatistics().used_heap_size,
   youngBytes: () => youngGeneration().space_size,
-  busyShare: processorMeter(),
+  busyShare: loadMeter(),
   setFlag: setFlagsFromString,
 });
 
