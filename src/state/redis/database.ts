@@ -109,6 +109,8 @@ const HIDDEN_PER_SCAN_MAX = 4_096;
 /** The value of a larger record stays in its value file until it is decoded. */
 const READ_BYTES_MAX = 1_024;
 
+const ACCESSES_UNSEARCHED_MAX = 1_024;
+
 /** The share of the working set that unchanged strings can take. */
 const STRINGS_SHARE = 1 / 4;
 
@@ -156,6 +158,7 @@ export class Database {
   /** The size of the stored strings that the request has read, and the slots of those that it has not kept. */
   #stringBytes = 0;
   #dropped: Set<Slot> | null = null;
+  #accessed: Record<'read' | 'write', Set<string>> | null = null;
 
   constructor(context: Context, index: number, resp: RespVersion, known = new KnownSlots<Slot>()) {
     this.#known = known;
@@ -197,7 +200,8 @@ export class Database {
       this.refuse('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
     const { permissions } = this.context;
     const isAllowed = permissions?.may(right, this.prefix + key) !== false;
-    this.accesses?.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
+    if (this.accesses !== null && !(isAllowed && this.#isRepeatedAccess(right, key)))
+      this.accesses.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
     if (!isAllowed) throw this.denial(`the '${key}' key`);
   }
 
@@ -484,6 +488,13 @@ export class Database {
   block(keys: readonly string[], timeoutMs: number, retry?: readonly string[]): Reply {
     this.blocked = { keys: keys.map((key) => this.prefix + key), timeoutMs, retry };
     return NULL_ARRAY;
+  }
+
+  /** A script can use the same key millions of times. Few accesses are not worth the search. */
+  #isRepeatedAccess(right: 'read' | 'write', key: string): boolean {
+    if ((this.accesses?.length ?? 0) < ACCESSES_UNSEARCHED_MAX) return false;
+    const seen = (this.#accessed ??= { read: new Set(), write: new Set() })[right];
+    return seen.size === seen.add(this.prefix + key).size;
   }
 
   /** Scans the stored keys of this database, until `continuesAfter` returns false for a hidden one. */

@@ -99,6 +99,15 @@ test('what a request no longer needs does not count', () => {
   assert.equal(redis.call('ltrim', 'list', 0, 0), 'OK');
 });
 
+test('the audit log does not get every use of the same key', () => {
+  const redis = small();
+  redis.opened.machine.redis.reportAccesses();
+  const script = `for i = 1, 10000 do redis.call('incr', 'count') end redis.call('get', 'last')`;
+  const { accesses = [] } = redis.send({ commands: [['eval', script, '0']] });
+  assert(accesses.length < 2_000, `${accesses.length} accesses`);
+  assert.equal(accesses.at(-1)?.key, 'redis/0/last');
+});
+
 test('the fast path of SET accepts the same values as the usual one', () => {
   for (let bytes = MIB; bytes <= 4 * MIB; bytes += MIB / 2) {
     const [fast, usual] = [true, false].map((hasRedisShortcuts) =>

@@ -92,7 +92,14 @@ function shaOf(db: Database, text: string): string {
   return store.sha1Of(text);
 }
 
-const engineOf = ({ work }: Database): LuaEngine => luaEngine(work.pulse, work.settings.redisScriptBytesMax);
+/** The share of a request's memory limit that compiled scripts can keep between requests. */
+const RETAINED_SHARE = 1 / 4;
+
+function engineOf({ work: { pulse, settings } }: Database): LuaEngine {
+  const engine = luaEngine(pulse, settings.redisScriptBytesMax);
+  engine.retainedBytesMax = RETAINED_SHARE * settings.redisRequestMemoryBytesMax;
+  return engine;
+}
 
 /** Compiles a script that is not stored yet, and stores it. */
 function add(db: Database, sha: string, text: string, pool: store.Pool): StoredScript {

@@ -80,6 +80,8 @@ test('every compilation is charged, and the charge does not depend on the cache'
   });
   // Only half of the scripts fit into the cache. The second engine also runs scripts for another server.
   const [cold, warm] = [new LuaEngine(wasm, probe.bytes / 2), new LuaEngine(wasm, probe.bytes / 2)];
+  // The first engine keeps only the scripts that it has charged.
+  cold.retainedBytesMax = 0;
   const compile = t.mock.method(Lua.prototype, 'compile');
   const prng = createPrng(3);
   let freeRuns = 0;

@@ -17,8 +17,8 @@ import { baseLibrary, mathLibrary, type RandomState, stringLibrary } from './sta
 import { structLibrary } from './struct.ts';
 
 const CACHE_BYTES_MAX = 64 * 1024 * 1024;
-/** WebAssembly memory cannot shrink, so an instance that has used more than this is replaced. */
-const RETAINED_BYTES_MAX = 32 * 1024 * 1024;
+/** WebAssembly memory cannot shrink, so an instance that has used more than this share of the retained memory is replaced. */
+const INSTANCE_SHARE = 1 / 2;
 const REMOVED_GLOBALS = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy'];
 const GC_COLLECT = 2;
 
@@ -48,6 +48,8 @@ interface Run extends RedisState, RandomState {
 const sizeOf = ({ image }: Compiled): number => image.statics.length + image.heap.length;
 
 export class LuaEngine {
+  /** Lowers the size of the cache between requests. It affects no result. */
+  retainedBytesMax = Infinity;
   readonly #wasm: Uint8Array;
   #instance: Lua | null;
   /** Least recently charged first. */
@@ -102,7 +104,8 @@ export class LuaEngine {
       });
     } finally {
       this.#run = null;
-      if (lua.touchedBytes > RETAINED_BYTES_MAX) this.#instance = null;
+      if (lua.touchedBytes > INSTANCE_SHARE * Math.min(CACHE_BYTES_MAX, this.retainedBytesMax))
+        this.#instance = null;
     }
   }
 
@@ -147,8 +150,9 @@ export class LuaEngine {
     if (compiled === this.#newest) return;
     this.#newest = compiled;
     this.#evict(digest);
+    const bytesMax = Math.max(charged.bytes, Math.min(this.#cacheBytesMax, this.retainedBytesMax));
     for (const oldest of this.#cache.keys()) {
-      if (this.#cacheBytes + bytes <= this.#cacheBytesMax) break;
+      if (this.#cacheBytes + bytes <= bytesMax) break;
       this.#evict(oldest);
     }
     this.#cache.set(digest, compiled);
