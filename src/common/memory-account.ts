@@ -14,6 +14,9 @@ const SHARES = {
   cursors: 1 / 24,
 } as const;
 
+/** The reply to a write exists before its size is known, so several writes in flight can exceed the account, but only by this factor. */
+const OVERRUN_FACTOR = 1.5;
+
 /**
  * The memory that a server holds for its clients (docs/adr/0070-memory-accounts.md). Connections and caches keep within their shares.
  * Responses and watches take what is left, and are refused or fragmented without it.
@@ -32,6 +35,11 @@ export class MemoryAccount {
 
   fits(bytes: number): boolean {
     return this.bytes + bytes <= this.bytesMax;
+  }
+
+  /** True if even the reply to a write must be dropped, because its clients have left so many others unread. */
+  get isOverrun(): boolean {
+    return this.bytes > OVERRUN_FACTOR * this.bytesMax;
   }
 
   /** Releases memory if `bytes` is negative. */

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import type { MemoryAccount } from '../../common/memory-account.ts';
 import { supports } from '../../common/releases.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import { SERVER, type Command } from '../../state/commands.ts';
@@ -24,9 +25,12 @@ const OPS_IN_FLIGHT_MAX = 64 * 1024;
 const BATCH_OPS_MAX = 4_096;
 const BATCH_BYTES_MAX = 128 * 1024;
 
+const MEMORY_WAIT_MS = 10;
+
 const OF_SERVER = { isServer: true } as const;
 
 export interface SessionHost {
+  readonly memory: Pick<MemoryAccount, 'fits'>;
   propose(
     command: Command,
     deadlineMs: number,
@@ -176,7 +180,7 @@ export class ServerSession {
     if (outcome.ok && outcome.result.status === 'ok') {
       const { stampMs } = this.#machine;
       this.#host.executed(batch.calls, outcome.result.results);
-      return this.#waiting.proceed(answer(batch.calls, outcome.result.results, stampMs));
+      return this.#requeue(answer(batch.calls, outcome.result.results, stampMs));
     }
     const isExpired = outcome.ok && outcome.result.status === 'session-expired';
     if (isExpired && this.#session.state === 'open' && this.#session.id === session)
@@ -186,6 +190,18 @@ export class ServerSession {
     if (isUndone || (isExpired && outcome.mayBeRepeat !== true)) return this.#waiting.takeBack(batch);
     const error = outcome.ok ? refusal(outcome.result) : outcome.error;
     for (const call of batch.calls) fail(call, error);
+  }
+
+  /** Redis requests are deferred behind a large reply, and may have one too. They wait until clients have read the earlier ones. */
+  #requeue(deferred: readonly Call[]): void {
+    if (deferred.length === 0 || this.#host.memory.fits(0)) return this.#waiting.proceed(deferred);
+    const nowMs = this.#host.timeoutClockMs();
+    const mustWait = ({ ops, deadlineMs }: Call): boolean => ops[0]?.op === 'redis' && deadlineMs > nowMs;
+    this.#waiting.proceed(deferred.filter((call) => !mustWait(call)));
+    this.#clock.setTimer(MEMORY_WAIT_MS, () => {
+      this.#requeue(deferred.filter(mustWait));
+      this.#scheduleSend();
+    });
   }
 
   #register(): void {

@@ -180,6 +180,7 @@ export class Service {
       machine.canRetry(session, bytes, this.logTimeMs),
     );
     this.#session = new ServerSession(machine, clock, {
+      memory: this.memory,
       propose: (...proposal) => this.#propose(...proposal),
       executed: (calls, results) => {
         activity.begin();

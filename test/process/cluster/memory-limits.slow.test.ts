@@ -13,6 +13,7 @@ import { argsOf, fixtures } from '../../fuzz/redis-differential/size/cases.ts';
 import { byTier, soak } from '../../support/full.ts';
 import { limitedCluster, withoutMemoryGroups as skip } from '../../support/memory-groups.ts';
 import { anonymousBytesOf } from '../../support/process-usage.ts';
+import { until } from '../../support/processes.ts';
 
 const MIB = 2 ** 20;
 const LIMITS_MIB =
@@ -162,7 +163,7 @@ for (const mib of LIMITS_MIB) {
   );
 
   test(`${mib} MiB: many clients with large requests and replies are all answered`, { skip }, async (t) => {
-    const { ports, open, observe, fill } = await startServer(t, mib);
+    const { ports, open, observe, fill, count } = await startServer(t, mib);
     const sockets = range(100).map(() => open(ports.RedisPort));
     const fromAll = (name: string, commandsOf: (at: number) => Args[], clients = sockets): Promise<boolean> =>
       observe(name, async () => {
@@ -177,6 +178,17 @@ for (const mib of LIMITS_MIB) {
     for (const _ of range(mib / 32)) await fill(['RPUSH', 'jobs', value]);
     const block = [['MULTI'], words('LRANGE jobs 0 -1'), words('INCR count'), ['EXEC']];
     await fromAll('writes with large replies', () => block, sockets.slice(0, 50));
+    await observe('writes with large replies that are never read', async () => {
+      const deaf = range(30).map(() => open(ports.RedisPort).pause());
+      for (const socket of deaf) socket.write(encoded(block));
+      await until(
+        'all writes have been executed',
+        async () => (await count('INCRBY count 0')) === 80,
+        300_000,
+      );
+      for (const socket of deaf) socket.destroy();
+      return false;
+    });
     await fromAll(
       'the largest values',
       (at) => [['SET', `${at}`, value.repeat(mib < 384 ? 8 : 16)]],
@@ -189,10 +201,8 @@ for (const mib of LIMITS_MIB) {
     { skip },
     async (t) => {
       const { cluster, ports, open, observe } = await startServer(t, mib);
-      await using db = await connect({
-        servers: `127.0.0.1:${cluster.address(0).ClientPort}`,
-        timeout: 600_000,
-      });
+      const options = { servers: `127.0.0.1:${cluster.address(0).ClientPort}`, timeout: 600_000 };
+      await using db = await connect(options);
       const names = range(keys).map((at) => `key/${at}`);
       const small = range(500 * mib).map((at) => `small/${at}`);
       for (const key of names) await db.put(key, value);
@@ -220,6 +230,22 @@ for (const mib of LIMITS_MIB) {
         return tailOf(open(cluster.address(0).ClientPort), `${gets}get none\r\n`, 'ERR_NOT_FOUND\r\n');
       });
 
+      await answered('gets of many memcached clients', () =>
+        Promise.all(
+          names.slice(0, 200).map((key) => tailOf(open(ports.MemcachedPort), `get ${key}\r\n`, 'END\r\n')),
+        ),
+      );
+      const fetchAll = (name: string, run: (key: string) => Promise<Response>): Promise<boolean> =>
+        answered(name, () =>
+          Promise.all(
+            names.slice(0, 200).map(async (key) => {
+              const response = await run(key);
+              const text = await response.text();
+              assert(response.ok ? text.length >= MIB : /too many requests/.test(text), text.slice(0, 200));
+            }),
+          ),
+        );
+
       const http = (name: string, port: number, path: string, init: RequestInit = {}): Promise<boolean> =>
         observe(name, async () => {
           const response = await fetch(`http://127.0.0.1:${port}${path}`, init);
@@ -231,6 +257,18 @@ for (const mib of LIMITS_MIB) {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify(body),
+      });
+      await fetchAll('gets of many HTTP clients', (key) =>
+        fetch(`http://127.0.0.1:${ports.HttpPort}/v1/keys/${key}`),
+      );
+      await fetchAll('gets of many etcd clients', (key) =>
+        fetch(`http://127.0.0.1:${ports.EtcdPort}/v3/kv/range`, post({ key: btoa(key) })),
+      );
+      await answered('gets of many typed clients', async () => {
+        const clients = await Promise.all(range(100).map(() => connect(options)));
+        await Promise.all(
+          clients.map((client, at) => client.getMany(names.slice(at, at + 4)).finally(() => client.close())),
+        );
       });
       for (const prefix of ['key', 'key/1', 'key/20', 'small', 'small/1']) {
         const all = { key: btoa(prefix), range_end: btoa(`${prefix}~`) };

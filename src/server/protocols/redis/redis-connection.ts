@@ -14,6 +14,7 @@ import {
   type Monitor,
   type PlannedRead,
   type ReadOutcome,
+  type ReadView,
   type WriteOp,
   type WriteOutcome,
   type WriteResult,
@@ -49,8 +50,13 @@ const GROUP_BYTES_MAX = 1_024 * KIB;
 const TURN_MS_MAX = 2;
 /** Output up to this size can wait for the end of the turn, during which the memory limits do not count it. */
 const DEFERRED_BYTES_MAX = 4 * KIB;
+/** A smaller reply to a write is always sent. */
+const DROPPED_BYTES_MIN = 1_024 * KIB;
 
 const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
+const REPLY_DROPPED = error(
+  "ERR the command was executed, but its reply was dropped: unread replies fill this server's memory",
+);
 const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quota');
 
 /**
@@ -567,6 +573,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       const result = outcome.ok ? (outcome.refusals?.get(at) ?? outcome.results[at]) : outcome.error;
       if (result instanceof KvraftError) this.#fail(result);
       else if (result === undefined || mustRepeat(result)) break;
+      else if (this.#mustDrop(result.value)) this.#fail(REPLY_DROPPED);
       else if (result.value !== undefined) this.#finish(step, result.value, result.blocked ?? null);
       else if (result.status === 'quota-exceeded') this.#fail(OVER_QUOTA);
       else this.#fail(error(`ERR the command was not executed: ${result.status}`));
@@ -575,6 +582,12 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     else this.#run();
   };
 
+  #mustDrop(reply: Uint8Array | undefined): boolean {
+    const isDropped = (reply?.length ?? 0) > DROPPED_BYTES_MIN && this.#setup.service.memory.isOverrun;
+    if (isDropped) this.principal.refused('replySize', {});
+    return isDropped;
+  }
+
   readonly #plannedReads = (): PlannedRead[] =>
     this.#steps.slice(this.#next).flatMap((step) => (step instanceof DataRequest ? step.request : []));
 
@@ -582,10 +595,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   /** Answers reads while there is time and capacity. The remaining ones take another barrier. */
   #read(outcome: ReadOutcome): void {
-    const { clock } = this.#setup;
+    const { clock, admission } = this.#setup;
     const endMs = this.#steps.length - this.#next > 1 ? clock.monotonicMs() + TURN_MS_MAX : Infinity;
     this.#isBusy = false;
-    while (this.#hasDataStep()) {
+    // The other clients behind the same barrier may have taken the capacity.
+    while (this.#hasDataStep() && (admission.hasCapacityFor(0) || this.#flow.isGone)) {
       const step = this.#steps[this.#next] as DataRequest;
       const answer = this.#flow.isGone
         ? ''
@@ -593,19 +607,22 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       if (answer === null) return this.#yield(() => this.#read(outcome));
       if (answer === '') this.#answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
-      else if (answer.scripts === null) this.#finish(step, answer.encoded, answer.blocked);
-      else {
-        this.#isBusy = true;
-        this.#setup.service.redis.scripts.keep(answer.scripts, this.principal, () => {
-          this.#isBusy = false;
-          this.#finish(step, answer.encoded, answer.blocked);
-          this.#run();
-        });
-      }
+      else this.#finishRead(step, answer);
       if (this.#next === this.#steps.length || this.#isBusy || !this.#hasCapacity(Infinity)) break;
       if (clock.monotonicMs() >= endMs) return this.#yield(() => this.#read(outcome));
     }
     this.#run(true);
+  }
+
+  /** This is not part of `#read`, whose other closures would then keep the reply in memory while the connection waits for its turn. */
+  #finishRead(step: DataRequest, { encoded, blocked, scripts }: ReturnType<ReadView['redis']>): void {
+    if (scripts === null) return this.#finish(step, encoded, blocked);
+    this.#isBusy = true;
+    this.#setup.service.redis.scripts.keep(scripts, this.principal, () => {
+      this.#isBusy = false;
+      this.#finish(step, encoded, blocked);
+      this.#run();
+    });
   }
 
   /** Sends the finished replies before the group's next data command. Returns false if there is no such command. */
