@@ -19,12 +19,12 @@ export interface RedisProcess {
 }
 
 /**
- * Runs `work` on the leader of a new cluster, while a client of each server holds a lease of three seconds. Fails if a lease
+ * Runs `work` on the leader of a new cluster of servers with 2 GiB, while a client of each server holds a lease of three seconds. Fails if a lease
  * expires, the term changes, the replicas differ, or a server exceeds 1 GiB of anonymous memory. Returns the peak memory in bytes.
  */
 export async function runObserved(work: (leader: RedisProcess) => Promise<void>): Promise<number> {
   const [redisPorts, etcdPorts] = [await freePorts(SERVERS), await freePorts(SERVERS)];
-  await using cluster = await ProcessCluster.create(SERVERS, {}, (id) => ({
+  await using cluster = await ProcessCluster.create(SERVERS, { memoryBytesMax: '2GiB' }, (id) => ({
     RedisPort: redisPorts[id],
     EtcdPort: etcdPorts[id],
   }));
