@@ -162,6 +162,7 @@ export class Collection implements Pages, PageHolder {
     workingSet.shrink(this.workingSetBytes);
     if (!workingSet.canSpill && workingSet.changedBytes > READ_ONLY_SHARE * settings.redisChangesBytesMax)
       throw new LimitExceeded('redisChangesBytesMax');
+    this.work.holdPages();
   }
 
   dropUnchanged(): void {

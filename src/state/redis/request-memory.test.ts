@@ -71,7 +71,7 @@ test('every way to use much memory is refused, and changes nothing', () => {
     ['srandmember', 'set', '-300000'],
     ['lcs', 'a', 'b'],
     ['dump', 'list'],
-    ['set', 'v0', 'x'.repeat(4 * MIB)],
+    ['set', 'v0', 'x'.repeat(5 * MIB)],
     script(`${copies} return t`),
     script(`${copies} return redis.call('exists', unpack(t))`),
     script(`${copies} return #table.concat(t)`),
@@ -109,7 +109,7 @@ test('the audit log does not get every use of the same key', () => {
 });
 
 test('the fast path of SET accepts the same values as the usual one', () => {
-  for (let bytes = MIB; bytes <= 4 * MIB; bytes += MIB / 2) {
+  for (let bytes = MIB; bytes <= 5 * MIB; bytes += MIB / 2) {
     const [fast, usual] = [true, false].map((hasRedisShortcuts) =>
       small({ hasRedisShortcuts }).call('set', 'k'.repeat(8_000), 'x'.repeat(bytes)),
     );

@@ -28,7 +28,7 @@ export const WRITTEN_COPIES = 3;
 /** A reply is encoded, a stored string is decoded, and an element is copied into a page. */
 export const CONVERTED_COPIES = 2;
 
-/** The working set (`working-set.ts`) gets this share of the limit. Its loaded pages and its sort buffer take as much again. */
+/** The working set (`working-set.ts`) gets this share of the limit. */
 export const WORKING_SET_SHARE = 1 / 8;
 
 export class RequestMemory {
@@ -37,12 +37,12 @@ export class RequestMemory {
   #bytes = 0;
   #commandBytes = 0;
   #scriptBytes = 0;
-  #elementBytes = 0;
+  #pageBytes = 0;
 
   /** Starts the account of a request. */
   begin(bytesMax: number): void {
-    this.#bytesMax = (1 - 2 * WORKING_SET_SHARE) * bytesMax;
-    this.#bytes = this.#commandBytes = this.#scriptBytes = this.#elementBytes = 0;
+    this.#bytesMax = bytesMax;
+    this.#bytes = this.#commandBytes = this.#scriptBytes = this.#pageBytes = 0;
   }
 
   /** Charges memory that stays until the request ends, or releases it if `bytes` is negative. Throws `LimitExceeded`. */
@@ -77,10 +77,10 @@ export class RequestMemory {
     this.keep(growth);
   }
 
-  /** Sets the size of the added elements that have not been spilled. */
-  setElements(bytes: number): void {
-    const growth = CONVERTED_COPIES * (bytes - this.#elementBytes);
-    this.#elementBytes = bytes;
+  /** Sets the memory of the collections' pages. */
+  setPages(bytes: number): void {
+    const growth = bytes - this.#pageBytes;
+    this.#pageBytes = bytes;
     this.keep(growth);
   }
 }

@@ -41,6 +41,7 @@ export class Sorter {
     this.#scratch = scratch;
     this.#isDescending = isDescending;
     this.#countMax = countMax;
+    scratch.work.memory.use(BUFFER_SHARE * scratch.workingSetBytes);
   }
 
   add(item: Item): void {

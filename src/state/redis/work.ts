@@ -8,7 +8,7 @@
 import { DEFAULT_SETTINGS, type SettingValues } from '../../api/settings.ts';
 import { longWork } from '../../common/long-work.ts';
 import { LimitExceeded, type Aborted } from './aborted.ts';
-import { MEMORY, RequestMemory, WRITTEN_COPIES } from './request-memory.ts';
+import { CONVERTED_COPIES, MEMORY, RequestMemory, WRITTEN_COPIES } from './request-memory.ts';
 import { WorkingSet } from './working-set.ts';
 
 export const UNITS_PER_MS = 100_000;
@@ -226,8 +226,14 @@ export class Work {
     this.#addedBytes += bytes;
     this.#addedCount += count;
     this.hold(bytes + OVERHEAD_BYTES.element * count, 0);
-    const pagedBytes = this.#addedBytes + ELEMENT_HEAD_BYTES * this.#addedCount;
-    this.memory.setElements(Math.max(0, pagedBytes - this.workingSet.spilledBytes));
+    this.holdPages();
+  }
+
+  /** Charges the memory of the working set. Added elements count until they are in a value file, even after they were spilled. */
+  holdPages(): void {
+    const { loadedBytes, changedBytes, spilledBytes } = this.workingSet;
+    const addedBytes = this.#addedBytes + ELEMENT_HEAD_BYTES * this.#addedCount - spilledBytes;
+    this.memory.setPages(loadedBytes + Math.max(changedBytes, CONVERTED_COPIES * addedBytes));
   }
 
   /** Charges for examining some of the keys that the request has already used. Release 3 charges for `all` of them. */

@@ -29,7 +29,8 @@ export class WorkingSet {
   changedBytes = 0;
   /** The approximate memory that spilling has freed. */
   spilledBytes = 0;
-  #loadedBytes = 0;
+  /** The approximate memory of the pages that have been loaded since they were last dropped. */
+  loadedBytes = 0;
   /** The collections that have gained nodes since they last dropped them, and since they last spilled. */
   #loaders: Set<PageHolder> | null = null;
   #changers: Set<PageHolder> | null = null;
@@ -41,7 +42,7 @@ export class WorkingSet {
 
   loaded(holder: PageHolder, bytes: number): void {
     (this.#loaders ??= new Set()).add(holder);
-    this.#loadedBytes += bytes;
+    this.loadedBytes += bytes;
   }
 
   changed(holder: PageHolder, bytes: number): void {
@@ -55,10 +56,10 @@ export class WorkingSet {
 
   /** Call this only between operations on trees. */
   shrink(bytesMax: number): void {
-    if (this.#loadedBytes > UNCHANGED_SHARE * bytesMax) {
+    if (this.loadedBytes > UNCHANGED_SHARE * bytesMax) {
       for (const holder of this.#loaders ?? []) holder.dropUnchanged();
       this.#loaders = null;
-      this.#loadedBytes = 0;
+      this.loadedBytes = 0;
     }
     if (this.canSpill && this.changedBytes > bytesMax) this.#spill();
   }
@@ -67,7 +68,7 @@ export class WorkingSet {
   end(): void {
     if (this.#spillers !== null) for (const holder of this.#spillers) holder.removeUncommitted();
     this.#loaders = this.#changers = this.#spillers = null;
-    this.#loadedBytes = this.changedBytes = this.spilledBytes = 0;
+    this.loadedBytes = this.changedBytes = this.spilledBytes = 0;
   }
 
   #spill(): void {
