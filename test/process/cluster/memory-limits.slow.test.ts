@@ -86,6 +86,11 @@ async function startServer(t: TestContext, mib: number) {
   const send = (commands: readonly Args[]): Promise<boolean> => sendTo(socket, encoded(commands));
   const request = (name: string, ...commands: Args[]): Promise<boolean> =>
     observe(name, () => send(commands));
+  /** The removal of many keys continues in the background, and changes the version. */
+  const flush = async (): Promise<void> => {
+    await send([['FLUSHALL']]);
+    await until('the keys are gone', async () => (await cluster.status(0))?.keys === 0, 600_000);
+  };
   /** Halves a command until it is accepted. Its items can have one, two or three arguments. */
   const fill = async (args: Args): Promise<void> => {
     if (!(await send([args]))) return;
@@ -97,7 +102,7 @@ async function startServer(t: TestContext, mib: number) {
   };
   const count = async (line: string): Promise<number> =>
     Number.parseInt((await tailOf(socket, encoded([words(line)]), END)).slice(1), 10);
-  return { cluster, ports, open, observe, send, request, fill, count };
+  return { cluster, ports, open, observe, send, request, flush, fill, count };
 }
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
@@ -120,12 +125,12 @@ for (const mib of LIMITS_MIB) {
 
   for (const [name, fixture] of Object.entries(fixtures))
     test(`${mib} MiB, ${name}: every Redis command is answered or refused`, { skip }, async (t) => {
-      const { request, send, fill, count } = await startServer(t, mib);
+      const { request, send, flush, fill, count } = await startServer(t, mib);
       for (const size of DENSITIES.map((density) => density * mib)) {
         let filled = Infinity;
         for (const line of [...fixture.linear, ...fixture.constant]) {
           if ((await count(fixture.probe)) < 0.9 * filled) {
-            await send([['FLUSHALL']]);
+            await flush();
             for (const args of fixture.fill(size)) await fill(args);
             filled = await count(fixture.probe);
           }
@@ -139,7 +144,7 @@ for (const mib of LIMITS_MIB) {
     `${mib} MiB: blocks and scripts on more data than memory are answered or refused`,
     { skip },
     async (t) => {
-      const { request, send, fill } = await startServer(t, mib);
+      const { request, send, flush, fill } = await startServer(t, mib);
       for (const at of range(keys)) await fill(['MSET', `v:${at}`, `${at}`.padEnd(MIB, 'v')]);
       const names = range(keys).map((at) => `v:${at}`);
       for (const count of [keys, ...[2, 4, 8, 16, 32].map((part) => Math.floor(keys / part))]) {
@@ -152,7 +157,7 @@ for (const mib of LIMITS_MIB) {
           await request(`a script that ${what} (${count})`, ['EVAL', script, '0']);
         await send([words('UNLINK out bits')]);
       }
-      await send([['FLUSHALL']]);
+      await flush();
       for (const _ of range(keys)) await fill(['RPUSH', 'jobs', value]);
       const drain = [['MULTI'], words('LRANGE jobs 0 -1'), words('DEL jobs'), ['EXEC']];
       assert.equal(await request('a drain of the list', ...drain), true);
