@@ -56,7 +56,7 @@ export const limits = {
   checkpointBytes: 52 * MIB,
   /** The threads that read from the disk ahead of the serving thread. Each has one read in flight, and takes about 10 MiB. */
   prefetchThreadsMax: 4,
-  /** Size of a segment file of the write-ahead log. */
+  /** The largest size of a segment file of the write-ahead log. */
   segmentBytes: 64 * MIB,
   /** Sessions per cluster, the replies that each session may retain, and the values in one reply. */
   sessionsMax: 10_000,

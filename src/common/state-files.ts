@@ -63,9 +63,11 @@ export const nameOfChunk = (key: string): string => key.slice(1, -1 - DIGITS);
 /** Stores files as ordinary entries, for a storage without native file support. */
 export class EntryFiles implements StateFiles {
   readonly #entries: Entries;
+  readonly freeBytes: () => number;
 
-  constructor(entries: Entries) {
+  constructor(entries: Entries, freeBytes = (): number => Infinity) {
     this.#entries = entries;
+    this.freeBytes = freeBytes;
   }
 
   names(): string[] {

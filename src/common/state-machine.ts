@@ -37,8 +37,16 @@ export type SpaceLevel = (typeof SPACE_LEVELS)[number];
 export interface SpaceUser {
   /** Receives the level of this server's disk, and the best level that a quorum has. */
   report(local: SpaceLevel, cluster: SpaceLevel): void;
-  /** Makes the next checkpoints free the space that is not in use. */
-  reclaim(): void;
+  /** Receives the space that the server uses or could use, in bytes. */
+  fitTo(usableBytes: number): void;
+  /** The changes that the state machine has not passed to its storage yet. */
+  readonly unsavedBytes: number;
+  /** Makes the next checkpoints free the space that is not in use. With `isUrgent`, they rewrite much for a small gain. */
+  reclaim(isUrgent: boolean): void;
+  /** True until those checkpoints have begun. */
+  readonly isDefragmenting: boolean;
+  /** Gives up all that this server can do without, because its disk is full. */
+  shed(): void;
 }
 
 /** The replicated record of the members' memory. Each method returns null if the record needs no change. */

@@ -56,10 +56,25 @@ test('while space is short, even the history of the last change is dropped, but 
   maintain(machine, 500);
   assert.notEqual(machine.changes(machine.version, 1, Infinity, { withPrevious: true }), 'compacted');
   maintain(machine, 2_000);
-  machine.space.reclaim();
+  machine.space.reclaim(false);
   checkSaved(opened);
   assert(machine.space.bytesInUse < 3 * 1024 * 1024, `${machine.space.bytesInUse} bytes are in use`);
   assert.equal(machine.get('key-0', { at: machine.version }), undefined);
   const { version } = client.do(2_001, set('new', 'value'));
   assert.deepEqual(machine.changedKeys(version), ['new']);
+});
+
+test('a server that drops its history keeps the state of the others, also across a restart', () => {
+  const [opened, other] = [open(), open()];
+  for (const { machine } of [opened, other]) {
+    machine.upgrade(RELEASE, 0);
+    const client = new Client(machine);
+    for (let at = 0; at < 8; at++) client.do(1, set('key', `${at}`));
+    if (machine === opened.machine) machine.space.shed();
+    client.do(2, set('key', 'last'));
+  }
+  assert.equal(opened.machine.changes(2, 1, Infinity), 'compacted');
+  assert.notEqual(other.machine.changes(2, 1, Infinity), 'compacted');
+  checkSaved(opened);
+  assert.equal(open({}, opened.storage).machine.stateHash(), other.machine.stateHash());
 });

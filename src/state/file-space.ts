@@ -1,15 +1,18 @@
 import type { SpaceLevel, SpaceUser } from '../common/state-machine.ts';
 import type { History } from './history/history.ts';
+import type { PageStore } from './pages/pages.ts';
 import type { ValueStorage } from './values/value-storage.ts';
 
 /** The disk space of the state machine's files. It differs between servers, and no command depends on it. */
 export class FileSpace implements SpaceUser {
   readonly #values: ValueStorage;
   readonly #history: History;
+  readonly #pages: Pick<PageStore, 'unwrittenBytes'>;
   /** True if this server, as the leader, wants writes that add data to be refused. */
   isNearlyFull = false;
 
-  constructor(values: ValueStorage, history: History) {
+  constructor(values: ValueStorage, history: History, pages: Pick<PageStore, 'unwrittenBytes'>) {
+    this.#pages = pages;
     this.#values = values;
     this.#history = history;
   }
@@ -28,6 +31,10 @@ export class FileSpace implements SpaceUser {
     return this.#values.bytesInUse(main.start, redis.start) - main.retainedBytes - redis.retainedBytes;
   }
 
+  get unsavedBytes(): number {
+    return this.#pages.unwrittenBytes;
+  }
+
   /** Ends the current files of the history, so that a later compaction can remove all that they hold. */
   sealHistory(): void {
     this.#history.main.seal();
@@ -39,10 +46,19 @@ export class FileSpace implements SpaceUser {
     this.#history.conserveSpace(local !== 'ample' || cluster !== 'ample', cluster !== 'ample');
   }
 
+  fitTo(usableBytes: number): void {
+    this.#history.fitTo(usableBytes);
+    this.#values.fitTo(usableBytes);
+  }
+
+  shed(): void {
+    this.#history.dropAll();
+  }
+
   /** Like `defragment`, but watches keep their most recent changes. */
-  reclaim(): void {
+  reclaim(isUrgent: boolean): void {
     this.#history.dropCompacted();
-    this.#values.defragment();
+    this.#values.defragment(isUrgent);
   }
 
   /** Starts freeing unused space now. The work is done by checkpoints, until `isDefragmenting` becomes false. */

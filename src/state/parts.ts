@@ -79,7 +79,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     redis,
     settings,
     alarms: new Alarms(storage, hash),
-    space: new FileSpace(storage, history),
+    space: new FileSpace(storage, history, redis.pages),
     nearlyFull: new MetadataEntry<boolean>(storage, hash, 'nearlyFull'),
   };
   const keys = new KeySpace(base);

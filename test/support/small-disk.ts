@@ -8,6 +8,7 @@ const MIB = 1024 * 1024;
 /** A tmpfs that is small enough to fill. Mounting it requires privileges. */
 export class SmallDisk {
   readonly folder: string;
+  #filler: NodeJS.Timeout | undefined;
 
   private constructor(folder: string) {
     this.folder = folder;
@@ -40,6 +41,12 @@ export class SmallDisk {
     }
   }
 
+  /** Fills the free space, and all that a server frees later, until `free` is called. */
+  keepFull(): void {
+    this.fill();
+    this.#filler ??= setInterval(() => this.fill(), 5);
+  }
+
   /** Resizes the file system so that about this much is free. Unlike `fill`, this takes no time. */
   resizeToLeave(freeBytes: number): void {
     const { blocks, bfree, bsize } = statfsSync(this.folder);
@@ -48,6 +55,8 @@ export class SmallDisk {
 
   /** Frees the space that `fill` used. */
   free(): void {
+    clearInterval(this.#filler);
+    this.#filler = undefined;
     rmSync(join(this.folder, 'ballast'), { force: true });
   }
 
@@ -58,6 +67,7 @@ export class SmallDisk {
 
   /** Unmounts lazily, because an exiting server may still have files open. */
   [Symbol.dispose](): void {
+    clearInterval(this.#filler);
     execFileSync('umount', ['-l', this.folder]);
   }
 }

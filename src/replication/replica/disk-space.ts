@@ -1,4 +1,5 @@
 import type { Logger } from '../../base/logger.ts';
+import { isDiskFull } from '../store/backend.ts';
 import type { Store } from '../store/store.ts';
 
 export interface DiskSpaceParts {
@@ -23,6 +24,11 @@ export class DiskSpace {
   /** Why writes are rejected, or empty if they are accepted. */
   get refusal(): string {
     return (this.logError ?? this.#parts.store.checkpointError)?.message ?? '';
+  }
+
+  /** Whether the log or a checkpoint has failed for lack of space, as opposed to another fault. */
+  get isFull(): boolean {
+    return isDiskFull(this.logError) || isDiskFull(this.#parts.store.checkpointError);
   }
 
   /** Logs when the server starts rejecting writes, with the first reason, and when it accepts them again. */

@@ -17,6 +17,8 @@ function serverWith(change: {
   replayMs?: number;
   wantedCut?: number;
   isNearlyFull?: boolean;
+  logFitsDisk?: boolean;
+  usableBytes?: number;
   refusal?: string;
   archived?: number;
   follower?: { matchIndex: number; recentActive: boolean };
@@ -52,7 +54,6 @@ function serverWith(change: {
     node,
     store,
     wal: {
-      segmentBytes: 100,
       wantedCut: change.wantedCut ?? null,
       compact: (index: number) => steps.push(index),
       entries: {
@@ -61,11 +62,16 @@ function serverWith(change: {
       },
     },
     space: { refusal: change.refusal ?? '' },
-    isNearlyFull: () => change.isNearlyFull,
+    reserve: () => ({
+      level: change.isNearlyFull === true ? 'nearly-full' : 'short',
+      isConserving: change.wantedCut !== undefined,
+      usableBytes: change.usableBytes ?? Infinity,
+      reserveBytes: 400,
+    }),
     snapshots: { sentTo: () => change.snapshot },
     machine: { replayMs: change.replayMs, archived: archived === undefined ? null : { index: archived } },
     prng: createPrng(1),
-    options: { logBytesMax, dirtyBytesMax: 100 },
+    options: { logBytesMax, logFitsDisk: change.logFitsDisk, dirtyBytesMax: 100 },
   } as never);
   return { compaction, node, store, steps };
 }
@@ -93,6 +99,12 @@ test('compaction never passes the durable state, and requests a checkpoint if th
   assert.deepEqual(stepsOf({ last: 1_000, durable: 950 }), [900]);
   assert.deepEqual(stepsOf({ last: 1_000, durable: 500 }), [500]);
   assert.deepEqual(stepsOf({ last: 1_000, durable: 0 }), ['checkpoint']);
+});
+
+test('a small disk lowers the default limit of the log, but not a configured one', () => {
+  const busy = { last: 500, durable: 490, usableBytes: 3_200 };
+  assert.deepEqual(stepsOf({ ...busy, logFitsDisk: true }), [450]);
+  assert.deepEqual(stepsOf(busy), []);
 });
 
 test('an idle server compacts a log that it would keep under load', () => {

@@ -7,6 +7,7 @@ import type { Wal } from '../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { ReplicaOptions } from './options.ts';
 import type { SnapshotTraffic } from './snapshot-traffic.ts';
+import type { SpaceReserve } from './space-reserve.ts';
 
 /** The part of a replication core that log compaction uses. */
 export type LogNode = Pick<CoreNode, 'id' | 'firstIndex' | 'evict' | 'termAt' | 'compact' | 'progress'>;
@@ -18,7 +19,7 @@ interface CompactionParts {
   readonly wal: Wal;
   readonly snapshots: Pick<SnapshotTraffic, 'sentTo'>;
   readonly space: Pick<DiskSpace, 'refusal'>;
-  readonly isNearlyFull: () => boolean;
+  readonly reserve: () => Pick<SpaceReserve, 'level' | 'isConserving' | 'usableBytes' | 'reserveBytes'>;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
 }
@@ -31,6 +32,11 @@ const CACHED_BYTES_MAX = 4 * 1024 * 1024;
  * more snapshot than log in the same time. The rest allows for small entries, which count for more than their size on the link.
  */
 const KEPT_PER_SNAPSHOT_BYTE = 4;
+
+/** The part of a disk that the default of `logBytesMax` takes at most. */
+const DISK_SHARE = 1 / 8;
+/** The part of the reserve that the log takes for a reader while space is short. */
+const AFFORDABLE_SHARE = 1 / 8;
 
 /** The compaction threshold is a random share of `logBytesMax`, between this value and 1. */
 const CUT_SHARE_MIN = 0.75;
@@ -59,8 +65,6 @@ const REPLAY_MS_MAX = 5_000;
  */
 export class LogCompaction {
   readonly #parts: CompactionParts;
-  /** A log of up to this size is never compacted. */
-  readonly #bytesMin: number;
   /**
    * The compaction threshold as a share of `logBytesMax`, redrawn at random after each compaction. Otherwise
    * all servers would checkpoint at the same moment and be slow together; this way a majority stays fast.
@@ -73,7 +77,6 @@ export class LogCompaction {
 
   constructor(parts: CompactionParts) {
     this.#parts = parts;
-    this.#bytesMin = Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * parts.options.logBytesMax);
     this.#cutShare = drawCutShare(parts.prng);
   }
 
@@ -98,7 +101,7 @@ export class LogCompaction {
     this.#compact(this.#discardedIndex);
     const { wantedCut } = wal;
     if (wantedCut !== null) this.#compact(Math.min(wantedCut, this.#neededAfter()));
-    if (this.logBytes > this.#bytesMin) this.#limitSize();
+    if (this.logBytes > Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * this.#bytesMax)) this.#limitSize();
   }
 
   /** Compacts all that the durable state covers, except what a follower or a continuous backup needs. */
@@ -111,17 +114,24 @@ export class LogCompaction {
     this.#discardedIndex = Math.max(this.#discardedIndex, index);
   }
 
+  /** `logBytesMax`, or less if that is a default and the disk is small. */
+  get #bytesMax(): number {
+    const { options, reserve } = this.#parts;
+    const diskBytes = options.logFitsDisk === true ? DISK_SHARE * reserve().usableBytes : Infinity;
+    return Math.min(options.logBytesMax, diskBytes);
+  }
+
   /** Compacts to well below the limit, so that compactions and the checkpoints that they need are rare. */
   #limitSize(): void {
-    const { node, store, wal, prng, options } = this.#parts;
+    const { node, store, wal, prng } = this.#parts;
+    const bytesMax = this.#bytesMax;
     const durableIndex = store.durablePosition.index;
     const replayBytes = wal.entries.bytesAfter(durableIndex);
-    const isIdle =
-      durableIndex === store.position.index || replayBytes <= IDLE_SHARE_MAX * options.logBytesMax;
-    const cutAboveBytes = isIdle ? this.#idleCutAboveBytes : this.#cutShare * options.logBytesMax;
+    const isIdle = durableIndex === store.position.index || replayBytes <= IDLE_SHARE_MAX * bytesMax;
+    const cutAboveBytes = isIdle ? this.#idleCutAboveBytes : this.#cutShare * bytesMax;
     if (this.logBytes <= cutAboveBytes) return;
     if (replayBytes > cutAboveBytes) store.checkpoint();
-    const wanted = wal.entries.indexBefore(Math.min(KEPT_SHARE * options.logBytesMax, cutAboveBytes / 2));
+    const wanted = wal.entries.indexBefore(Math.min(KEPT_SHARE * bytesMax, cutAboveBytes / 2));
     const index = Math.min(wanted, durableIndex, this.#neededAfter());
     if (index < node.firstIndex) return;
     this.#compact(index);
@@ -133,20 +143,21 @@ export class LogCompaction {
    * its allowance does not count.
    */
   #neededAfter(): number {
-    const { node, wal, machine, snapshots, options } = this.#parts;
+    const { node, wal, machine, snapshots } = this.#parts;
+    const bytesMax = this.#bytesMax;
     const within = (index: number, allowedBytes: number, isCatchingUp = false): number =>
       index + 1 >= node.firstIndex &&
       wal.entries.bytesAfter(index) <= Math.min(allowedBytes, this.#affordableBytes(isCatchingUp))
         ? index
         : Infinity;
-    let lowest = within(machine.archived?.index ?? -1, options.logBytesMax);
+    let lowest = within(machine.archived?.index ?? -1, bytesMax);
     for (const { member, matchIndex, recentActive } of node.progress()) {
       if (member === node.id) continue;
       const sent = snapshots.sentTo(member);
       const allowedBytes =
         sent === undefined
-          ? (recentActive ? 2 : 1) * options.logBytesMax
-          : 3 * options.logBytesMax + KEPT_PER_SNAPSHOT_BYTE * sent.bytes;
+          ? (recentActive ? 2 : 1) * bytesMax
+          : 3 * bytesMax + KEPT_PER_SNAPSHOT_BYTE * sent.bytes;
       lowest = Math.min(
         lowest,
         within(Math.max(matchIndex, sent?.index ?? 0), allowedBytes, recentActive || sent !== undefined),
@@ -157,11 +168,10 @@ export class LogCompaction {
 
   /** How much log the disk can keep for a reader. Only a follower that is catching up is worth space that is short. */
   #affordableBytes(isCatchingUp: boolean): number {
-    const { wal, space, isNearlyFull } = this.#parts;
-    if (wal.wantedCut === null) return Infinity;
-    if (space.refusal !== '') return 0;
-    // Half a segment takes no more space, because the log needs two segments anyway.
-    return isCatchingUp && !isNearlyFull() ? Infinity : wal.segmentBytes / 2;
+    const { level, isConserving, reserveBytes } = this.#parts.reserve();
+    if (!isConserving) return Infinity;
+    if (this.#parts.space.refusal !== '') return 0;
+    return isCatchingUp && level !== 'nearly-full' ? Infinity : AFFORDABLE_SHARE * reserveBytes;
   }
 
   /** Compacts the log up to `index`, or starts the checkpoint that must come first. */
@@ -176,12 +186,12 @@ export class LogCompaction {
   }
 
   get #idleCutAboveBytes(): number {
-    const { store, options } = this.#parts;
+    const { store } = this.#parts;
     const { index } = store.durablePosition;
     if (index !== this.#state.index) this.#state = { index, bytes: store.bytesOnDisk };
     return Math.min(
       Math.max(IDLE_STATE_SHARE * this.#state.bytes, IDLE_CUT_BYTES_MIN),
-      IDLE_CUT_SHARE * options.logBytesMax,
+      IDLE_CUT_SHARE * this.#bytesMax,
     );
   }
 }

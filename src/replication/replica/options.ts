@@ -22,6 +22,8 @@ export interface ReplicaOptions {
   readonly diskStallMsMax: number;
   /** The size limit of the log that is kept on disk for a follower that is down. One that is catching up gets more. */
   readonly logBytesMax: number;
+  /** True if `logBytesMax` is a default, which a small disk lowers. */
+  readonly logFitsDisk?: boolean;
   /**
    * The limit of changes not yet flushed to the store. Above it, no entries are applied until the store has caught up.
    */

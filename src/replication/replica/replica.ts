@@ -173,8 +173,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#release = release;
     const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
     this.#snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
-    const isNearlyFull = (): boolean => this.diskSpace === 'nearly-full';
-    this.#compaction = new LogCompaction({ ...parts, snapshots: this.#snapshots, isNearlyFull });
+    this.#compaction = new LogCompaction({
+      ...parts,
+      snapshots: this.#snapshots,
+      reserve: () => this.#reserve,
+    });
     parts.storedLog.onDamage = (error, lastIndex) => {
       damage.report(error);
       this.#compaction.discardThrough(lastIndex);
@@ -327,6 +330,21 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return this.#reserve.level;
   }
 
+  /** See `SpaceReserve.acceptsOnlyRemovals`. The caller must refuse all other writes. */
+  get acceptsOnlyRemovals(): boolean {
+    return this.#reserve.acceptsOnlyRemovals;
+  }
+
+  /** True if this server cannot catch up with the others while it keeps its state, for lack of disk space. */
+  get lacksSpaceToCatchUp(): boolean {
+    return this.#snapshots.receiver.lacksSpace || this.#reserve.isStuck;
+  }
+
+  /** Calls back whenever `lacksSpaceToCatchUp` may have become true. */
+  watchSpaceToCatchUp(callback: () => void): void {
+    this.#snapshots.receiver.onLackOfSpace = this.#reserve.onStuck = callback;
+  }
+
   /** See `LogCompaction.trim`. */
   trimLog(): void {
     this.#compaction.trim();
@@ -453,7 +471,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#compaction.evict();
     this.#watchLeadership();
     this.engine.beginTurn();
-    this.#requests.send(this.#parts.space.refusal);
+    this.#requests.send(this.#reserve.refusal);
     while (node.hasReady()) {
       this.#process(node.ready());
       this.#apply();
@@ -506,7 +524,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#isApplySlow = clock.monotonicMs() - startMs >= SLOW_APPLY_MS;
   }
 
-  readonly #applyEntries = (): void => this.#unapplied.apply(this.#longWork);
+  readonly #applyEntries = (): void => this.#unapplied.apply(this.#longWork, this.#reserve);
   readonly #answerReads = (): void => this.#requests.applied();
 
   #notifyApplied(): void {

@@ -3,6 +3,7 @@ import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import type { MemberId, SnapshotMeta } from '../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../net/transport.ts';
+import { isDiskFull } from '../store/backend.ts';
 import type { Store, StoreInstall } from '../store/store.ts';
 import type { ClusterRelease } from './cluster-release.ts';
 import { decodeConf, needsOf } from './members/membership.ts';
@@ -37,11 +38,20 @@ export interface SnapshotReceiverOptions {
 
 /** Stages the snapshot that a leader streams to this server. A newer transfer replaces the one in progress. */
 export class SnapshotReceiver {
+  /** Called when a snapshot has not fitted on the disk. */
+  onLackOfSpace: () => void = () => undefined;
   readonly #options: SnapshotReceiverOptions;
   #transfer: Transfer | null = null;
+  /** The index of the last snapshot that did not fit. */
+  #unfitIndex = 0;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
+  }
+
+  /** True from when a snapshot did not fit on the disk until this server has caught up with it. */
+  get lacksSpace(): boolean {
+    return this.#options.store.position.index < this.#unfitIndex;
   }
 
   /** Handles a chunk from the leader of the current term. */
@@ -122,13 +132,14 @@ export class SnapshotReceiver {
         error: messageOf(error),
       });
       this.#fail(from, chunk.transfer);
+      this.#checkSpace(error, chunk.index);
       return false;
     }
   }
 
   #written(transfer: Transfer, error: Error | null): void {
     if (this.#transfer !== transfer) return;
-    if (error !== null) return this.#abort(transfer, error.message);
+    if (error !== null) return this.#notStored(transfer, error);
     transfer.busy = false;
     transfer.next++;
     this.#ack(transfer);
@@ -137,13 +148,24 @@ export class SnapshotReceiver {
 
   #finished(transfer: Transfer, error: Error | null): void {
     if (this.#transfer !== transfer) return;
-    if (error !== null) return this.#abort(transfer, error.message);
+    if (error !== null) return this.#notStored(transfer, error);
     transfer.busy = false;
     transfer.staged = true;
     transfer.next++;
     this.#ack(transfer);
     this.#options.logger.succeeded('snapshot-receive');
     this.#options.onStaged(transfer.from, transfer.meta);
+  }
+
+  #notStored(transfer: Transfer, error: Error): void {
+    this.#abort(transfer, error.message);
+    this.#checkSpace(error, transfer.meta.index);
+  }
+
+  #checkSpace(error: unknown, index: number): void {
+    if (!isDiskFull(error)) return;
+    this.#unfitIndex = index;
+    this.onLackOfSpace();
   }
 
   #abort(transfer: Transfer, reason: string | null): void {

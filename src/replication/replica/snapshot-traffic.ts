@@ -110,6 +110,10 @@ export class SnapshotTraffic {
     });
   }
 
+  get receiver(): Pick<SnapshotReceiver, 'lacksSpace' | 'onLackOfSpace'> {
+    return this.#receiver;
+  }
+
   /** Returns the snapshot from which a follower is catching up. The log after it must be kept. */
   sentTo(member: MemberId): SentSnapshot | undefined {
     return this.#senders.get(member) ?? this.#received.get(member);

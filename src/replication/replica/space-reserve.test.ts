@@ -13,6 +13,7 @@ function levelAt(usage: Partial<DiskUsage>, before: SpaceLevel = 'ample'): Space
     stateBytes: 9_000,
     freePageBytes: 0,
     dirtyBytes: 0,
+    reserveBytesMin: 8,
     ...usage,
   };
   const bytes = Object.fromEntries(Object.entries(sizes).map(([name, size]) => [name, size * MIB]));
@@ -25,28 +26,27 @@ test('the level of a disk counts what the log and the next checkpoint will take'
   assert.equal(levelAt({ freeBytes: 300, dirtyBytes: 23 }), 'nearly-full');
   assert.equal(levelAt({ freeBytes: 300, logBytes: 80 }), 'nearly-full');
   assert.equal(levelAt({ freeBytes: 196, logBytes: 4, stateBytes: 0 }), 'ample', 'a small, empty disk');
+  assert.equal(levelAt({ freeBytes: 7, logBytes: 1, segmentBytes: 0.25, stateBytes: 0 }), 'nearly-full');
 });
 
-test('deleting helps only if the state is large enough, and compacting only if it can return the space', () => {
+test('deleting helps only if the state is large enough', () => {
   const disk = {
     freeBytes: 10 * MIB,
     logBytes: 128 * MIB,
     segmentBytes: 64 * MIB,
     freePageBytes: 0,
     dirtyBytes: 0,
+    reserveBytesMin: 8 * MIB,
   };
-  const remedy = (state: number, entries: number): string =>
-    remedyFor({ ...disk, stateBytes: state * MIB }, 'nearly-full', entries * MIB);
-  assert.deepEqual(
-    [remedy(2, 1), remedy(500, 1), remedy(500, 300), remedy(500, 499)],
-    ['add-space', 'compact', 'compact', 'delete'],
-  );
+  const remedy = (state: number): string => remedyFor({ ...disk, stateBytes: state * MIB }, 'nearly-full');
+  assert.deepEqual([remedy(2), remedy(500)], ['add-space', 'delete']);
 });
 
 test('a nearly full disk recovers with a margin, to which free pages contribute only a part', () => {
   assert.equal(levelAt({ freeBytes: 319 }, 'nearly-full'), 'nearly-full');
   assert.equal(levelAt({ freeBytes: 320 }, 'nearly-full'), 'short');
   assert.equal(levelAt({ freeBytes: 250, freePageBytes: 300 }, 'nearly-full'), 'short');
+  assert.equal(levelAt({ freeBytes: 80, freePageBytes: 8_000 }, 'nearly-full'), 'short');
   assert.equal(levelAt({ freeBytes: 63, freePageBytes: 8_000 }), 'nearly-full');
 });
 
@@ -62,6 +62,7 @@ test('ticks stop computing the level of the cluster once every disk has recovere
   const parts = {
     node: { id: 0 },
     store: { files: {} },
+    wal: { limitSegments: () => undefined },
     machine: { space: { report: (_: SpaceLevel, cluster: SpaceLevel) => reported.push(cluster) } },
     transport: { connected: () => true },
   };
@@ -86,10 +87,24 @@ test('a disk that keeps becoming short is logged once, with the space that is al
     dirtyBytes: 0,
     position: { index: 0 },
     whenDurable: () => undefined,
+    snapshotCount: 1,
+    checkpoint: () => undefined,
   };
-  const wal = { bytesOnDisk: 128 * MIB, segmentBytes: 64 * MIB, conserveSpace: () => undefined };
-  const parts = { store, wal, machine: {}, logger: { warn: (fields: object) => lines.push(fields) } };
-  const reserve = new SpaceReserve(parts as never, { engine: { members: [] } } as never);
+  const wal = {
+    bytesOnDisk: 128 * MIB,
+    segmentBytes: 64 * MIB,
+    newSegmentBytes: 64 * MIB,
+    limitSegments: () => undefined,
+    conserveSpace: () => undefined,
+  };
+  const parts = {
+    store,
+    wal,
+    space: {},
+    machine: {},
+    logger: { warn: (fields: object) => lines.push(fields) },
+  };
+  const reserve = new SpaceReserve(parts as never, { engine: { members: [] }, release: () => 3 } as never);
   const levels = [8, 0, 8].map((dirtyMib, nowMs) => {
     store.dirtyBytes = dirtyMib * MIB;
     reserve.tick(nowMs);
@@ -97,4 +112,48 @@ test('a disk that keeps becoming short is logged once, with the space that is al
   });
   assert.deepEqual(levels, ['short', 'ample', 'short']);
   assert.deepEqual(lines, [{ freeBytes: 520 * MIB, pendingBytes: 16 * MIB, reserveBytes: 256 * MIB }]);
+});
+
+test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
+  const calls: string[] = [];
+  const disk = { freeBytes: 200 * MIB };
+  const store = {
+    ...{
+      files: { freeBytes: () => disk.freeBytes },
+      bytesOnDisk: 9_000 * MIB,
+      freePageBytes: 0,
+      dirtyBytes: 0,
+    },
+    ...{ position: { index: 1 }, snapshotCount: 1, checkpointError: null as Error | null },
+    whenDurable: (done: () => void) => done(),
+    checkpoint: () => calls.push('checkpoint'),
+  };
+  const user = {
+    ...{ unsavedBytes: 0, isDefragmenting: true, fitTo: () => undefined, report: () => undefined },
+    reclaim: (isUrgent: boolean) => calls.push(isUrgent ? 'urgent' : 'reclaim'),
+    shed: () => calls.push('shed'),
+  };
+  const sizes = { bytesOnDisk: 128 * MIB, segmentBytes: 64 * MIB, newSegmentBytes: 64 * MIB };
+  const wal = { ...sizes, limitSegments: () => undefined, conserveSpace: () => undefined };
+  const parts = {
+    store,
+    wal,
+    space: { isFull: false },
+    machine: { space: user },
+    logger: { warn: () => undefined },
+  };
+  const reserve = new SpaceReserve(parts as never, { engine: { members: [] }, release: () => 3 } as never);
+  const tickAt = (freeMib: number): unknown[] => {
+    disk.freeBytes = freeMib * MIB;
+    reserve.tick(store.position.index++);
+    return [reserve.mustWait, ...calls.splice(0)];
+  };
+  assert.deepEqual(tickAt(200), [false, 'reclaim']);
+  user.unsavedBytes = 33 * MIB;
+  assert.deepEqual(tickAt(200), [true, 'checkpoint']);
+  user.unsavedBytes = 0;
+  assert.deepEqual(tickAt(127), [true, 'urgent']);
+  assert.deepEqual(tickAt(63), [true, 'shed', 'urgent']);
+  store.checkpointError = new Error('the disk is full');
+  assert.equal(reserve.mustWait, false);
 });

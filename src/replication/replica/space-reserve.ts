@@ -1,4 +1,5 @@
 /** Keeps part of the disk free, so that removing data still works when the rest is full (docs/adr/0042-space-reserve.md). */
+import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { supports } from '../../common/releases.ts';
 import { SPACE_LEVELS, type SpaceLevel, type StateMachine } from '../../common/state-machine.ts';
@@ -6,13 +7,21 @@ import type { Transport } from '../net/transport.ts';
 import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
+import type { DiskSpace } from './disk-space.ts';
 import type { ReplicaEngine } from './replica-engine.ts';
 
 const MIB = 1024 * 1024;
 
-/** The reserve is this share of the space that the server uses or could use, up to a maximum. */
+/** The reserve is a share of the space that the server uses or could use. Beyond a base, a smaller share is enough. */
 const RESERVE_SHARE = 1 / 8;
+const RESERVE_BASE_BYTES = 32 * MIB;
+const RESERVE_SHARE_BEYOND_BASE = 1 / 24;
 const RESERVE_BYTES_MAX = 256 * MIB;
+/** It must hold a few of the largest entries even if another program leaves little. This is a share of the largest log segment. */
+const RESERVE_SEGMENT_SHARE_MIN = 1 / 8;
+/** A log segment takes at most these shares of the usable space, and of the space that the state leaves. */
+const SEGMENT_SHARE = 1 / 64;
+const SEGMENT_FREE_SHARE = 1 / 8;
 /** In multiples of the reserve: the space below which it is short, and the space at which a disk stops being nearly full. */
 const SHORT_BELOW = 2;
 const RECOVERED_FROM = 1.25;
@@ -20,9 +29,18 @@ const RECOVERED_FROM = 1.25;
 const WRITTEN_PER_DIRTY = 2;
 /** The log needs its current segment and the next one. */
 const LOG_SEGMENTS_MIN = 2;
-/** Only small values can use free database pages, so these count in part, and for at most a part of the reserve. */
-const FREE_PAGES_WEIGHT = 1 / 4;
-const FREE_PAGES_SHARE_MAX = 3 / 4;
+/** Only small values can use free database pages, so these count in part, and this share of the reserve must be free anyway. */
+const FREE_PAGES_WEIGHT = 1 / 2;
+const RESERVE_FREE_SHARE = 1 / 4;
+/** With less than this share of the reserve free, garbage is collected before any more entries are applied. */
+const URGENT_SHARE = 1 / 2;
+/** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
+const DIRTY_RESERVE_SHARE = 1 / 8;
+const DIRTY_SLACK_SHARE = 1 / 4;
+/** With less space in the log, a removal would wait there instead of being refused. */
+const REMOVAL_LOG_BYTES_MIN = 4 * 1024;
+/** A disk that is still full after this long has nothing more to free. */
+const STUCK_AFTER_MS = 20_000;
 /** The free space is measured before writes at this rate could use it up, and at least once per interval. */
 const WRITTEN_BYTES_PER_MS = MIB;
 const INTERVAL_MS = 1_000;
@@ -38,6 +56,7 @@ export interface DiskUsage {
   /** The part of `stateBytes` that free database pages take. */
   readonly freePageBytes: number;
   readonly dirtyBytes: number;
+  readonly reserveBytesMin: number;
 }
 
 export interface Assessment {
@@ -49,38 +68,42 @@ export interface Assessment {
   readonly slackBytes: number;
 }
 
+const reserveOf = (usableBytes: number): number =>
+  Math.min(
+    RESERVE_SHARE * usableBytes,
+    RESERVE_BASE_BYTES + RESERVE_SHARE_BEYOND_BASE * usableBytes,
+    RESERVE_BYTES_MAX,
+  );
+
 /** Decides how full a disk is. `before` is its previous level. */
 export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
   const { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, dirtyBytes } = usage;
-  const reserveBytes = Math.min(RESERVE_BYTES_MAX, RESERVE_SHARE * (freeBytes + logBytes + stateBytes));
+  const reserveBytes = Math.max(usage.reserveBytesMin, reserveOf(freeBytes + logBytes + stateBytes));
   const pendingBytes =
     WRITTEN_PER_DIRTY * dirtyBytes + Math.max(0, LOG_SEGMENTS_MIN * segmentBytes - logBytes);
   const available = freeBytes - pendingBytes;
-  const reusable = Math.min(FREE_PAGES_WEIGHT * freePageBytes, FREE_PAGES_SHARE_MAX * reserveBytes);
-  const isNearlyFull = available + reusable < (before === 'nearly-full' ? RECOVERED_FROM : 1) * reserveBytes;
+  const needed = (before === 'nearly-full' ? RECOVERED_FROM : 1) * reserveBytes;
+  const isNearlyFull =
+    available < Math.max(needed - FREE_PAGES_WEIGHT * freePageBytes, RESERVE_FREE_SHARE * needed);
   const aboveShort = available - SHORT_BELOW * reserveBytes;
   const level = isNearlyFull ? 'nearly-full' : aboveShort < 0 ? 'short' : 'ample';
   // The log grows by a whole segment at a time.
   return { level, reserveBytes, pendingBytes, slackBytes: aboveShort - segmentBytes };
 }
 
-/** What helps a disk that lacks space: deleting keys and compacting, deleting keys alone, or only more space. */
-export type SpaceRemedy = 'compact' | 'delete' | 'add-space';
+/** What helps a disk that lacks space: deleting keys, or only more space. */
+export type SpaceRemedy = 'delete' | 'add-space';
 
 export interface Shortage {
   readonly freeBytes: number;
   readonly remedy: SpaceRemedy;
 }
 
-/** `entryBytes` is the part of the database that is in use. The database shrinks only if a copy of that part fits. */
-export function remedyFor(usage: DiskUsage, level: SpaceLevel, entryBytes: number): SpaceRemedy {
-  const { freeBytes, stateBytes, freePageBytes } = usage;
-  const isEnough = (freed: number): boolean =>
-    assess({ ...usage, freeBytes: freeBytes + freed, stateBytes: stateBytes - freed, dirtyBytes: 0 }, level)
-      .level !== level;
-  if (!isEnough(stateBytes)) return 'add-space';
-  const fileBytes = stateBytes - entryBytes - freePageBytes;
-  return entryBytes < freeBytes + fileBytes || isEnough(fileBytes) ? 'compact' : 'delete';
+/** Deleting helps if the disk would have a better level without the state. */
+export function remedyFor(usage: DiskUsage, level: SpaceLevel): SpaceRemedy {
+  const freeBytes = usage.freeBytes + usage.stateBytes;
+  const emptied = { ...usage, freeBytes, stateBytes: 0, freePageBytes: 0, dirtyBytes: 0 };
+  return assess(emptied, level).level === level ? 'add-space' : 'delete';
 }
 
 /** The best level that a quorum of servers has. With fewer servers than that, it is the worst of their levels. */
@@ -96,7 +119,12 @@ export function levelOfQuorum(levels: readonly SpaceLevel[], quorum: number): Sp
 interface ReserveParts {
   readonly node: { readonly id: MemberId };
   readonly store: Store;
-  readonly wal: Pick<Wal, 'bytesOnDisk' | 'segmentBytes' | 'conserveSpace'>;
+  readonly wal: Pick<
+    Wal,
+    'bytesOnDisk' | 'unusedBytes' | 'segmentBytes' | 'newSegmentBytes' | 'limitSegments' | 'conserveSpace'
+  >;
+  readonly space: Pick<DiskSpace, 'isFull' | 'refusal'>;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly machine: Pick<StateMachine, 'space'>;
   readonly transport: Pick<Transport, 'send' | 'connected'>;
   readonly logger: Logger;
@@ -112,9 +140,19 @@ interface ReserveHooks {
 export class SpaceReserve {
   /** Null while the space is ample. */
   shortage: Shortage | null = null;
+  /** The space that this server uses or could use, or Infinity if that is unknown. */
+  usableBytes = Infinity;
+  reserveBytes = RESERVE_BYTES_MAX;
+  /** True while the space is short, or soon could be. */
+  isConserving = false;
+  /** True if this server's disk stays full while a quorum has space. Not even their removals can then reach it. */
+  isStuck = false;
+  /** Called repeatedly while `isStuck`. */
+  onStuck: () => void = () => undefined;
   readonly #parts: ReserveParts;
   readonly #hooks: ReserveHooks;
   #level: SpaceLevel = 'ample';
+  #quorumLevel: SpaceLevel = 'ample';
   /** The levels of the peers that lack space. */
   readonly #peerLevels = new Map<MemberId, SpaceLevel>();
   /** False while this server has only ever had ample space, which its peers assume. */
@@ -124,8 +162,15 @@ export class SpaceReserve {
   #measureAtMs = 0;
   #repeatAtMs = 0;
   #logShortAtMs = 0;
-  /** The applied index at which space was last reclaimed. */
+  #fullSinceMs = Infinity;
+  /** The applied index at which space was last reclaimed, and whether the disk was full then. */
   #reclaimedIndex = -1;
+  #wasFull = false;
+  /** True until the checkpoint that follows is durable. */
+  #isReclaiming = false;
+  /** The durable index at which the store last began to shrink, and when it can begin again. */
+  #shrunkIndex = -1;
+  #shrinkAtMs = 0;
 
   constructor(parts: ReserveParts, hooks: ReserveHooks) {
     this.#parts = parts;
@@ -136,18 +181,55 @@ export class SpaceReserve {
     return this.#level;
   }
 
+  /**
+   * True if the disk is full or about to be, and no better server can take over. Refused writes would then use up the log's
+   * files, so only those that are known to remove data are proposed.
+   */
+  get acceptsOnlyRemovals(): boolean {
+    if (this.#quorumLevel !== 'nearly-full' || this.shortage === null) return false;
+    const { space, machine } = this.#parts;
+    const isFull = space.isFull || this.shortage.freeBytes < RESERVE_FREE_SHARE * this.#reserveBytesMin;
+    return isFull && machine.space !== undefined;
+  }
+
+  /** Why proposals are rejected, or empty. Removals are accepted on a full disk, because they can make the next checkpoint fit. */
+  get refusal(): string {
+    const { space } = this.#parts;
+    return this.acceptsOnlyRemovals && space.isFull && this.#hasLogSpace ? '' : space.refusal;
+  }
+
+  /**
+   * True if applying entries must wait for a checkpoint. Removals need space until then, and could use up the reserve faster than
+   * they free any. On a full disk they do not wait, because the checkpoint may fit only with them.
+   */
+  get mustWait(): boolean {
+    if (this.#level !== 'nearly-full') return false;
+    const { store, space, machine } = this.#parts;
+    if (store.checkpointError !== null || space.isFull) return false;
+    if (this.#dirtyBytes > DIRTY_RESERVE_SHARE * this.reserveBytes) return true;
+    return this.#isBelow(URGENT_SHARE) && machine.space?.isDefragmenting === true;
+  }
+
   tick(nowMs: number): void {
     if (nowMs >= this.#measureAtMs) this.#measure(nowMs);
+    if (this.#isBelow(URGENT_SHARE) && !this.#isReclaiming) this.#reclaim();
     if (this.#hasReported && nowMs >= this.#repeatAtMs) {
       this.#repeatAtMs = nowMs + INTERVAL_MS;
       // A notice can be lost, and the cluster version can rise.
       for (const member of this.#hooks.engine.members) this.#notify(member);
-      if (this.#level !== 'ample') this.#reclaim();
+      if (this.#level !== 'ample') {
+        this.#reclaim();
+        this.#shrink(nowMs);
+      }
     }
     // While any server lacks space, the cluster's level also changes with the connections and the membership.
     const isAnyShort = this.#level !== 'ample' || this.#peerLevels.size > 0;
-    if (isAnyShort || this.#wasAnyShort) this.#parts.machine.space?.report(this.#level, this.#clusterLevel());
+    if (isAnyShort || this.#wasAnyShort) {
+      this.#quorumLevel = this.#clusterLevel();
+      this.#parts.machine.space?.report(this.#level, this.#quorumLevel);
+    }
     this.#wasAnyShort = isAnyShort;
+    this.#checkStuck(nowMs);
   }
 
   onNotice(from: MemberId, level: SpaceLevel): void {
@@ -161,23 +243,74 @@ export class SpaceReserve {
     if (this.#hasReported) this.#notify(peer);
   }
 
+  #checkStuck(nowMs: number): void {
+    const isAlone =
+      this.#level === 'nearly-full' && this.#quorumLevel !== 'nearly-full' && this.#parts.space.isFull;
+    this.#fullSinceMs = isAlone ? Math.min(this.#fullSinceMs, nowMs) : Infinity;
+    this.isStuck = nowMs - this.#fullSinceMs >= STUCK_AFTER_MS;
+    if (this.isStuck) this.onStuck();
+  }
+
+  /** Whether less than this share of the reserve is free. */
+  #isBelow(share: number): boolean {
+    return this.shortage !== null && this.shortage.freeBytes < share * this.reserveBytes;
+  }
+
+  get #dirtyBytes(): number {
+    const { store, machine } = this.#parts;
+    return store.dirtyBytes + (machine.space?.unsavedBytes ?? 0);
+  }
+
+  get #reserveBytesMin(): number {
+    return RESERVE_SEGMENT_SHARE_MIN * this.#parts.wal.segmentBytes;
+  }
+
+  get #hasLogSpace(): boolean {
+    return this.#parts.wal.unusedBytes >= REMOVAL_LOG_BYTES_MIN;
+  }
+
   #measure(nowMs: number): void {
-    const { store, wal, logger } = this.#parts;
+    const { store, wal, space, machine, logger } = this.#parts;
     const freeBytes = store.files.freeBytes?.() ?? Infinity;
     this.#measureAtMs = nowMs + INTERVAL_MS;
-    if (freeBytes === Infinity) return;
-    const { bytesOnDisk: stateBytes, freePageBytes, dirtyBytes } = store;
-    const { bytesOnDisk: logBytes, segmentBytes } = wal;
-    const usage = { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, dirtyBytes };
+    if (freeBytes === Infinity) return wal.limitSegments(Infinity);
+    const { bytesOnDisk: stateBytes, freePageBytes } = store;
+    const dirtyBytes = this.#dirtyBytes;
+    const logBytes = wal.bytesOnDisk;
+    this.usableBytes = Math.max(0, freeBytes + logBytes + stateBytes);
+    const affordable = Math.min(
+      SEGMENT_SHARE * this.usableBytes,
+      SEGMENT_FREE_SHARE * (freeBytes + logBytes),
+    );
+    // On a full disk, the unused part of the log makes space for a checkpoint.
+    wal.limitSegments(space.isFull ? 0 : affordable);
+    const segmentBytes = wal.newSegmentBytes;
+    const reserveBytesMin = this.#reserveBytesMin;
+    const usage = {
+      freeBytes,
+      logBytes,
+      segmentBytes,
+      stateBytes,
+      freePageBytes,
+      dirtyBytes,
+      reserveBytesMin,
+    };
     const { level, reserveBytes, pendingBytes, slackBytes } = assess(usage, this.#level);
     this.#measureAtMs = nowMs + Math.min(INTERVAL_MS, slackBytes / WRITTEN_BYTES_PER_MS);
-    wal.conserveSpace(slackBytes < 0);
+    this.reserveBytes = reserveBytes;
+    this.isConserving = slackBytes < 0;
+    wal.conserveSpace(this.isConserving);
+    machine.space?.fitTo(this.usableBytes);
     // Large checkpoints need much temporary space.
-    if (slackBytes < 0 && dirtyBytes > reserveBytes / 8) store.checkpoint();
+    const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
+    if (isDue) store.checkpoint();
     this.shortage =
       level === 'ample'
         ? null
-        : { freeBytes: Math.max(0, freeBytes), remedy: remedyFor(usage, level, store.entryBytesOnDisk) };
+        : {
+            freeBytes: Math.max(0, freeBytes),
+            remedy: !space.isFull || this.#hasLogSpace ? remedyFor(usage, level) : 'add-space',
+          };
     if (level === this.#level) return;
     const fields = {
       freeBytes: Math.max(0, freeBytes),
@@ -203,12 +336,36 @@ export class SpaceReserve {
   }
 
   #reclaim(): void {
-    const { store, machine } = this.#parts;
-    if (store.position.index === this.#reclaimedIndex) return;
+    const { store, machine, space } = this.#parts;
+    if (store.position.index === this.#reclaimedIndex && space.isFull === this.#wasFull) return;
     this.#reclaimedIndex = store.position.index;
-    machine.space?.reclaim();
-    // Shrinking fails unless a copy of the database fits. Its free pages are then reused instead.
-    store.whenDurable((error) => error === null && store.shrink(() => undefined));
+    this.#wasFull = space.isFull;
+    if (space.isFull || this.#isBelow(RESERVE_FREE_SHARE)) machine.space?.shed();
+    machine.space?.reclaim(this.#isBelow(URGENT_SHARE));
+    this.#isReclaiming = true;
+    store.whenDurable(() => (this.#isReclaiming = false));
+  }
+
+  #shrink(startMs: number): void {
+    const { store, clock } = this.#parts;
+    // A reader would keep the pages that shrinking replaces.
+    if (store.snapshotCount > 0) this.#shrunkIndex = -1;
+    if (
+      store.snapshotCount > 0 ||
+      startMs < this.#shrinkAtMs ||
+      store.durablePosition.index === this.#shrunkIndex
+    )
+      return;
+    this.#shrunkIndex = store.durablePosition.index;
+    this.#shrinkAtMs = Infinity;
+    // A copy of the database must not be the reason why writes are refused.
+    const spareBytes = (this.#level === 'short' ? 1 : RESERVE_FREE_SHARE) * this.reserveBytes;
+    store.shrink((error) => {
+      if (error !== null || store.snapshotCount > 0) this.#shrunkIndex = -1;
+      // Shrinking reads the whole database, so it pauses for as long as it took.
+      const nowMs = clock.monotonicMs();
+      this.#shrinkAtMs = nowMs + (nowMs - startMs);
+    }, spareBytes);
   }
 
   /** Writes can continue as long as the servers that have space can commit them. */

@@ -5,6 +5,7 @@ import type { Store } from '../store/store.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import type { LongWork } from './long-work.ts';
 import type { ReplicaOptions } from './options.ts';
+import type { SpaceReserve } from './space-reserve.ts';
 
 interface UnappliedParts {
   readonly node: { applied(index: number): void };
@@ -37,12 +38,12 @@ export class Unapplied {
     this.#entries = [];
   }
 
-  /** Applies entries until the store reaches its limit of dirty bytes, or until the event loop has to run. */
-  apply(loop: Pick<LongWork, 'mustYield' | 'stampMs'>): void {
+  /** Applies entries until the store reaches its limit of dirty bytes or the disk has to free space, or until the event loop has to run. */
+  apply(loop: Pick<LongWork, 'mustYield' | 'stampMs'>, reserve: Pick<SpaceReserve, 'mustWait'>): void {
     const { node, store, options } = this.#parts;
     let count = 0;
     for (const entry of this.#entries) {
-      if (store.dirtyBytes > options.dirtyBytesMax || loop.mustYield) break;
+      if (store.dirtyBytes > options.dirtyBytesMax || loop.mustYield || reserve.mustWait) break;
       if (entry.index !== store.position.index + 1)
         assert(false, `entry ${entry.index} follows the applied state`);
       loop.stampMs = entry.stampMs;

@@ -26,7 +26,8 @@ export interface BackendWrite {
   add(records: Uint8Array<SharedArrayBuffer>): void;
   /**
    * Writes the added entries and the position. Once `done` is called with null, they are durable and visible
-   * to reads. After a `NO_SPACE` error nothing has changed, and the whole write can be retried.
+   * to reads. After a `NO_SPACE` error, the whole write can be retried. Nothing has changed, unless
+   * `StoreBackend.isInterrupted` is true.
    */
   commit(position: Position, done: Done): void;
 }
@@ -47,6 +48,15 @@ export interface BackendInstall {
   abort(): void;
 }
 
+export interface BackendFiles extends StateFiles {
+  /** Bytes that are not written yet. */
+  readonly waitingBytes: number;
+  /** The size of the removed files that snapshots are still reading. */
+  readonly pinnedBytes: number;
+  /** Whether a file was created after the last durable write. */
+  isNew(name: string): boolean;
+}
+
 export type Done = (error: Error | null) => void;
 
 /**
@@ -64,9 +74,11 @@ export interface StoreBackend {
   /** See `Store.freePageBytes`. Default: 0. */
   readonly freePageBytes?: number;
   /** Null if files are stored as ordinary entries. Data appended to a file becomes durable with the next write. */
-  readonly files:
-    | (StateFiles & { /** Bytes that are not written yet. */ readonly waitingBytes: number })
-    | null;
+  readonly files: BackendFiles | null;
+  /** See `StateFiles.freeBytes`. Only for a backend without `files`. */
+  freeBytes?(): number;
+  /** True if the last write is durable, but not all of its entries are in place. It must be repeated before any other. */
+  readonly isInterrupted?: boolean;
   /** See `StateStorage`. */
   readonly prefetcher?: DiskPrefetcher;
   /** Called when the backend has failed permanently. */
@@ -85,9 +97,7 @@ export interface StoreBackend {
   /** Only one write may be in progress at a time. An abandoned write has no effect. */
   beginWrite(): BackendWrite;
   /** See `Store.shrink`. */
-  shrink(done: Done): void;
-  /** See `Store.removeJournal`. Absent if the backend has none. */
-  removeJournal?(done: Done): void;
+  shrink(done: Done, spareBytes: number): void;
   /** See `Store`. Absent in a backend that reads its disk only when it opens. */
   scrubEntries?(): Scrub;
   scrubFiles?(): Scrub;
@@ -119,6 +129,12 @@ export function diskError(error: unknown, what: string): KvraftError {
 
 export const stateClosed = (): KvraftError =>
   new KvraftError('STOPPED', 'the state was closed or replaced by a snapshot', { retryable: true });
+
+const FULL_CODES: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT', 28, 122]);
+
+/** Whether an error or its cause is a lack of space. A `NO_SPACE` error can also stand for another temporary fault. */
+export const isDiskFull = (error: unknown): boolean =>
+  error instanceof Error && (('code' in error && FULL_CODES.has(error.code)) || isDiskFull(error.cause));
 
 export const isOutOfSpace = (error: Error): boolean =>
   error instanceof KvraftError && error.code === 'NO_SPACE';

@@ -36,6 +36,8 @@ export interface CheckpointOptions {
   readonly onCheckpoint: () => void;
   /** Called on a full disk or another transient error. The checkpoint retries automatically. */
   readonly onFull: (error: Error) => void;
+  /** Called before each retry. It can cancel the checkpoint. */
+  readonly beforeRetry: () => void;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -155,6 +157,7 @@ export class Checkpoint {
   #retryLater(): void {
     this.#state = 'waiting for space';
     this.#timer = this.#options.clock.setTimer(RETRY_AFTER_MS, () => {
+      this.#options.beforeRetry();
       if (this.#state === 'waiting for space') this.#begin();
     });
   }
@@ -174,7 +177,7 @@ export class CheckpointWaiters {
   }
 
   freeze(): void {
-    this.#frozen = this.#next.splice(0);
+    this.#frozen = [...this.#frozen, ...this.#next.splice(0)];
   }
 
   durable(): void {

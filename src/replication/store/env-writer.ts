@@ -5,6 +5,7 @@ import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import type { Env } from './lmdb-env.ts';
 import { endPrintedLine, failureOf, freeIn, throwCause } from './lmdb-failures.ts';
 import { removeJournal, writeJournal } from './lmdb-journal.ts';
+import { sparseRun } from './lmdb-pack.ts';
 import { EnvReader } from './lmdb-reader.ts';
 import { EnvStates } from './lmdb-states.ts';
 import type { EntryTree } from './lmdb-tree.ts';
@@ -30,6 +31,22 @@ const TRANSACTION_MS = 8;
 const SLOW_DISK_KEYS_MAX = 8_000;
 
 /**
+ * A transaction copies about one page per key, and the file never gives that space back. Each key therefore needs this much
+ * free disk space, down to a minimum of keys.
+ */
+const FREE_BYTES_PER_KEY = 128 * 1024;
+const FULL_DISK_KEYS = 32;
+/** Copied pages can be reused only after the main thread has ended its current read transaction. */
+const READER_PAUSE_MS = 10;
+
+const APPEND = { append: true } as const;
+/** The library declares this option only for `putSync`. */
+type AppendingEnv = Env & { put(key: StateKey, value: Uint8Array, options: typeof APPEND): Promise<boolean> };
+
+/** An append has a promise of its own, whose rejection repeats that of its batch. */
+const ignoreFailure = (error: unknown): Promise<void> => throwCause(error).catch(() => undefined);
+
+/**
  * Writes batches to one LMDB environment.
  *
  * A large batch is split into many transactions, so that each occupies the disk briefly and needs little
@@ -43,6 +60,8 @@ const SLOW_DISK_KEYS_MAX = 8_000;
  * the promise resolve.
  */
 export class EnvWriter {
+  /** True while a write is durable in the journal, but incomplete. */
+  isJournaled = false;
   readonly #directory: string;
   readonly #env: Env;
   readonly #states: EnvStates;
@@ -72,7 +91,17 @@ export class EnvWriter {
    */
   async write(chunks: readonly Uint8Array[], position: Uint8Array | null): Promise<void> {
     const records = sortedRecords(chunks);
-    if (position === null || records.length <= TRANSACTION_KEYS) return this.#transact(records, position);
+    if (position === null || records.length <= Math.min(TRANSACTION_KEYS, keysWithin(this.#freeBytes)))
+      await this.#transact(withLinks(records), position);
+    else await this.#writeJournaled(chunks, records, position);
+    this.isJournaled = false;
+  }
+
+  async #writeJournaled(
+    chunks: readonly Uint8Array[],
+    records: readonly StoredRecord[],
+    position: Uint8Array,
+  ): Promise<void> {
     this.#assertUsable();
     const record = decodePosition(position, this.#directory);
     const stored = this.position();
@@ -85,10 +114,18 @@ export class EnvWriter {
       writeJournal(this.#directory, chunks);
       const startMs = nodeClock.monotonicMs();
       await this.#transact([], encodePosition({ ...record, hasJournal: true }));
+      this.isJournaled = true;
       const slowdown = Math.max(1, Math.floor((nodeClock.monotonicMs() - startMs) / (2 * TRANSACTION_MS)));
       this.#keysMin = Math.min(slowdown * TRANSACTION_KEYS, SLOW_DISK_KEYS_MAX);
     }
     await this.writeInParts(records, position);
+  }
+
+  /** Packs a run of sparse pages, which changes no entry. Returns the key at which to continue, or null after the last one. */
+  async pack(from: StateKey): Promise<StateKey | null> {
+    const { writes, next } = this.#readLatest((tree) => sparseRun(tree, from));
+    if (writes.length > 0) await this.#transact(writes, null);
+    return next;
   }
 
   /** Removes the journal, unless it holds an incomplete write. */
@@ -122,12 +159,25 @@ export class EnvWriter {
   async writeInParts(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
     let size = this.#keysMin;
     for (let from = 0; from < records.length;) {
+      const freeBytes = this.#freeBytes;
+      size = Math.min(size, keysWithin(freeBytes));
       const to = Math.min(from + size, records.length);
       const startMs = nodeClock.monotonicMs();
-      await this.#transact(records.slice(from, to), to === records.length ? position : null);
+      await this.#transact(withLinks(records.slice(from, to)), to === records.length ? position : null);
       const tookMs = nodeClock.monotonicMs() - startMs;
+      if (keysWithin(freeBytes) < TRANSACTION_KEYS && this.#freeBytes < freeBytes)
+        await new Promise<void>((resolve) => nodeClock.setTimer(READER_PAUSE_MS, resolve));
       size = Math.max(this.#keysMin, Math.round(size * Math.min(2, TRANSACTION_MS / tookMs)));
       from = to;
+    }
+  }
+
+  get #freeBytes(): number {
+    try {
+      return freeIn(this.#directory);
+    } catch {
+      // The space is unknown, so only a failed write can show that the disk is full.
+      return Infinity;
     }
   }
 
@@ -141,13 +191,15 @@ export class EnvWriter {
     }
   }
 
-  /** The records are sorted by key, so each page is located and written once and the disk is read in one direction. */
-  async #transact(records: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
+  /** The entries are sorted by key, so each page is located and written once and the disk is read in one direction. */
+  async #transact(entries: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
     this.#assertDiskSpace();
     this.#assertUsable();
-    const entries = withLinks(records);
     const written = position === null ? entries : [...entries, { key: POSITION_KEY, value: position }];
-    this.#readLatest((tree) => verifyBeforeWrite(tree, written));
+    let lastKey = this.#readLatest((tree) => {
+      verifyBeforeWrite(tree, written);
+      return position === null ? lastKeyOf(tree) : LAST_KEY;
+    });
     this.#suspect = true;
     const env = this.#env;
     const buffer = this.#bufferFor(entries);
@@ -160,7 +212,10 @@ export class EnvWriter {
             void env.remove(key);
             continue;
           }
-          void env.put(key, sealValue(key, value, buffer, at));
+          const sealed = sealValue(key, value, buffer, at);
+          // Appending fills each page, so a copy or a snapshot takes no more space than its original. LMDB would ignore a lower key.
+          if (key <= lastKey) void env.put(key, sealed);
+          else (env as AppendingEnv).put((lastKey = key), sealed, APPEND).catch(ignoreFailure);
           at += sealedBytes(value);
         }
         if (position !== null) void env.put(POSITION_KEY, position);
@@ -208,4 +263,15 @@ export class EnvWriter {
       this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, VALUE_BUFFER_BYTES));
     return this.#buffer;
   }
+}
+
+const keysWithin = (freeBytes: number): number =>
+  Math.max(FULL_DISK_KEYS, Math.floor(freeBytes / FREE_BYTES_PER_KEY));
+
+/** Returns the verified last key of a tree, or an empty string if it has none. */
+function lastKeyOf(tree: EntryTree): StateKey {
+  const leaf = tree.leafOf(LAST_KEY);
+  if (leaf === null) return '';
+  tree.find(leaf, LAST_KEY);
+  return leaf.page.key(leaf.page.count - 1);
 }

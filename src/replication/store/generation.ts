@@ -127,6 +127,14 @@ export class Generation {
     return copy;
   }
 
+  /** Adds the entries of an older generation that this one does not replace. */
+  absorb(older: Generation): void {
+    for (const entry of older.#entries.all()) {
+      const key = keyOf(entry);
+      if (this.get(key, entry.hash) === undefined) this.put(key, valueOf(entry), entry.hash);
+    }
+  }
+
   /** All entries, unsorted. Callers must not modify the map. */
   get entries(): ByteMap {
     return this.#entries;

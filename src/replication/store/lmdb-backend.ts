@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { assert } from '../../base/assert.ts';
 import type { Scrub } from '../../common/damage.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { InFlight } from '../../base/in-flight.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { FILES, nameOfChunk, type StateFile } from '../../common/state-files.ts';
@@ -23,6 +23,7 @@ import { openEnv, usedBytes } from './lmdb-env.ts';
 import { errorOf, failureOf, freeIn } from './lmdb-failures.ts';
 import { DATA_FILE, dataFileBytes } from './lmdb-file.ts';
 import { readJournal } from './lmdb-journal.ts';
+import { commitMove, type MovedTree } from './lmdb-move.ts';
 import { EnvReader } from './lmdb-reader.ts';
 import { verifyPages, type VerifiedPages } from './lmdb-scrub.ts';
 import { EnvStates } from './lmdb-states.ts';
@@ -40,9 +41,11 @@ const MIB = 1024 * 1024;
 /** A requested shrink does nothing unless at least this many bytes, and this share of the file, are free. */
 const SHRINK_BYTES_MIN = MIB;
 const SHRINK_SHARE_MIN = 1 / 8;
+/** The space that a copy needs, in multiples of the pages in use. Checkpoints continue meanwhile. */
+const COPY_SHARE = 9 / 8;
 /** The file is shrunk automatically when at least this many bytes, and half of it, are free. */
 const AUTOMATIC_SHRINK_BYTES_MIN = 64 * MIB;
-/** The number of checkpoints between automatic attempts, after one has failed. */
+/** The number of checkpoints between automatic attempts, unless one has replaced the file. */
 const SHRINK_RETRY_CHECKPOINTS = 100;
 /** A server with small checkpoints has little memory, so less can wait for its value files. */
 const WAITING_PER_CHECKPOINTED = 4;
@@ -94,6 +97,8 @@ class LmdbBackend implements StoreBackend {
   files: VfsFiles;
   /** The request id of the write in progress. */
   #writeId: number | null = null;
+  /** What waits for that write or for a move of pages, which must not overlap. Null while neither is in progress. */
+  #waiting: (() => void)[] | null = null;
   /** Replaced and aborted states that are being closed and removed. */
   readonly #cleanups = new InFlight();
   /** The open snapshots of `#states`. */
@@ -146,6 +151,10 @@ class LmdbBackend implements StoreBackend {
     return dataFileBytes(this.#path) - usedBytes(this.#states.env);
   }
 
+  get isInterrupted(): boolean {
+    return this.#record.hasJournal;
+  }
+
   unwritten(): Generation | null {
     return this.#record.hasJournal ? readJournal(this.#path) : null;
   }
@@ -172,7 +181,7 @@ class LmdbBackend implements StoreBackend {
       add: (records) => this.#writer.notify({ type: 'collect', directory, records }),
       commit: (position, done) => {
         this.files.settle((error) => {
-          if (error === null) return this.#commit(directory, position, done);
+          if (error === null) return this.#inTurn(() => this.#commit(directory, position, done));
           // The next attempt sends all entries again.
           this.#writeId = this.#writer.request(
             { type: 'discard', directory },
@@ -187,24 +196,15 @@ class LmdbBackend implements StoreBackend {
     };
   }
 
-  shrink(done: Done): void {
+  shrink(done: Done, spareBytes: number): void {
     if (this.#isClosed) return queueMicrotask(() => done(stateClosed()));
-    if (this.#shrinking.length > 0) return void this.#shrinking.push(done);
-    try {
-      if (!this.#hasFree(SHRINK_BYTES_MIN, SHRINK_SHARE_MIN)) return queueMicrotask(() => done(null));
-      this.#beginShrink();
-      this.#shrinking.push(done);
-    } catch (error) {
-      queueMicrotask(() => done(diskError(error, 'cannot shrink the state')));
-    }
-  }
-
-  removeJournal(done: Done): void {
-    if (this.#isClosed) return queueMicrotask(() => done(stateClosed()));
-    this.#writer.request(
-      { type: 'remove-journal', directory: this.#path },
-      'cannot remove the journal',
-      done,
+    if (this.#shrinking.push(done) > 1) return;
+    const directory = this.#path;
+    this.#writer.request({ type: 'remove-journal', directory }, 'cannot remove the journal', (error) =>
+      this.#continueShrink(directory, error, () => {
+        if (this.#isWorthShrinking && this.#fitsCopy(spareBytes)) this.#copy();
+        else this.#pack('', spareBytes);
+      }),
     );
   }
 
@@ -275,16 +275,32 @@ class LmdbBackend implements StoreBackend {
     }
   }
 
+  /** Runs a write or a move once no other is in progress. It must call `#endTurn`. */
+  #inTurn(start: () => void): void {
+    if (this.#waiting !== null) return void this.#waiting.push(start);
+    this.#waiting = [];
+    start();
+  }
+
+  #endTurn(): void {
+    const next = this.#waiting?.shift();
+    if (next === undefined) this.#waiting = null;
+    else next();
+  }
+
   #commit(directory: string, position: Position, done: Done): void {
+    if (directory !== this.#path) return;
     const record = nextRecord(this.#record, position);
     const request = { type: 'write', directory, position: encodePosition(record) } as const;
-    this.#writeId = this.#writer.request(request, 'cannot write the state', (error) => {
+    this.#writeId = this.#writer.request(request, 'cannot write the state', (error, details) => {
       this.#writeId = null;
-      if (error === null) {
+      if (error === null || details?.isJournaled === true) {
         this.#states.noteWrite(position.index);
-        this.#record = record;
-        this.#shrinkIfSparse();
+        this.files.noteWrite();
+        this.#record = { ...record, hasJournal: error !== null };
       }
+      if (error === null) this.#shrinkIfSparse();
+      this.#endTurn();
       done(error);
     });
   }
@@ -298,22 +314,104 @@ class LmdbBackend implements StoreBackend {
     // An open snapshot would keep the old file, so shrinking would only take more space.
     if (--this.#checkpointsUntilShrink > 0 || this.#shrinking.length > 0 || !this.#snapshots.isIdle) return;
     if (!this.#hasFree(AUTOMATIC_SHRINK_BYTES_MIN, 1 / 2)) return;
-    this.shrink((error) => (this.#checkpointsUntilShrink = error === null ? 0 : SHRINK_RETRY_CHECKPOINTS));
+    this.#checkpointsUntilShrink = SHRINK_RETRY_CHECKPOINTS;
+    this.shrink(() => undefined, this.entryBytesOnDisk);
   }
 
-  #beginShrink(): void {
+  get #isWorthShrinking(): boolean {
+    return this.#hasFree(SHRINK_BYTES_MIN, SHRINK_SHARE_MIN);
+  }
+
+  #fitsCopy(spareBytes: number): boolean {
+    return freeIn(this.#path) >= COPY_SHARE * this.entryBytesOnDisk + spareBytes;
+  }
+
+  /** Runs the next step of a shrink, unless the last one has failed or the state has been closed or replaced. */
+  #continueShrink(directory: string, error: Error | null, step: () => void): void {
+    if (directory !== this.#path || this.#isClosed) return this.#endShrink(stateClosed());
+    if (error !== null) return this.#endShrink(error);
+    try {
+      step();
+    } catch (failure) {
+      this.#endShrink(diskError(failure, 'cannot shrink the state'));
+    }
+  }
+
+  #endShrink(error: Error | null): void {
+    for (const done of this.#shrinking.splice(0)) done(error);
+  }
+
+  /** Frees the unused part of sparse pages, and then shrinks the file if that has become worthwhile. */
+  #pack(from: StateKey | null, spareBytes: number): void {
+    // An open snapshot would keep the old pages.
+    if (from === null ? !this.#isWorthShrinking : !this.#snapshots.isIdle) return this.#endShrink(null);
     const directory = this.#path;
-    // Leave as much space again for the log and for checkpoints.
-    const needed = 2 * usedBytes(this.#states.env);
-    if (freeIn(directory) < needed)
-      throw Object.assign(new Error(`it needs ${needed} bytes of free disk space`), { code: 'ENOSPC' });
+    if (from === null)
+      return this.#fitsCopy(spareBytes) ? this.#copy() : this.#inTurn(() => this.#move(directory));
+    this.#writer.request({ type: 'pack', directory, from }, 'cannot shrink the state', (error, details) =>
+      this.#continueShrink(directory, error, () => {
+        this.#states.env.resetReadTxn();
+        this.#pack(details?.next ?? null, spareBytes);
+      }),
+    );
+  }
+
+  #move(directory: string): void {
+    const end = (error: Error | null): void => {
+      if (directory === this.#path) this.#endTurn();
+      this.#endShrink(error);
+    };
+    const isObsolete = (): boolean => directory !== this.#path || this.#isClosed;
+    if (isObsolete()) return end(stateClosed());
+    // Pages of an earlier state are about to be overwritten. Later readers see only the current one.
+    if (!this.#snapshots.isIdle) return end(null);
+    this.#states.env.resetReadTxn();
+    this.#writer.request(
+      { type: 'move', directory },
+      'cannot shrink the state',
+      (error, { moved = null } = {}) => {
+        if (isObsolete()) end(stateClosed());
+        else if (moved === null || !this.#snapshots.isIdle) end(error);
+        else this.#commitMove(moved, end);
+      },
+    );
+  }
+
+  /** Switches to the moved tree in one step. Closing takes effect at once, because no transaction is open. */
+  #commitMove(moved: MovedTree, done: Done): void {
+    const dataFile = this.#dataFile;
+    this.#cleanups.start();
+    closeEnv(this.#states, this.#cleanups.finish);
+    try {
+      commitMove(this.#path, moved);
+      // The new lock file needs space. Freeing the rest is slow, and is left to the thread pool.
+      fs.truncateSync(dataFile, Math.max(moved.bytes, dataFileBytes(this.#path) - SHRINK_BYTES_MIN));
+      this.#states = openStates(this.#path);
+    } catch (error) {
+      // This is no damage, which the server would try to survive without its state.
+      const failure = new KvraftError('INTERNAL', `cannot shrink the state: ${messageOf(error)}`, {
+        cause: error,
+      });
+      this.onFatal(failure);
+      return this.#endShrink(failure);
+    }
+    this.#reader = this.#readerOf(this.#states.current);
+    this.#cleanups.start();
+    fs.truncate(dataFile, moved.bytes, (error) => {
+      done(error && diskError(error, 'cannot shrink the state'));
+      this.#cleanups.finish();
+    });
+  }
+
+  #copy(): void {
+    const directory = this.#path;
     // The last close frees the old file, which is slow. This descriptor moves that work to the thread pool.
     const oldFile = fs.openSync(`${directory}/${DATA_FILE}`, 'r');
     this.#writer.request({ type: 'shrink', directory }, 'cannot shrink the state', (error) => {
       const isCurrent = directory === this.#path && !this.#isClosed;
       if (error === null && isCurrent) this.#reopen(oldFile);
       else fs.closeSync(oldFile);
-      for (const done of this.#shrinking.splice(0)) done(isCurrent ? error : stateClosed());
+      this.#endShrink(isCurrent ? error : stateClosed());
     });
   }
 
@@ -329,6 +427,7 @@ class LmdbBackend implements StoreBackend {
     }
     this.#reader = this.#readerOf(this.#states.current);
     this.#snapshots = new InFlight();
+    this.#checkpointsUntilShrink = 0;
     this.#cleanups.start();
     snapshots.whenIdle(() => closeEnv(states, () => fs.close(oldFile, this.#cleanups.finish)));
   }
@@ -359,11 +458,14 @@ class LmdbBackend implements StoreBackend {
     const old = { name: this.#name, states: this.#states, files: this.files };
     this.#closeFiles();
     this.files = files;
+    files.noteWrite();
     files.prefetcher = this.prefetcher;
     files.reportDamage = old.files.reportDamage;
     files.waitingBytesMax = old.files.waitingBytesMax;
     if (this.#writeId !== null) this.#writer.forget(this.#writeId);
     this.#writeId = null;
+    const waiting = this.#waiting ?? [];
+    this.#waiting = null;
     this.#directory.switchPointer(name);
     this.#name = name;
     this.#dataFile = `${this.#path}/${DATA_FILE}`;
@@ -371,6 +473,8 @@ class LmdbBackend implements StoreBackend {
     this.#reader = this.#readerOf(this.#states.current);
     this.#record = record;
     this.#remove(old.name, old.files, old.states);
+    // Each finds that its state is gone.
+    for (const start of waiting) queueMicrotask(start);
   }
 
   #closeFiles(): void {

@@ -32,6 +32,7 @@ export const META = {
   version: 28,
   pageSize: 48,
   freeFlags: 52,
+  /** The counts of pages and entries follow, up to the root. */
   freeDepth: 54,
   freeRoot: 88,
   flags: 100,

@@ -1,3 +1,5 @@
+import type { MovedTree } from './lmdb-move.ts';
+
 /** A message to the writer thread that is handled immediately and gets no reply. */
 export interface WriterNotice {
   /** Encoded entries for the next `write` (batch-format.ts), in any order and each key once. */
@@ -38,7 +40,20 @@ export type WriterRequest =
       readonly directory: string;
     }
   | {
-      /** See `Store.removeJournal`. */
+      /** Packs the sparse pages among some that follow a key (lmdb-pack.ts). The reply has the key at which to continue. */
+      readonly type: 'pack';
+      readonly id: number;
+      readonly directory: string;
+      readonly from: string;
+    }
+  | {
+      /** Closes the writer's handle on the environment, and runs `movePages` (lmdb-move.ts). */
+      readonly type: 'move';
+      readonly id: number;
+      readonly directory: string;
+    }
+  | {
+      /** Removes the journal unless a write needs it. It otherwise stays as large as the largest checkpoint. */
       readonly type: 'remove-journal';
       readonly id: number;
       readonly directory: string;
@@ -62,7 +77,17 @@ export interface WriterFailure {
   readonly code: string | number | null;
 }
 
-export interface WriterAnswer {
+/** What a reply has besides its outcome. */
+export interface WriterDetails {
+  /** For a `write` that has failed: whether its journal has made it durable anyway. */
+  readonly isJournaled?: boolean;
+  /** For `pack`: the key at which to continue, or null after the last one. */
+  readonly next?: string | null;
+  /** For `move`. */
+  readonly moved?: MovedTree | null;
+}
+
+export interface WriterAnswer extends WriterDetails {
   readonly id: number;
   readonly failure: WriterFailure | null;
 }

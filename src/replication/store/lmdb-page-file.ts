@@ -17,7 +17,7 @@ export class PageFile {
   readonly path: string;
   readonly #descriptor: Descriptor;
   readonly #map: FileMap | null;
-  /** The size that the file had at some time. LMDB never truncates it. */
+  /** The size that the file had at some time. It is never truncated below a page in use. */
   #knownBytes = 0;
 
   static open(path: string): PageFile {

@@ -7,7 +7,15 @@ import { EnvWriter } from './env-writer.ts';
 import { EnvCopy, removeCopy } from './lmdb-copy.ts';
 import type { Env } from './lmdb-env.ts';
 import { failureOf } from './lmdb-failures.ts';
-import type { WriterAnswer, WriterNotice, WriterRequest, WriterIdle } from './lmdb-messages.ts';
+import type {
+  WriterAnswer,
+  WriterDetails,
+  WriterNotice,
+  WriterRequest,
+  WriterIdle,
+} from './lmdb-messages.ts';
+import { movePages } from './lmdb-move.ts';
+import type { StateKey } from './store.ts';
 
 /** A staged state is written in transactions of about this size, not in one per chunk. */
 const STAGE_BYTES = 8 * 1024 * 1024;
@@ -67,7 +75,9 @@ export class LmdbWriteQueue {
         return this.#answer(request, this.#stage(request.directory, request.records));
       case 'write': {
         const bytes = this.#bytesOf(request.directory);
-        await this.#answer(request, this.#write(request.directory, request.position));
+        await this.#answer(request, this.#write(request.directory, request.position), () => ({
+          isJournaled: this.#writers.get(request.directory)?.isJournaled === true,
+        }));
         // Start a garbage collection, because nothing else in this thread would trigger one before the next batch.
         if (bytes >= LARGE_BATCH_BYTES) beginCollection();
         return;
@@ -80,6 +90,10 @@ export class LmdbWriteQueue {
         this.#shrinks.set(request.directory, shrink);
         return this.#continueShrink(shrink);
       }
+      case 'pack':
+        return this.#answer(request, this.#pack(request.directory, request.from));
+      case 'move':
+        return this.#answer(request, this.#move(request.directory));
       case 'remove-journal':
         return this.#answer(request, this.#removeJournal(request.directory));
       case 'release':
@@ -91,12 +105,16 @@ export class LmdbWriteQueue {
     }
   }
 
-  async #answer({ id, directory }: { id: number; directory: string }, done: Promise<void>): Promise<void> {
-    const failure = await done.then(
-      () => null,
-      (error: unknown) => failureOf(error, directory),
+  async #answer(
+    { id, directory }: { id: number; directory: string },
+    done: Promise<WriterDetails | void>,
+    detailsOfFailure?: () => WriterDetails,
+  ): Promise<void> {
+    const answer = await done.then(
+      (details) => ({ id, failure: null, ...details }),
+      (error: unknown) => ({ id, failure: failureOf(error, directory), ...detailsOfFailure?.() }),
     );
-    this.#port.postMessage({ id, failure });
+    this.#port.postMessage(answer);
     this.#rest?.cancel();
     this.#rest = nodeClock.setTimer(IDLE_MS, () => {
       // Stopping would drop the unwritten entries, and the next thread would write the position without them.
@@ -164,6 +182,17 @@ export class LmdbWriteQueue {
     }
     const copy = this.#shrinks.get(directory)?.copy;
     await copy?.repeat(chunks).catch((error: unknown) => this.#endShrink(directory, error));
+  }
+
+  async #pack(directory: string, from: StateKey): Promise<WriterDetails> {
+    return { next: await this.#writerOf(directory).pack(from) };
+  }
+
+  async #move(directory: string): Promise<WriterDetails> {
+    // This throws if the directory is broken.
+    this.#writerOf(directory);
+    await this.#closeWriter(directory);
+    return { moved: movePages(directory) };
   }
 
   async #removeJournal(directory: string): Promise<void> {

@@ -1,9 +1,14 @@
 import type { EventEmitter } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import type { Done } from './backend.ts';
 import { errorOf } from './lmdb-failures.ts';
-import type { WriterAnswer, WriterNotice, WriterRequest, WriterIdle } from './lmdb-messages.ts';
+import type {
+  WriterAnswer,
+  WriterDetails,
+  WriterNotice,
+  WriterRequest,
+  WriterIdle,
+} from './lmdb-messages.ts';
 
 /** The part of a worker thread that the writer uses. */
 export type WriterThread = EventEmitter & Pick<Worker, 'postMessage' | 'ref' | 'unref'>;
@@ -11,6 +16,8 @@ export type WriterThread = EventEmitter & Pick<Worker, 'postMessage' | 'ref' | '
 /** The program's own Node.js options (loaders, inspectors, test runners) do not apply to this thread. */
 export const startWriterThread = (): WriterThread =>
   new Worker(new URL('lmdb-worker.js', import.meta.url), { execArgv: [], name: 'kvraft-store' });
+
+type Done = (error: Error | null, details?: WriterDetails) => void;
 
 interface Pending {
   readonly what: string;
@@ -119,11 +126,12 @@ export class LmdbWriter {
     this.#worker = null;
   }
 
-  #answered({ id, failure }: WriterAnswer): void {
+  #answered({ id, failure, ...details }: WriterAnswer): void {
     const pending = this.#pending.get(id);
     this.#pending.delete(id);
     if (this.#pending.size === 0 && this.#stopped === null) this.#worker?.unref();
-    if (pending !== undefined) pending.done(failure === null ? null : errorOf(failure, pending.what));
+    if (pending !== undefined)
+      pending.done(failure === null ? null : errorOf(failure, pending.what), details);
   }
 
   #exited(worker: WriterThread, code: number): void {

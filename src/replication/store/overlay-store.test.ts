@@ -88,6 +88,60 @@ test('a checkpoint on a full disk loses nothing, retries every second, and sets 
   assert.deepEqual(fatal, []);
 });
 
+test('a checkpoint that does not fit is replaced by one without the data that was removed since', () => {
+  const { backend, scheduler, store, checkpoints, finish } = makeStore(10_000_000);
+  const results: unknown[] = [];
+  store.setLogDurable(100);
+  for (const key of ['ka', 'kb', 'kc']) store.put(key, bytes('1'));
+  store.advance(at(1));
+  store.whenDurable((error) => results.push(error));
+  finish(diskFull());
+  store.delete('ka');
+  store.put('kb', bytes('2'));
+  store.advance(at(2));
+  store.setLogDurable(1);
+  scheduler.runFor(1_000);
+  assert.equal(text(store.get('kc')), '1');
+  assert.deepEqual(results, []);
+  store.setLogDurable(2);
+  finish();
+  assert.deepEqual(contents(backend), [
+    ['kb', '2'],
+    ['kc', '1'],
+  ]);
+  assert.deepEqual([checkpoints, results, store.checkpointError], [[2], [null], null]);
+});
+
+test('a key of an abandoned checkpoint stays deleted', () => {
+  const { scheduler, store, finish, fill } = makeStore();
+  store.setLogDurable(100);
+  store.put('ka', bytes('1'));
+  store.advance(at(1));
+  store.checkpoint();
+  finish(diskFull());
+  fill(0, 1);
+  store.advance(at(2));
+  store.beforeFreeze = () => false;
+  scheduler.runFor(1_000);
+  store.delete('ka');
+  assert.equal(store.get('ka'), undefined);
+});
+
+test('a checkpoint that is durable in its journal counts at once, and is completed instead of abandoned', () => {
+  const { backend, scheduler, store, finish } = makeStore();
+  store.setLogDurable(100);
+  store.put('ka', bytes('1'));
+  store.advance(at(1));
+  store.checkpoint();
+  backend.isInterrupted = true;
+  finish(diskFull());
+  assert.deepEqual(store.durablePosition, at(1));
+  store.delete('ka');
+  store.advance(at(2));
+  scheduler.runFor(1_100);
+  assert.deepEqual(backend.pending?.position, at(1));
+});
+
 test('a disk failure other than a full disk is fatal and is not retried', () => {
   const { backend, scheduler, store, fatal, finish } = makeStore();
   store.setLogDurable(100);

@@ -5,6 +5,7 @@ import { Durations } from '../../base/durations.ts';
 import { limits } from '../../common/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import {
+  isDiskFull,
   UNREAD,
   type BackendInstall,
   type BackendSnapshot,
@@ -24,6 +25,7 @@ import { SnapshotInstall } from './snapshot-install.ts';
 import { completed, OpenSnapshots } from './snapshots.ts';
 import type {
   HeldState,
+  PinnedSpace,
   Position,
   Prefetcher,
   RangeOptions,
@@ -89,7 +91,7 @@ export class OverlayStore implements Store {
   readonly #snapshots: OpenSnapshots;
   readonly #waiters = new CheckpointWaiters();
   readonly #gaps = new Gaps();
-  readonly #entryFiles = new EntryFiles(this);
+  readonly #entryFiles = new EntryFiles(this, () => this.#backend.freeBytes?.() ?? Infinity);
   #position: Position;
   #durable: Position;
   /** The position up to which everything is frozen or on disk. */
@@ -288,17 +290,22 @@ export class OverlayStore implements Store {
     });
   }
 
-  shrink(done: Done): void {
-    this.#backend.shrink(done);
+  isUnsaved(file: string): boolean {
+    return this.#checkpoint === null && this.#backend.files?.isNew(file) === true;
+  }
+
+  shrink(done: Done, spareBytes = 0): void {
+    this.#backend.shrink(done, spareBytes);
   }
 
   get snapshotCount(): number {
     return this.#snapshots.count;
   }
 
-  removeJournal(done: Done): void {
-    if (this.#backend.removeJournal === undefined) this.#clock.defer(() => done(null));
-    else this.#backend.removeJournal(done);
+  get pinned(): PinnedSpace | null {
+    const ageMs = this.#snapshots.heldMs;
+    if (ageMs === null) return null;
+    return { ageMs: Math.round(ageMs), bytes: this.freePageBytes + (this.#backend.files?.pinnedBytes ?? 0) };
   }
 
   *scrubEntries(): Scrub {
@@ -461,22 +468,42 @@ export class OverlayStore implements Store {
       },
       onFull: (error) => {
         this.#checkpointError = error;
-        if (this.#closing !== null) this.#closeBackend();
+        if (this.#closing !== null) return this.#closeBackend();
+        // The log and the files that this checkpoint replaces can make space for the rest of it.
+        if (this.#backend.isInterrupted === true) this.#becameDurable();
       },
+      beforeRetry: () => this.#abandonIfOutdated(checkpoint),
       onFatal: (error) => this.fail(error),
     });
     return checkpoint;
+  }
+
+  /** Replaces a checkpoint that does not fit with one of the current state, from which data may have been removed since. */
+  #abandonIfOutdated(checkpoint: Checkpoint): void {
+    if (!isDiskFull(this.#checkpointError) || this.#backend.isInterrupted === true) return;
+    if (this.#position.index === this.#frozenPosition.index && !this.#waiters.wantsCheckpoint) return;
+    checkpoint.cancel();
+    this.#checkpoint = null;
+    this.#frozenPosition = this.#durable;
+    this.#active.absorb(checkpoint.generation);
+    // The cache has values of the checkpoint that the backend never received.
+    this.#cache = new ReadCache(this.#cacheBytes);
+    this.#freezeSoon();
+  }
+
+  #becameDurable(): void {
+    this.#durable = this.#frozenPosition;
+    this.#scanDelay.durable(this.#durable.index);
+    this.#waiters.durable();
+    this.onCheckpoint();
   }
 
   #checkpointed(checkpoint: Checkpoint): void {
     assert(this.#checkpoint === checkpoint, 'one checkpoint at a time');
     this.#checkpoint = null;
     this.#checkpointError = null;
-    this.#durable = this.#frozenPosition;
     this.#cache.clearAbove(CACHED_PER_STORED * this.entryBytesOnDisk + CACHED_BYTES_MIN);
-    this.#scanDelay.durable(this.#durable.index);
-    this.#waiters.durable();
-    this.onCheckpoint();
+    this.#becameDurable();
     if (this.#closing !== null) {
       this.#closeBackend();
       return;

@@ -42,6 +42,12 @@ export class OpenSnapshots {
     return this.#snapshots.size + this.#held.size;
   }
 
+  /** How long the oldest held state has been open, or null if there is none. */
+  get heldMs(): number | null {
+    const [oldest] = this.#held;
+    return oldest === undefined ? null : this.#clock.monotonicMs() - oldest.openedMs;
+  }
+
   /** Throws `OVERLOADED` when too many are open. */
   open(openInBackend: () => BackendSnapshot): StoreSnapshot {
     const hold = this.#open(this.#snapshots, SNAPSHOTS_MAX, openInBackend);
@@ -78,7 +84,7 @@ export class OpenSnapshots {
         retryable: true,
       });
     }
-    const hold: Hold = new Hold(openInBackend(), {
+    const hold: Hold = new Hold(openInBackend(), this.#clock.monotonicMs(), {
       startTimer: () =>
         this.#clock.setTimer(this.#idleMsMax, () => hold.end(`it was not read for ${this.#idleMsMax} ms`)),
       onEnd: () => open.delete(hold),
@@ -115,12 +121,14 @@ interface Holder {
 
 class Hold implements HeldState {
   readonly position: Position;
+  readonly openedMs: number;
   readonly #backend: BackendSnapshot;
   readonly #holder: Holder;
   #timer: Timer;
   #ended: string | null = null;
 
-  constructor(backend: BackendSnapshot, holder: Holder) {
+  constructor(backend: BackendSnapshot, openedMs: number, holder: Holder) {
+    this.openedMs = openedMs;
     this.position = backend.position;
     this.#backend = backend;
     this.#holder = holder;

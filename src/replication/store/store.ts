@@ -109,6 +109,8 @@ export interface StateStorage {
    * state is closed or replaced first. A storage without checkpoints lacks this method.
    */
   whenDurable?(done: (error: Error | null) => void): void;
+  /** True if no checkpoint, complete or in progress, can refer to this file. It can then be removed at once. */
+  isUnsaved?(file: string): boolean;
   /** Append-only files, for data that is too large to write with each checkpoint. */
   readonly files: StateFiles;
   /** Absent if reads never wait for a disk. */
@@ -164,6 +166,11 @@ export interface StoreInstall {
   abort(): void;
 }
 
+export interface PinnedSpace {
+  readonly ageMs: number;
+  readonly bytes: number;
+}
+
 export interface StoreOptions {
   readonly clock: Clock;
   readonly prng: Prng;
@@ -209,7 +216,8 @@ export interface Store extends StateStorage {
   /** The part of `bytesOnDisk` that free pages take. */
   readonly freePageBytes: number;
   /**
-   * The error of the last checkpoint attempt (usually a full disk), or null if it succeeded. The checkpoint is retried.
+   * The error of the last checkpoint attempt (usually a full disk), or null if it succeeded. The checkpoint is retried,
+   * or replaced by one that includes the later writes.
    */
   readonly checkpointError: Error | null;
   /**
@@ -242,11 +250,12 @@ export interface Store extends StateStorage {
   whenDurable(done: (error: Error | null) => void): void;
   /**
    * Returns the space that deleted entries left on disk to the file system, while reads and checkpoints continue. The store
-   * also does this by itself when that space exceeds the space in use.
+   * also does this by itself when that space exceeds the space in use. It copies the entries if that leaves `spareBytes`
+   * free. Otherwise it works in place, which delays checkpoints, and does nothing while a snapshot is open.
    */
-  shrink(done: (error: Error | null) => void): void;
-  /** Frees the space of the journal, which otherwise stays as large as the largest checkpoint. */
-  removeJournal(done: (error: Error | null) => void): void;
+  shrink(done: (error: Error | null) => void, spareBytes?: number): void;
+  /** How long the oldest held state has been open, and the space that cannot be freed meanwhile. Null if none is open. */
+  readonly pinned: PinnedSpace | null;
   /** The number of open snapshots and held states. Each keeps the space of the files that were replaced since it was opened. */
   readonly snapshotCount: number;
   /** Opens a snapshot of the state at `durablePosition`. */

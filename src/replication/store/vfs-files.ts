@@ -14,7 +14,7 @@ import {
 } from '../../common/state-files.ts';
 import { nodeVfs, openBulkFile } from '../wal/node-vfs.ts';
 import type { FileReader, Vfs, VfsFile, VfsDirectory } from '../wal/vfs.ts';
-import type { Done } from './backend.ts';
+import type { BackendFiles, Done } from './backend.ts';
 import { freeIn } from './lmdb-failures.ts';
 import type { DiskPrefetcher } from './prefetch/disk-prefetcher.ts';
 import type { RangeOptions, StateKey } from './store.ts';
@@ -77,7 +77,7 @@ export interface HeldFiles {
  * Stores the files of a state in a directory. Data is written as it arrives and synced periodically, so that
  * a checkpoint has little to wait for.
  */
-export class VfsFiles implements StateFiles {
+export class VfsFiles implements BackendFiles {
   readonly #vfs: Vfs;
   readonly #path: string;
   #directory: VfsDirectory | null = null;
@@ -86,6 +86,8 @@ export class VfsFiles implements StateFiles {
   readonly #removed = new Map<string, WrittenFile | undefined>();
   /** The files of each hold. A hold keeps no later file, or a slow reader would let the disk fill up. */
   readonly #holds = new Set<ReadonlyMap<string, WrittenFile>>();
+  /** The files that were created after the last durable write of the state. */
+  readonly #created = new Set<string>();
   /** True if the directory has new entries that are not durable yet. */
   #hasNewNames = false;
   /** The directory is missing, or its creation is not known to be durable. */
@@ -116,6 +118,21 @@ export class VfsFiles implements StateFiles {
     return sum;
   }
 
+  get pinnedBytes(): number {
+    let sum = 0;
+    for (const file of this.#removed.values()) sum += file?.bytes ?? 0;
+    return sum;
+  }
+
+  isNew(name: string): boolean {
+    return this.#created.has(name);
+  }
+
+  /** Notes a durable write of the state, which can refer to any current file. */
+  noteWrite(): void {
+    this.#created.clear();
+  }
+
   names(): string[] {
     if (!this.#vfs.exists(this.#path)) return [];
     return this.#vfs.list(this.#path).filter((name) => !this.#removed.has(name));
@@ -129,6 +146,7 @@ export class VfsFiles implements StateFiles {
     if (file === null) return null;
     const opened = new WrittenFile(this, this.#operations, path, file, bytes);
     opened.sums = sums;
+    if (bytes === 0) this.#created.add(name);
     this.#files.set(name, opened);
     return opened;
   }

@@ -18,7 +18,8 @@ import {
 import type { HardStateSlots } from './hard-state-slots.ts';
 import type { LogState } from './log-state.ts';
 import { scrubSegment, verifySlots } from './scrub.ts';
-import { SegmentReserver } from './segment-reserver.ts';
+import { SegmentReserver, type Spare } from './segment-reserver.ts';
+import { SegmentSizes } from './segment-sizes.ts';
 import { dropEntriesFrom, paddedToBlock, type OpenSegment, type Segment } from './segment.ts';
 import type { Done, Vfs, VfsDirectory } from './vfs.ts';
 import type { Wal, WalBatch, WalEvents } from './wal-types.ts';
@@ -59,8 +60,8 @@ export interface DiskWalParts {
   readonly current: OpenSegment | null;
   /** The next segment, if a previous process has already reserved it. */
   readonly reserved: OpenSegment | null;
-  /** Files of `segmentBytes` that can be reused as segments. */
-  readonly spares: readonly string[];
+  /** Files that can be reused as segments. */
+  readonly spares: readonly Spare[];
   readonly state: LogState;
   readonly entries: EntryIndex;
   /** The end of the log, all of which is durable. */
@@ -89,6 +90,7 @@ export class DiskWal implements Wal {
   readonly #events: WalEvents;
   readonly #slots: HardStateSlots;
   readonly #reserver: SegmentReserver;
+  readonly #sizes: SegmentSizes;
   readonly segmentBytes: number;
   readonly #segments: Segment[];
   #current: OpenSegment | null;
@@ -118,6 +120,7 @@ export class DiskWal implements Wal {
   readonly #operations = new InFlight();
   #closing: Done | null = null;
   #closed = false;
+  #isDiskFull = false;
 
   constructor(parts: DiskWalParts) {
     this.#vfs = parts.vfs;
@@ -134,7 +137,9 @@ export class DiskWal implements Wal {
     this.#durable = parts.durable;
     this.#synced = { hardState: parts.state.hardState, lastIndex: parts.state.lastIndex };
     this.#durableIndex = parts.state.lastIndex;
-    this.#reserver = new SegmentReserver(parts.vfs, this.#directory, parts, {
+    this.#sizes = new SegmentSizes(parts.segmentBytes, parts.current?.size ?? 0, parts.clock.monotonicMs());
+    const options = { ...parts, sizes: this.#sizes };
+    this.#reserver = new SegmentReserver(parts.vfs, this.#directory, options, {
       onSettled: () => {
         this.#pump();
         this.#closeIfDone();
@@ -142,6 +147,7 @@ export class DiskWal implements Wal {
       onSpace: (error) => this.#events.onSpace(error),
       onFatal: (error) => this.#fail(error),
     });
+    this.#reserver.removeUnfitSpares();
     if (parts.reserved === null) this.#reserveInTime();
     else this.#reserver.adopt(parts.reserved);
   }
@@ -163,6 +169,15 @@ export class DiskWal implements Wal {
       (sum, { size }) => sum + size,
       this.#reserver.bytes + this.#slots.bytes,
     );
+  }
+
+  get unusedBytes(): number {
+    const current = this.#current;
+    return (current === null ? 0 : current.size - current.end) + (this.#reserver.ready?.size ?? 0);
+  }
+
+  get newSegmentBytes(): number {
+    return this.#sizes.bytes;
   }
 
   get stalledMs(): number {
@@ -218,8 +233,19 @@ export class DiskWal implements Wal {
     if (this.#failed === null && this.#closing === null) this.#reserver.removeSpares();
   }
 
-  releaseNextSegment(): void {
-    if (this.#failed === null && this.#closing === null) this.#reserver.release();
+  limitSegments(bytesMax: number): void {
+    if (this.#failed !== null || this.#closing !== null) return;
+    this.#isDiskFull = bytesMax <= 0;
+    const before = this.#sizes.bytes;
+    this.#sizes.limit(bytesMax);
+    this.#sizes.wrote(0, this.#clock.monotonicMs());
+    this.#reserver.removeUnfitSpares();
+    if (this.#sizes.bytes < before) this.#reserver.tryAgain();
+    if (this.#isOversized(this.#reserver.ready) && this.#queue.length === 0) {
+      this.#reserver.release();
+      this.#reserveNext();
+    }
+    this.#pump();
   }
 
   conserveSpace(isOn: boolean): void {
@@ -227,8 +253,11 @@ export class DiskWal implements Wal {
   }
 
   get wantedCut(): number | null {
-    if (!this.#reserver.conservesSpace) return null;
-    const index = Math.max(0, ...this.#segments.slice(0, -1).map(({ lastIndex }) => lastIndex));
+    let index = 0;
+    for (const segment of this.#segments) {
+      if (segment !== this.#current && (this.#reserver.conservesSpace || this.#isOversized(segment)))
+        index = Math.max(index, segment.lastIndex);
+    }
     return index > Math.max(this.#state.baseIndex, this.#cut?.index ?? 0) ? index : null;
   }
 
@@ -262,6 +291,16 @@ export class DiskWal implements Wal {
     this.#pump();
   }
 
+  #isOversized(segment: Segment | null): boolean {
+    return segment !== null && segment.size > this.#sizes.bytes;
+  }
+
+  /** A quiet log could take days to fill a segment that has become too large, so it leaves that one early. */
+  get #endsEarly(): boolean {
+    if (!this.#isOversized(this.#current) || this.#isOversized(this.#reserver.ready)) return false;
+    return !this.#isDiskFull && this.#closing === null;
+  }
+
   /** Starts the next write if none is in flight, records are queued, and a segment has space for them. */
   #pump(): void {
     if (this.#busySinceMs !== null || this.#failed !== null) return;
@@ -269,14 +308,16 @@ export class DiskWal implements Wal {
     const cycle = current === null ? null : this.#gather(current);
     if (cycle !== null) {
       this.#start(cycle);
-    } else if (this.#queue.length === 0) {
+    } else if (this.#queue.length === 0 && !this.#endsEarly) {
       return;
     } else if (current !== null && this.#unsynced) {
       this.#start(syncOnly(current));
     } else if (this.#reserver.ready !== null) {
+      const isEarly = this.#queue.length === 0;
       const next = this.#gather(this.#startSegment());
       assert(next !== null, 'the opening record fits in a new segment');
-      this.#start(next);
+      // Only a sync lets the previous segment be removed, and no other may follow soon.
+      this.#start(isEarly ? { ...next, mustSync: true } : next);
     } else {
       // A record may be too large for the rest of a segment that was only just started.
       this.#reserveNext();
@@ -352,7 +393,10 @@ export class DiskWal implements Wal {
   }
 
   #reserveNext(): void {
-    if (this.#reserver.idle) this.#reserver.reserve((this.#current?.sequence ?? 0) + 1);
+    if (!this.#reserver.idle) return;
+    const { next } = this.#queue;
+    const bytesMin = next === undefined ? 0 : recordBytes(next) + SEGMENT_OVERHEAD_BYTES;
+    this.#reserver.reserve((this.#current?.sequence ?? 0) + 1, bytesMin);
   }
 
   #start(cycle: Cycle): void {
@@ -361,6 +405,7 @@ export class DiskWal implements Wal {
     if (bytes > 0) {
       const position = segment.end;
       segment.end += bytes;
+      this.#sizes.wrote(bytes, this.#busySinceMs);
       this.#unsynced = true;
       segment.file.write(
         paddedToBlock(segment, position, buffers),

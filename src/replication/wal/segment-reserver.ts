@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Prng } from '../../base/prng.ts';
 import { SEGMENT_HEADER_BYTES, encodeSegmentHeader } from './format.ts';
+import type { SegmentSizes } from './segment-sizes.ts';
 import { segmentName, type OpenSegment, type Segment } from './segment.ts';
 import type { Vfs, VfsFile, VfsDirectory } from './vfs.ts';
 
@@ -18,28 +19,16 @@ export const SPARE_SUFFIX = '.spare';
 const SPARES_MAX = 2;
 
 const RETRY_MS = 1_000;
-/** How long the space of a released segment stays free. A failed checkpoint is retried within a second. */
-const RELEASED_MS = 5_000;
-
-/** The first segments grow by this factor up to the full size, so that a rarely written log stays small. */
-const GROWTH = 4;
-const FULL_FROM = 3;
-/** The minimum size of the first segments. Smaller ones would save nothing. */
-const GROWN_BYTES_MIN = 64 * 1024;
-
-/** Returns the size of a new file for the segment with this sequence number. */
-function bytesOfSegment(sequence: number, segmentBytes: number): number {
-  const share = GROWTH ** -Math.max(0, FULL_FROM - sequence);
-  return Math.min(segmentBytes, Math.max(GROWN_BYTES_MIN, Math.floor(share * segmentBytes)));
-}
 
 export interface ReserverOptions {
-  readonly segmentBytes: number;
+  readonly sizes: Pick<SegmentSizes, 'bytes'>;
   readonly prng: Prng;
   readonly clock: Clock;
-  /** Spare files of `segmentBytes` left by a previous process. */
-  readonly spares: readonly string[];
+  /** The spare files left by a previous process. */
+  readonly spares: readonly Spare[];
 }
+
+export type Spare = Pick<Segment, 'path' | 'size'>;
 
 export interface ReserverEvents {
   /** Called after each attempt, whether it produced a segment or will be retried. */
@@ -66,12 +55,14 @@ export class SegmentReserver {
   #ready: OpenSegment | null = null;
   /** The sequence number of the segment that is being created or awaits a retry. */
   #wanted: number | null = null;
+  /** The size that it needs at least, for a record that is waiting. */
+  #bytesMin = 0;
   #busy = false;
   /** Why the last attempt failed. */
   #error: Error | null = null;
   #retry: Timer | null = null;
-  /** Paths of the retired files that are kept for reuse. */
-  readonly #spares: string[];
+  /** The retired files that are kept for reuse. */
+  #spares: Spare[];
   #conservesSpace = false;
   #closed: (() => void) | null = null;
 
@@ -110,20 +101,20 @@ export class SegmentReserver {
 
   /** A spare file stays only if it will become the next segment. */
   removeSpares(): void {
-    // If a file cannot be removed, the next start finds it again.
-    for (const path of this.#spares.splice(this.#ready === null && !this.#busy ? 1 : 0))
-      this.#attempt(() => this.#vfs.remove(path));
+    this.#removeSpares(this.#spares.slice(this.#ready === null && !this.#busy ? 1 : 0));
   }
 
-  /** See `Wal.releaseNextSegment`. */
+  /** Removes the spare files that have another size than new segments. */
+  removeUnfitSpares(): void {
+    this.#removeSpares(this.#spares.filter(({ size }) => size !== this.#options.sizes.bytes));
+  }
+
+  /** Removes the reserved segment, so that it can be reserved again with another size. */
   release(): void {
-    if (this.#ready === null) return;
-    const { file, path, sequence } = this.take();
+    const { file, path } = this.take();
     file.close();
     // A file that stays, also after a crash, is an empty segment. It is replaced or adopted.
     this.#attempt(() => this.#vfs.remove(path));
-    this.#wanted = sequence;
-    this.#retry = this.#options.clock.setTimer(RELEASED_MS, () => this.#create());
   }
 
   /** Takes over a segment that a previous process reserved. */
@@ -138,10 +129,11 @@ export class SegmentReserver {
     return segment;
   }
 
-  /** Starts creating the segment with this sequence number. */
-  reserve(sequence: number): void {
+  /** Starts creating the segment with this sequence number. It is larger than usual if `bytesMin` requires that. */
+  reserve(sequence: number, bytesMin: number): void {
     assert(this.#ready === null && this.#wanted === null, 'one segment is reserved at a time');
     this.#wanted = sequence;
+    this.#bytesMin = bytesMin;
     this.#create();
   }
 
@@ -152,7 +144,7 @@ export class SegmentReserver {
 
   /** The total size of the reserved segment and the spare files. */
   get bytes(): number {
-    return (this.#ready?.size ?? 0) + this.#spares.length * this.#options.segmentBytes;
+    return this.#spares.reduce((sum, { size }) => sum + size, this.#ready?.size ?? 0);
   }
 
   /**
@@ -160,12 +152,12 @@ export class SegmentReserver {
    * durable: it keeps the file as a spare or frees it, and then calls back.
    */
   retire({ path, size }: Segment): ReturnType<Vfs['detach']> {
-    if (size !== this.#options.segmentBytes || this.#spares.length >= SPARES_MAX)
+    if (size !== this.#options.sizes.bytes || this.#spares.length >= SPARES_MAX)
       return this.#vfs.detach(path);
     const spare = path + SPARE_SUFFIX;
     this.#vfs.rename(path, spare);
     return (done) => {
-      this.#spares.push(spare);
+      this.#spares.push({ path: spare, size });
       done();
     };
   }
@@ -179,17 +171,23 @@ export class SegmentReserver {
     if (!this.#busy) done();
   }
 
+  #removeSpares(spares: readonly Spare[]): void {
+    this.#spares = this.#spares.filter((spare) => !spares.includes(spare));
+    // If a file cannot be removed, the next start finds it again.
+    for (const { path } of spares) this.#attempt(() => this.#vfs.remove(path));
+  }
+
   #create(): void {
     this.#retry?.cancel();
     this.#retry = null;
     assert(this.#wanted !== null && !this.#busy, 'a segment is requested and none is being created');
     const sequence = this.#wanted;
     const path = `${this.#directory.path}/${segmentName(sequence)}`;
-    const { prng, segmentBytes } = this.#options;
+    const { prng, sizes } = this.#options;
     const id = 1 + prng.below(2 ** 32 - 1);
+    const size = Math.max(sizes.bytes, this.#bytesMin);
     // Use the newest spare, which is the most likely to be in the page cache.
-    const spare = this.#spares.pop();
-    const size = spare === undefined ? bytesOfSegment(sequence, segmentBytes) : segmentBytes;
+    const spare = this.#spares.at(-1)?.size === size ? this.#spares.pop()?.path : undefined;
     const from = spare ?? path + UNFINISHED_SUFFIX;
     this.#busy = true;
     const made = (error: Error | null, file: VfsFile | null): void => {

@@ -209,23 +209,69 @@ test('an entry that does not fit in a newly started segment goes into the next o
   assert.equal(bench.wal.durableIndex, 3);
 });
 
-test('the first segments are small, and a large entry waits for a larger one', () => {
+const sizesOf = (bench: WalBench): number[] =>
+  [...bench.disk.image()].flatMap(([path, { length }]) =>
+    /\.(wal|spare)$/.test(path) ? length / 1_024 : [],
+  );
+
+/** Appends entries of 8 KiB with a pause after each, and compacts the log up to the last one. Returns that index. */
+function churn(bench: WalBench, count: number, pauseMs: number): number {
+  const last = bench.wal.durableIndex + count;
+  for (let index = bench.wal.durableIndex + 1; index <= last; index++) {
+    bench.append([{ ...entry(index), data: new Uint8Array(8_192) }]);
+    bench.scheduler.runFor(pauseMs);
+  }
+  bench.wal.compact(last, 1);
+  bench.rest();
+  return last;
+}
+
+/** Lets the log replace its oversized files, and compacts it as far as it asks. */
+function settle(bench: WalBench, limitBytes: number): void {
+  bench.wal.limitSegments(limitBytes);
+  bench.rest();
+  bench.wal.compact(bench.wal.wantedCut ?? 0, 1);
+  bench.rest();
+}
+
+test('a lightly written log keeps small segments, and a large entry gets one of its own size', () => {
   const bench = new WalBench({ segmentBytes: 2 ** 20 });
-  const sizes = (): number[] => segmentFiles(bench).map((path) => bench.disk.image().get(path)?.length ?? 0);
-  bench.append([entry(1)]);
+  const last = churn(bench, 100, 1_000);
+  assert.deepEqual(new Set(sizesOf(bench)), new Set([64]));
+  bench.append([{ ...entry(last + 1), data: new Uint8Array(2 ** 19) }]);
+  bench.append([entry(last + 2)]);
   bench.rest();
-  assert.deepEqual(sizes(), [2 ** 16]);
-  bench.append([{ ...entry(2), data: new Uint8Array(2 ** 19) }]);
-  bench.append([entry(3)]);
-  bench.rest();
-  assert.deepEqual(sizes().slice(0, 3), [2 ** 16, 2 ** 18, 2 ** 20]);
-  assert.equal(bench.wal.bytesOnDisk, sizes().reduce((sum, size) => sum + size) + 8_192);
-  assert.equal(summary(bench.powerLost()).entries.length, 3);
-  // Small segments are not kept as spares, because they would stay small.
-  for (let index = 4; index <= 6; index++) bench.append([{ ...entry(index), data: new Uint8Array(2 ** 19) }]);
-  bench.wal.compact(6, 1);
-  bench.rest();
-  assert.ok(sizes().every((size) => size === 2 ** 20));
+  assert.equal(sizesOf(bench).filter((size) => size > 512).length, 1);
+  assert.equal(bench.wal.bytesOnDisk, 1_024 * sizesOf(bench).reduce((sum, size) => sum + size) + 8_192);
+  assert.equal(summary(bench.powerLost()).entries.length, 2);
+});
+
+test('segments grow under load, keep their size across a restart, and shrink when the load ends', () => {
+  const bench = new WalBench({ segmentBytes: 2 ** 20 });
+  const last = churn(bench, 400, 1);
+  bench.append([entry(last + 1)]);
+  bench.powerLost();
+  assert.deepEqual(new Set(sizesOf(bench)), new Set([1_024]));
+  assert.equal(bench.wal.newSegmentBytes, 2 ** 20);
+  for (let minutes = 0; minutes < 5; minutes++) {
+    bench.scheduler.runFor(60_000);
+    settle(bench, Infinity);
+  }
+  assert.deepEqual(sizesOf(bench), [64]);
+  assert.equal(bench.powerLost().baseIndex, last + 1);
+});
+
+test('a limit keeps segments small under load, and frees the space of larger ones on a full disk', () => {
+  const bench = new WalBench({ segmentBytes: 2 ** 20 });
+  bench.wal.limitSegments(100_000);
+  churn(bench, 100, 1);
+  assert.deepEqual(new Set(sizesOf(bench)), new Set([64]));
+  bench.disk.capacityBytes = bench.disk.usedBytes;
+  settle(bench, 0);
+  assert.deepEqual(new Set(sizesOf(bench)), new Set([64, 4]), 'the current segment stays');
+  settle(bench, 1);
+  assert.ok(sizesOf(bench).every((size) => size === 4));
+  assert.deepEqual(bench.incarnation.space, []);
 });
 
 test('the first write to a block covers all of it, and the padding never reaches records or extends a file', (t) => {
@@ -254,36 +300,14 @@ test('the first write to a block covers all of it, and the padding never reaches
   );
 });
 
-test('the next segment can be released at any time, without losing an entry', () => {
-  for (const every of [1, 7, 40]) {
-    const bench = new WalBench();
+test('the limit of the segments can change at any time, without losing an entry', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const bench = new WalBench({ seed, segmentBytes: 65_536 });
     for (let index = 1; index <= 100; index++) {
-      bench.append([entry(index)]);
-      if (index % every !== 0) continue;
-      bench.rest();
-      const before = segmentFiles(bench);
-      bench.wal.releaseNextSegment();
-      bench.wal.releaseNextSegment();
-      assert.deepEqual(segmentFiles(bench), before.slice(0, -1));
-      assert.equal(summary(bench.powerLost()).entries.length, index);
+      bench.append([entry(index, 1, 'x'.repeat(bench.prng.below(6_000)))]);
+      bench.wal.limitSegments(bench.prng.chance(0.5) ? bench.prng.below(2) : Infinity);
+      bench.scheduler.runFor(bench.prng.float() * 2);
+      if (bench.prng.chance(0.2)) assert.equal(bench.powerLost().entries.length, index);
     }
-    assert.equal(summary(bench.powerLost()).entries.length, 100);
   }
-});
-
-test('the log reserves a released segment again, and continues in it', () => {
-  const bench = new WalBench();
-  bench.append([entry(1)]);
-  bench.rest();
-  const before = segmentFiles(bench);
-  bench.wal.releaseNextSegment();
-  bench.rest();
-  assert.deepEqual(segmentFiles(bench), before.slice(0, -1));
-  bench.until(() => segmentFiles(bench).includes(before.at(-1) ?? ''));
-  bench.rest();
-  // These entries need the segment while it is released.
-  bench.wal.releaseNextSegment();
-  for (let index = 2; index <= 300; index++) bench.append([entry(index)]);
-  assert.ok(segmentFiles(bench).length > before.length);
-  assert.equal(summary(bench.powerLost()).entries.length, 300);
 });

@@ -49,8 +49,12 @@ export interface Wal {
   readonly openings: number;
   /** The total size of the log's files. */
   readonly bytesOnDisk: number;
-  /** The size of a segment. An entry must be somewhat smaller. */
+  /** The space for records in the files that exist, which a full disk cannot take away. */
+  readonly unusedBytes: number;
+  /** The largest size of a segment. An entry must be somewhat smaller. */
   readonly segmentBytes: number;
+  /** The size of new segments, which follows the write rate and `limitSegments`. */
+  readonly newSegmentBytes: number;
   /** How long the oldest unfinished write or sync has been in flight, or 0 when idle. */
   readonly stalledMs: number;
   /** The time taken to write and sync each batch since the log was opened. */
@@ -71,11 +75,17 @@ export interface Wal {
   readonly isCompacting: boolean;
   /** Removes the spare files, except one that will become the next segment. */
   removeSpares(): void;
-  /** Removes the empty segment that is reserved for later entries, and reserves it again after a few seconds. */
-  releaseNextSegment(): void;
+  /**
+   * Limits the size of new segments, and replaces files that have become too large. Call this periodically. With 0, for a full
+   * disk, the log keeps its current segment, because it may get no other.
+   */
+  limitSegments(bytesMax: number): void;
   /** While this is on, the log keeps no spare files, and prefers reusing an old segment to creating another. */
   conserveSpace(isOn: boolean): void;
-  /** While space is conserved, the index up to which a compaction would free all old segments. Null if none is needed. */
+  /**
+   * The index up to which a compaction would free the old segments that are too large, or all old ones while space is conserved.
+   * Null if none is needed.
+   */
   readonly wantedCut: number | null;
   /**
    * Discards all entries, so that the log continues after a snapshot at (index, term). Queued in order with appends.

@@ -5,13 +5,13 @@ import { DiskWal, SEGMENT_OVERHEAD_BYTES } from './disk-wal.ts';
 import { SEGMENT_HEADER_BYTES, type LogPosition } from './format.ts';
 import { HardStateSlots } from './hard-state-slots.ts';
 import { endOfLog, readLog, type FoundLog, type FoundSegment } from './recovery.ts';
-import { SPARE_SUFFIX, UNFINISHED_SUFFIX } from './segment-reserver.ts';
+import { SPARE_SUFFIX, UNFINISHED_SUFFIX, type Spare } from './segment-reserver.ts';
 import type { OpenSegment } from './segment.ts';
 import type { Vfs } from './vfs.ts';
 import type { RecoveredLog, Wal, WalEvents } from './wal-types.ts';
 
 export interface WalOptions {
-  /** The size of new segments. */
+  /** The largest size of a segment. */
   readonly segmentBytes: number;
   /** Generates segment ids. */
   readonly prng: Prng;
@@ -39,7 +39,7 @@ export function openWal(
   );
   vfs.makeDirectory(directory);
   const found = readLog(vfs, directory);
-  const spares = tidy(vfs, directory, segmentBytes);
+  const spares = tidy(vfs, directory);
   const { current, reserved } = repair(vfs, found);
   // The directory entries that recovery found may not be durable either.
   vfs.syncDirectory(directory);
@@ -75,13 +75,13 @@ export function openWal(
   return { wal, recovered };
 }
 
-/** Removes unfinished files and spares of the wrong size. Returns the paths of the usable spares. */
-function tidy(vfs: Vfs, directory: string, segmentBytes: number): string[] {
-  const spares: string[] = [];
+/** Removes unfinished files, and returns the spare ones. */
+function tidy(vfs: Vfs, directory: string): Spare[] {
+  const spares: Spare[] = [];
   for (const name of vfs.list(directory)) {
     const path = `${directory}/${name}`;
-    if (name.endsWith(SPARE_SUFFIX) && sizeOf(vfs, path) === segmentBytes) spares.push(path);
-    else if (name.endsWith(SPARE_SUFFIX) || name.endsWith(UNFINISHED_SUFFIX)) vfs.remove(path);
+    if (name.endsWith(SPARE_SUFFIX)) spares.push({ path, size: sizeOf(vfs, path) });
+    else if (name.endsWith(UNFINISHED_SUFFIX)) vfs.remove(path);
   }
   return spares;
 }

@@ -32,6 +32,11 @@ export class WriteQueue {
     return this.#pending.reduce((lowest, { keepsIndex }) => Math.min(lowest, keepsIndex), Infinity);
   }
 
+  /** The record that is written next. */
+  get next(): LogRecord | undefined {
+    return this.#pending[0]?.records[this.#taken];
+  }
+
   push(pending: PendingWrite): void {
     this.#pending.push(pending);
   }

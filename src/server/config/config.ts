@@ -175,6 +175,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     history: {
       msMax: top.milliseconds('historyMsMax', 1_000, YEAR_MS, limits.historyMsMax),
       bytesMax: top.integer('historyBytesMax', 16 * MIB, 1_048_576 * MIB, limits.historyBytesMax),
+      fitsDisk: !top.isSet('historyBytesMax'),
     },
     etcdCompacts: top.flag('etcdCompacts', true),
     etcdMemberPrefix: parseName(top, 'etcdMemberPrefix', ETCD_MEMBER_PREFIX),
@@ -258,6 +259,7 @@ function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptio
     electionTimeoutMs,
     diskStallMsMax: top.milliseconds('diskStallMsMax', 100, 600_000, defaults.diskStallMsMax),
     logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, scaled(memory, limits.logBytesMax)),
+    logFitsDisk: !top.isSet('logBytesMax'),
     dirtyBytesMax: top.integer(
       'unflushedBytesMax',
       MIB,

@@ -1,5 +1,5 @@
 import type { Timer } from '../../base/clock.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { entryIndexOf } from '../../common/fatal-request.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -25,8 +25,8 @@ import { lastEndpoints } from '../members/known-addresses.ts';
 import { successorOf } from '../recovery/superseded.ts';
 import type { IntegrityStatus, ServerStatus } from '../status/status.ts';
 import { watchForCrashes } from './crash-watch.ts';
-import { readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
-import { LOG_HAS_ENTRY, repairObstacle, verdictObstacle, type DamagedServer } from './repair-rules.ts';
+import { discardableSpace, readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
+import { discardObstacle, LOG_HAS_ENTRY, repairObstacle, verdictObstacle, type DamagedServer } from './repair-rules.ts';
 import { reportsOf, reportsOfServing, type IntegrityReport } from './report.ts';
 import { resetStarts } from './start-check.ts';
 import { runningServers } from './uncaught.ts';
@@ -51,8 +51,11 @@ export interface IntegritySetup extends ClusterKeys {
   readonly config: ClusterConfig;
   readonly serverId: number;
   readonly logger: Logger;
-  /** Called when a damaged server can be rebuilt safely. The caller must stop it, and open it again with `repairs`. */
-  readonly onRepairable: (damage: FoundDamage) => void;
+  /**
+   * Called when the server can be rebuilt safely. The caller must stop it, and open it again with `repairs`, or with `discards`
+   * if it has no damage and only lacks the space to catch up.
+   */
+  readonly onRepairable: (damage: FoundDamage | null) => void;
   /** Damage that was found before the server was last stopped. */
   readonly knownDamage?: FoundDamage | undefined;
 }
@@ -72,7 +75,7 @@ export interface IntegrityParts {
 export async function findObstacle(
   setup: IntegritySetup,
   identity: DamagedServer['identity'],
-  fatalIndex?: number,
+  { fatalIndex, discards = false }: { readonly fatalIndex?: number | undefined; readonly discards?: boolean } = {},
 ): Promise<string> {
   const { config, serverId, logger } = setup;
   const others = otherServers(setup);
@@ -80,15 +83,25 @@ export async function findObstacle(
   const directory = serverDirectory(config, serverId);
   const directoryId = Identity.peek(nodeVfs, directory)?.incarnation ?? '';
   const address = lastEndpoints(nodeVfs, directory) ?? endpointsOf(ownConfig(setup));
-  return (
+  const obstacle =
     verdictObstacle(new Verdicts({ vfs: nodeVfs, clock: nodeClock, directory, logger }, directoryId)) ||
-    repairLimit(directory) ||
-    repairObstacle({ serverId, address, identity, fatalIndex }, await reportsOfServing(others)) ||
-    spaceObstacle(directory)
-  );
+    (discards ? '' : repairLimit(directory));
+  if (obstacle !== '') return obstacle;
+  const reports = await reportsOfServing(others);
+  try {
+    return (
+      repairObstacle({ serverId, address, identity, fatalIndex }, reports) ||
+      (discards ? discardObstacle(discardableSpace(directory), reports) : spaceObstacle(directory))
+    );
+  } catch (error) {
+    return `its disk space is unknown: ${messageOf(error)}`;
+  }
 }
 
-/** Looks for damage in a running server, reports it, and asks for the repair as soon as that is safe. */
+/**
+ * Looks for damage in a running server, reports it, and asks for the repair as soon as that is safe. A lagging server is
+ * rebuilt under the same rules if its state takes the space that it needs to catch up.
+ */
 export class Integrity {
   readonly #setup: IntegritySetup;
   readonly #parts: IntegrityParts;
@@ -125,6 +138,7 @@ export class Integrity {
     damage.mayQuarantine = () => engine.members.length > 1;
     damage.onChange = () => this.#onDamage();
     damage.recordsFatal = true;
+    parts.replica.watchSpaceToCatchUp(() => this.#repairLater());
     for (const verdict of setup.knownDamage?.verdicts ?? []) parts.verdicts.record(verdict);
     if (!damage.mayQuarantine()) this.#checkOnlyServer();
   }
@@ -180,6 +194,7 @@ export class Integrity {
       isQuarantined,
       ...(verdict !== undefined && { verdict: verdict.kind }),
       ...(fatalRequest !== null && { fatalRequest }),
+      ...(this.#parts.replica.lacksSpaceToCatchUp && { lacksSpaceToCatchUp: true }),
       repairObstacle: this.#obstacle,
       lastRepair: this.#lastRepair,
       lastScrubAt: this.#scrubber.completedAtMs,
@@ -196,9 +211,10 @@ export class Integrity {
     const takesPart = leaderId !== -1 && waiting === '' && refusal === '';
     return {
       ...{ member, clusterId, isLeader, members: engine.members },
-      isSound: damage.error === null && takesPart,
+      isSound: !this.#needsRebuild && takesPart,
       isStopped: damage.fatalRequest !== null && takesPart,
       firstIndex: replica.node.firstIndex,
+      stateBytes: store.bytesOnDisk - store.freePageBytes,
       ...votersOf(replica),
       addresses: directory.isReplicated ? directory.addresses : [],
       hashes: damage.isQuarantined ? [] : replica.hashes.upTo(store.position.index),
@@ -246,28 +262,41 @@ export class Integrity {
   #onDamage(): void {
     if (this.#isStopped) return;
     if (this.#parts.replica.damage.isQuarantined) nodeClock.defer(this.#parts.onQuarantine);
-    this.#repairTimer ??= nodeClock.setTimer(RETRY_MS, () => void this.#tryRepair());
+    this.#repairLater();
+  }
+
+  get #needsRebuild(): boolean {
+    const { damage, lacksSpaceToCatchUp } = this.#parts.replica;
+    return damage.error !== null || lacksSpaceToCatchUp;
+  }
+
+  #repairLater(): void {
+    if (!this.#isStopped) this.#repairTimer ??= nodeClock.setTimer(RETRY_MS, () => void this.#tryRepair());
   }
 
   async #tryRepair(): Promise<void> {
     const { logger, onRepairable } = this.#setup;
     const { identity, verdicts, replica } = this.#parts;
-    const { fatalRequest } = replica.damage;
+    const { error, fatalRequest } = replica.damage;
     const index = fatalRequest === null ? undefined : entryIndexOf(fatalRequest.position);
-    const found = await findObstacle(this.#setup, identity, index);
+    const found = await findObstacle(this.#setup, identity, { fatalIndex: index, discards: error === null });
     if (found === LOG_HAS_ENTRY)
       await Promise.allSettled(
         otherServers(this.#setup).map((at) => askAt(at)({ ask: 'discard-log', index })),
       );
+    this.#repairTimer = null;
+    if (!this.#needsRebuild) this.#obstacle = '';
+    if (this.#isStopped || !this.#needsRebuild) return;
+    this.#repairLater();
+    // A damaged copy is kept, so other obstacles apply to damage that was found meanwhile.
+    if (error === null && replica.damage.error !== null) return;
     // A verdict may have been reached meanwhile, or be only in memory.
     const obstacle = verdictObstacle(verdicts) || found;
-    const { error } = replica.damage;
-    if (this.#isStopped || error === null) return;
     if (obstacle !== '' && obstacle !== this.#obstacle)
       logger.error({}, `cannot repair this server yet: ${obstacle}`);
     this.#obstacle = obstacle;
-    this.#repairTimer = nodeClock.setTimer(RETRY_MS, () => void this.#tryRepair());
-    if (obstacle === '') onRepairable({ error, verdicts: verdicts.all });
+    const latest = replica.damage.error;
+    if (obstacle === '') onRepairable(latest && { error: latest, verdicts: verdicts.all });
   }
 
   #compareLater(): void {

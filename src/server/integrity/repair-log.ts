@@ -1,5 +1,5 @@
 /** `repairs.json` in a data directory lists the latest automatic repairs, oldest first. A rebuild leaves it in place. */
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../common/errors.ts';
@@ -8,7 +8,7 @@ import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { freeIn } from '../../replication/store/lmdb-failures.ts';
-import { replacedIn } from '../members/rebuild.ts';
+import { discard, replacedIn } from '../members/rebuild.ts';
 
 /** A disk that needs more repairs is failing, and each one costs the leader a snapshot. */
 const REPAIRS_PER_HOUR_MAX = 3;
@@ -45,16 +45,25 @@ export function repairLimit(directory: string): string {
 
 /** Why the disk cannot hold a second copy of the data, or an empty string. A rebuild that fills the disk never finishes. */
 export function spaceObstacle(directory: string): string {
-  try {
-    const needed = bytesIn([join(directory, 'state'), join(directory, 'log')]);
-    const reclaimed = bytesIn(replacedIn(directory).filter(isDamagedCopy));
-    // The new identity is written before the earlier copies are deleted.
-    const missing = Math.max(needed - reclaimed, MIB) - freeIn(directory);
-    if (missing <= 0) return '';
-    return `a second copy of its data needs ${Math.ceil(missing / MIB)} MiB more disk space`;
-  } catch (error) {
-    return `its disk space is unknown: ${messageOf(error)}`;
-  }
+  const needed = bytesIn([join(directory, 'state'), join(directory, 'log')]);
+  const reclaimed = bytesIn(replacedIn(directory).filter(isDamagedCopy));
+  // The new identity is written before the earlier copies are deleted.
+  const missing = Math.max(needed - reclaimed, MIB) - freeIn(directory);
+  return missing <= 0
+    ? ''
+    : `a second copy of its data needs ${Math.ceil(missing / MIB)} MiB more disk space`;
+}
+
+/** The free space of a server's disk, and what `discardWithCopies` would add to it, apart from the log. */
+export const discardableSpace = (directory: string): { freeBytes: number; discardedBytes: number } => ({
+  freeBytes: freeIn(directory),
+  discardedBytes: bytesIn([join(directory, 'state'), ...replacedIn(directory).filter(isDamagedCopy)]),
+});
+
+/** Deletes a lagging server's data, and the damaged copies of earlier repairs. */
+export function discardWithCopies(directory: string, logger: Logger): void {
+  for (const copy of replacedIn(directory).filter(isDamagedCopy)) rmSync(copy, { recursive: true });
+  discard(directory, logger);
 }
 
 const isDamagedCopy = (copy: string): boolean => existsSync(join(copy, NOTE));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memberId } from '../../replication/raft/types.ts';
-import { repairObstacle } from './repair-rules.ts';
+import { discardObstacle, repairObstacle } from './repair-rules.ts';
 import type { IntegrityReport } from './report.ts';
 
 type Fields = Partial<IntegrityReport>;
@@ -66,4 +66,17 @@ test('of two servers that have stopped at a request, only the first counts on th
   assert.match(repairObstacle(own, reports({}, stopped)), /has found 1/);
   const last = { ...own, serverId: 2, identity: { member: 2, clusterId: 'c' }, fatalIndex: 7 };
   assert.match(repairObstacle(last, reports({}, { ...stopped, member: 0 })), /has found 1/);
+});
+
+test('a lagging server discards its data only if the snapshot then fits', () => {
+  const MIB = 1024 * 1024;
+  const obstacle = (free: number, discarded: number): string =>
+    discardObstacle(
+      { freeBytes: free * MIB, discardedBytes: discarded * MIB },
+      reports({ stateBytes: 96 * MIB }, {}),
+    );
+  assert.equal(obstacle(40, 60), '');
+  assert.match(obstacle(200, 60), /enough space again/);
+  assert.match(obstacle(40, 50), /even one copy of the data needs 10 MiB more/);
+  assert.match(obstacle(100, 0.1), /no data to discard/);
 });

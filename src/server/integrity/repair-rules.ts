@@ -2,6 +2,7 @@ import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
 import { isLaterIncarnation } from '../../replication/replica/members/membership.ts';
+import { HAS_SPACE_AGAIN } from '../status/status.ts';
 import type { IntegrityReport } from './report.ts';
 
 export interface DamagedServer {
@@ -12,6 +13,8 @@ export interface DamagedServer {
   /** Set if the damage is a fatal request, to the index of its entry. */
   readonly fatalIndex?: number | undefined;
 }
+
+const MIB = 1024 * 1024;
 
 export const IS_CLONE = 'it is a clone, and a rebuild would displace the original';
 
@@ -51,6 +54,26 @@ export function repairObstacle(own: DamagedServer, others: readonly IntegrityRep
   const hasEntry = ({ isSound, firstIndex = Infinity }: IntegrityReport): boolean =>
     isSound && firstIndex <= (fatalIndex ?? 0);
   return sound.some(hasEntry) ? LOG_HAS_ENTRY : '';
+}
+
+/** Discarding less than this would not help, and a server that has only just been rebuilt would be rebuilt again and again. */
+const DISCARDED_BYTES_MIN = MIB;
+/** The space that a server needs besides its state. */
+const WORKING_BYTES = 4 * MIB;
+/** With this multiple of the leader's state free, the next snapshot fits however its pages are filled. */
+const AMPLE_SHARE = 2;
+
+/** Why discarding a lagging server's data is of no use for the leader's snapshot, or an empty string. */
+export function discardObstacle(
+  { freeBytes, discardedBytes }: { readonly freeBytes: number; readonly discardedBytes: number },
+  others: readonly IntegrityReport[],
+): string {
+  const stateBytes = others.find(({ isLeader }) => isLeader)?.stateBytes;
+  if (stateBytes === undefined) return 'the leader runs an earlier version, so it needs more disk space';
+  if (freeBytes >= AMPLE_SHARE * stateBytes + WORKING_BYTES) return HAS_SPACE_AGAIN;
+  const missing = stateBytes + WORKING_BYTES - freeBytes - discardedBytes;
+  if (missing > 0) return `even one copy of the data needs ${Math.ceil(missing / MIB)} MiB more disk space`;
+  return discardedBytes < DISCARDED_BYTES_MIN ? 'it has no data to discard, and needs more disk space' : '';
 }
 
 /** A rebuild would bring a removed server back, or displace the server's newer incarnation. */

@@ -15,6 +15,8 @@ export interface IntegrityReport {
   readonly isStopped?: boolean;
   /** The first entry that it can send from its log. Absent before version 0.5.0. */
   readonly firstIndex?: number;
+  /** The disk space that a snapshot of the server's state needs. Absent before version 0.5.0. */
+  readonly stateBytes?: number;
   readonly members: readonly MemberId[];
   /** The members that keep the cluster available, and how many of them it needs. Empty while a membership change is in flight. */
   readonly voters: readonly MemberId[];

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -35,9 +35,10 @@ export async function prepareRebuild(
   setup: IdentitySetup,
   others: readonly Address[],
   logger: Logger,
+  clear = moveAside,
 ): Promise<void> {
   const known = await askOthers(others, setup.serverId);
-  moveAside(directory, logger);
+  clear(directory, logger);
   Identity.create(nodeVfs, directory, setup, {
     generation: known.generation + 1,
     clusterId: known.clusterId,
@@ -54,6 +55,7 @@ export async function startOver(
   others: readonly Address[],
   monitors: readonly Address[],
   logger: Logger,
+  clear = moveAside,
 ): Promise<void> {
   const [servers, views] = await Promise.all([
     statusesOf<ServerStatus>(others),
@@ -66,7 +68,7 @@ export async function startOver(
       'start the monitors and the other servers first (kvraft status shows what they are waiting for)';
     throw new KvraftError('UNREACHABLE', message);
   }
-  moveAside(directory, logger);
+  clear(directory, logger);
 }
 
 /** The subdirectories to which `moveAside` has moved the data of earlier incarnations. */
@@ -94,6 +96,16 @@ export function moveAside(directory: string, logger: Logger): void {
     { aside },
     'rebuilding: the old data was moved aside; delete it once the rebuild has succeeded',
   );
+}
+
+/** Like `moveAside`, for a disk that needs the space. After a crash, the server finds its files damaged, and repairs itself. */
+export function discard(directory: string, logger: Logger): void {
+  const verdicts = readdirSync(directory).filter((name) => name.startsWith(VERDICT_PREFIX));
+  for (const name of [...CONTENT.toReversed(), ...verdicts]) {
+    rmSync(join(directory, name), { recursive: true, force: true });
+    nodeVfs.syncDirectory(directory);
+  }
+  logger.info({}, 'deleted the outdated data, because it took the space that this server needs to catch up');
 }
 
 /** The status of a member that has data, and whether it reaches a quorum. Empty if there is none at this address. */

@@ -1,7 +1,9 @@
-/** Rules about disks that are full or not writable. They suggest deleting and compacting only where that can help. */
+/** Rules about disks that are full or not writable. They suggest deleting only where that can help. */
+import { ageText } from '../../base/age-text.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { RAISE_OPEN_FILES } from '../host/process-limits.ts';
-import type { ServerStatus } from '../status/status.ts';
+import { HAS_SPACE_AGAIN, type ServerStatus } from '../status/status.ts';
+import { stepForObstacle } from './data.ts';
 import { isOutage, perCluster, perServer, type Facts } from './facts.ts';
 import { FREE_INODES } from './resources.ts';
 
@@ -15,8 +17,8 @@ function stepForRefusal(
   if (!/ENOSPC|EDQUOT|disk is full|quota exceeded/i.test(refusal))
     return 'check that its volume is mounted writable and has no I/O errors, and that its user is allowed to write the data directory';
   if (lowResources.some(({ resource }) => resource === 'inodes')) return FREE_INODES;
-  const compact = `; if you can do neither, ${command('compact --keep-history')} removes any garbage`;
-  return ADD_SPACE + (spaceRemedy === 'compact' ? compact : '');
+  const deleteKeys = `; if you can do neither, delete keys, starting with the newest: ${command('du')} shows them`;
+  return ADD_SPACE + (spaceRemedy === 'delete' ? deleteKeys : '');
 }
 
 export const diskUnwritable = perServer((server, facts) =>
@@ -32,18 +34,52 @@ export const diskUnwritable = perServer((server, facts) =>
 /** The step that frees space on at least one of these servers. */
 function stepForSpace(servers: readonly ServerStatus[], facts: Facts): string {
   const { command, leader } = facts;
-  const remedies = servers.flatMap(({ refusal, spaceRemedy = 'compact' }) =>
+  const remedies = servers.flatMap(({ refusal, spaceRemedy = 'delete' }) =>
     refusal === '' ? spaceRemedy : [],
   );
   if (remedies.length === 0 || isOutage(facts) || (leader?.refusal ?? '') !== '') return ADD_SPACE;
-  const deleteKeys = `${command('du')} shows what uses the space: delete keys`;
-  if (remedies.includes('compact')) return `${deleteKeys} and run ${command('compact')}, or add disk space`;
-  if (remedies.includes('delete'))
-    return `${deleteKeys}, or add disk space; the state file reuses their space, but shrinks only once a copy of the rest fits`;
-  return `${ADD_SPACE}; the keys and their history take too little space to matter`;
+  if (!remedies.includes('delete'))
+    return `${ADD_SPACE}; the keys and their history take too little space to matter`;
+  const first = servers.some(isPinned) ? 'stop the running backup, or wait until it ends; ' : '';
+  return `${first}${command('du')} shows what uses the space: delete keys, or add disk space`;
 }
 
 const lacksSpace = ({ diskSpace = 'ample' }: ServerStatus): boolean => diskSpace !== 'ample';
+
+/** Every database has a few free pages. */
+const PINNED_BYTES_MIN = 4 * 1024 * 1024;
+
+const isPinned = (server: ServerStatus): boolean =>
+  lacksSpace(server) && (server.pinnedByBackup?.bytes ?? 0) >= PINNED_BYTES_MIN;
+
+export const backupPinsSpace = perServer((server) => {
+  const { pinnedByBackup: pinned } = server;
+  if (pinned === undefined || !isPinned(server)) return null;
+  return {
+    severity: 'warning',
+    summary: `cannot free up to ${bytesText(pinned.bytes)}, because a backup has been reading its data for ${ageText(pinned.ageMs)}`,
+    nextStep: 'wait until the backup ends, or stop it and repeat it with a faster destination',
+  };
+});
+
+export const catchUpBlocked = perServer(({ integrity }) => {
+  if (integrity?.lacksSpaceToCatchUp !== true || integrity.damage !== '') return null;
+  const { repairObstacle: obstacle } = integrity;
+  const summary = 'lacks the disk space to catch up';
+  if (obstacle === '' || obstacle === HAS_SPACE_AGAIN)
+    return {
+      severity: 'warning',
+      summary,
+      nextStep: 'wait until it has copied the data of the other servers',
+    };
+  return {
+    severity: 'warning',
+    summary: `${summary}, and keeps its outdated data: ${obstacle}`,
+    nextStep: obstacle.endsWith('more disk space')
+      ? `${ADD_SPACE}; also delete any replaced-<n> directories in its data directory`
+      : `${stepForObstacle(obstacle)}, or add disk space`,
+  };
+});
 
 export const diskLow = perServer((server, facts) => {
   if (!lacksSpace(server)) return null;

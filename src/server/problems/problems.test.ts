@@ -293,12 +293,33 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'disk-unwritable': [
     [cluster(leaderless, { ...full, ...leaderless }), /^critical \[1\]/, 'no-leader'],
-    [cluster({ ...full, spaceRemedy: 'compact' }), /=> add disk space.*compact --keep-history/],
+    [cluster({ ...full, spaceRemedy: 'delete' }), /=> add disk space.*delete keys/],
     [cluster({ ...full, ...low('inodes') }), /df -i/, 'resource-low'],
     [cluster({ refusal: 'EMFILE' }), /=> raise the open-file limit/],
     [cluster({ refusal: 'EROFS' }), /mounted writable/],
     [cluster({ refusal: 'the disk is full' }), /^critical \[0\] server 0 rejects writes: the disk is full/],
     [cluster({}, { refusal: 'the disk is full' }), /^warning \[1\]/],
+  ],
+  'catch-up-blocked': [
+    [
+      cluster({}, { ...integrity({ lacksSpaceToCatchUp: true }), ...failing('snapshot-receive') }),
+      /^warning \[1\] .* lacks the disk space to catch up => wait/,
+    ],
+    [
+      cluster({}, integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'it needs 2 other voters' })),
+      /^warning \[1\] .* keeps its outdated data: it needs 2 other voters => start the servers .* or add disk space/,
+    ],
+    [
+      cluster({}, integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'needs 9 MiB more disk space' })),
+      /=> add disk space.*replaced-<n>/,
+    ],
+  ],
+  'backup-pins-space': [
+    [
+      cluster({ diskSpace: 'short', pinnedByBackup: { ageMs: 600_000, bytes: 2 ** 30 } }),
+      /^warning \[0\] server 0 cannot free up to 1 GiB, because a backup .* => wait until the backup ends/,
+      'disk-low',
+    ],
   ],
   'disk-low': [
     [cluster({ diskSpace: 'short', spaceRemedy: 'add-space' }), /=> add disk space[^`]*$/],
@@ -306,14 +327,14 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(full, { diskSpace: 'short' }), /=> add disk space[^`]*$/, 'disk-unwritable'],
     [
       cluster({ diskSpace: 'short', diskFreeBytes: 2 ** 30 }),
-      /low on space \(1 GiB free\).*kvraft du.*kvraft compact/,
+      /low on space \(1 GiB free\).*kvraft du.*delete keys/,
     ],
     [cluster({}, { diskSpace: 'nearly-full' }), /^warning \[1\] .* nearly full =>/],
   ],
   'cluster-full': [
     [
       cluster({ refusesNewData: true, diskSpace: 'nearly-full' }),
-      /^critical \[\] .*kvraft du.*kvraft compact/,
+      /^critical \[\] .*kvraft du.*delete keys/,
       'disk-low',
     ],
   ],

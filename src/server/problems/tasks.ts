@@ -108,7 +108,12 @@ function isExplained({ task, peer }: Failure, own: Pick<ServerStatus, 'failures'
     facts.servers.find(({ id }) => id === peer) ?? facts.monitors.find(({ id }) => monitorNode(id) === peer);
   switch (task) {
     case 'snapshot-send':
-      return other?.up !== true;
+      return (
+        other?.up !== true ||
+        ends.some(({ id, integrity }) => id === peer && integrity?.lacksSpaceToCatchUp === true)
+      );
+    case 'snapshot-receive':
+      return ends.some(({ integrity }) => integrity?.lacksSpaceToCatchUp === true);
     case 'peer-handshake':
       return areStrangers(ends, facts);
     case 'peer-connection': {

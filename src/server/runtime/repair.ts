@@ -26,11 +26,14 @@ export async function openOrRepair(setup: OpenSetup): Promise<OpenServer> {
   }
 }
 
-/** Repairs a server that was stopped for it. If the others have lost their quorum meanwhile, it returns with its old data. */
-export async function repairStopped(setup: OpenSetup, damage: FoundDamage): Promise<OpenServer> {
-  const rebuilt = await rebuild(setup, damage.error);
+/**
+ * Repairs a server that was stopped for it, or without `damage`, discards its data to make space for a snapshot. If the others
+ * have lost their quorum meanwhile, it returns with its old data.
+ */
+export async function repairStopped(setup: OpenSetup, damage: FoundDamage | null): Promise<OpenServer> {
+  const rebuilt = await rebuild(setup, damage?.error ?? null);
   return typeof rebuilt === 'string'
-    ? openOrRepair({ ...setup, rebuild: false, knownDamage: damage })
+    ? openOrRepair({ ...setup, rebuild: false, knownDamage: damage ?? undefined })
     : rebuilt;
 }
 
@@ -59,9 +62,10 @@ async function isOriginalRunning(setup: OpenSetup): Promise<boolean> {
 }
 
 /** Returns the reason if the rebuild was refused, which changes nothing. */
-async function rebuild(setup: OpenSetup, damage: KvraftError): Promise<OpenServer | string> {
+async function rebuild(setup: OpenSetup, damage: KvraftError | null): Promise<OpenServer | string> {
+  const purpose = damage === null ? { discards: true } : { repairs: damage.message };
   try {
-    return await openServer({ ...setup, rebuild: true, repairs: damage.message, knownDamage: undefined });
+    return await openServer({ ...setup, rebuild: true, ...purpose, knownDamage: undefined });
   } catch (error) {
     if (error instanceof KvraftError && error.code === 'UNREACHABLE') return error.message;
     throw error;

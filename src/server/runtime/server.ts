@@ -65,7 +65,7 @@ import { lowResources, requestMemoryShortage, type LowResource } from '../status
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
-import { recordRepair } from '../integrity/repair-log.ts';
+import { discardWithCopies, recordRepair } from '../integrity/repair-log.ts';
 import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
 import { verifyAtStart } from '../integrity/start-check.ts';
 
@@ -98,6 +98,8 @@ export interface OpenSetup extends ServerSetup, IntegritySetup {
   readonly logger: FailureLog;
   /** With `rebuild`: the description of the damage that this rebuild repairs. */
   readonly repairs?: string;
+  /** With `rebuild`: delete the old data, because it takes the space that the server needs to catch up. */
+  readonly discards?: boolean;
   /** Make this server the only member of a new cluster before it starts. */
   readonly recovers?: RecoveryMode;
   /** Called when `kvraft recover` asks for that. The caller must stop the server, and open it again with `recovers`. */
@@ -199,8 +201,10 @@ async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
   const others = otherServers(setup);
   const monitors = config.monitors.map((monitor) => monitorAddress(monitor, setup));
   const earlier = replacedIn(dataDirectory);
-  if (config.engine === 'raft') await prepareRebuild(dataDirectory, identitySetup(setup), others, logger);
-  else await startOver(dataDirectory, others, monitors, logger);
+  const clear = setup.discards === true ? discardWithCopies : undefined;
+  if (config.engine === 'raft')
+    await prepareRebuild(dataDirectory, identitySetup(setup), others, logger, clear);
+  else await startOver(dataDirectory, others, monitors, logger, clear);
   if (setup.repairs !== undefined) await recordRepair(dataDirectory, setup.repairs, earlier, logger);
 }
 
@@ -526,6 +530,7 @@ class Server implements OpenServer {
 
   status(): ServerStatus {
     const { replica, machine, wal } = this.#open;
+    const { pinned } = this.#open.store;
     const status = replica.status();
     const { tls } = this.#setup;
     const clients = this.#listeners.tlsUsage?.report();
@@ -555,6 +560,7 @@ class Server implements OpenServer {
       diskFreeBytes: replica.diskShortage?.freeBytes ?? this.admin.diagnostics.diskFreeBytes,
       diskSpace: replica.diskSpace,
       ...(replica.diskShortage && { spaceRemedy: replica.diskShortage.remedy }),
+      ...(pinned && { pinnedByBackup: pinned }),
       lowResources: this.#lowResources,
       ...requestMemoryShortage(machine, this.memory),
       connectedServers: this.#directory.servers.flatMap(({ id }) =>

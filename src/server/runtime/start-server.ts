@@ -44,7 +44,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     void reopen(() => openServer({ ...setup, rebuild: false, recovers }));
   }
 
-  function onRepairable(damage: FoundDamage): void {
+  function onRepairable(damage: FoundDamage | null): void {
     void reopen(() => repairStopped(setup, damage));
   }
 

@@ -45,6 +45,7 @@ import {
   type WriteResult,
   type WriteTerms,
 } from './requests.ts';
+import { onlyRemovalsError, onlyRemoves } from './removals.ts';
 import { ReplyWaiters } from './reply-waiters.ts';
 import { ServerSession } from './server-session.ts';
 import { WatchHub } from './watch/hub.ts';
@@ -61,6 +62,7 @@ export interface ServiceSetup
       readonly damage?: { readonly refusal: KvraftError | null };
       readonly traces?: Pick<Traces, 'subjects' | 'ran'>;
       readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
+      readonly acceptsOnlyRemovals?: boolean;
       readLog(after: EntryId | null): LogPage | KvraftError;
       runLong<T>(work: () => T, isLarge: boolean): T;
     };
@@ -305,6 +307,7 @@ export class Service {
     const origin = { principal, checkedAt, beganMs: this.#clock.monotonicMs(), terms };
     const owned = isPlain ? signed : withOwner(signed, principal, this.#machine.release);
     const call = callOf(owned, deadlineMs, answer, origin);
+    if (this.#wouldFillLog(ops)) return this.#clock.defer(() => fail(call, onlyRemovalsError()));
     if (!this.#policy.hasUnknownLease(ops)) return this.#admit(call);
     this.#catchUp(deadlineMs, (error) => (error === null ? this.#admit(call) : fail(call, error)));
   }
@@ -323,6 +326,8 @@ export class Service {
     const propose = (refusal: KvraftError | null): void => {
       if (refusal !== null) return done({ ok: false, error: refusal });
       if (this.#isRefusedForSpace(command)) return done({ ok: false, error: nearlyFull() });
+      if (command.command === 'batch' && this.#wouldFillLog(command.ops))
+        return done({ ok: false, error: onlyRemovalsError() });
       if (command.command === 'batch' && this.#isWindowFull(command))
         return done({ ok: true, result: { status: 'window-full' } });
       const { userId } = principal;
@@ -634,6 +639,11 @@ export class Service {
     if (command !== 'restore-begin' && command !== 'restore-block') return false;
     const { alarms, isNearlyFull } = this.#machine;
     return alarms.active.length > 0 || (command === 'restore-block' && isNearlyFull);
+  }
+
+  /** While no checkpoint fits, the log cannot be compacted, so even a refused write would take the space that removals need. */
+  #wouldFillLog(ops: readonly Op[]): boolean {
+    return this.#replica.acceptsOnlyRemovals === true && !ops.every(onlyRemoves);
   }
 
   #isWindowFull({ session, number, lowest }: BatchCommand): boolean {

@@ -58,6 +58,5 @@ export async function defragment({
   machine.space.defragment();
   do await promisify(store.whenDurable.bind(store))();
   while (machine.space.isDefragmenting);
-  await promisify(store.removeJournal.bind(store))();
-  await promisify(store.shrink.bind(store))();
+  await promisify((done: (error: Error | null) => void) => store.shrink(done))();
 }

@@ -14,8 +14,7 @@ const LOG_MS_MAX = 5_000;
 /** On a full disk, a checkpoint can fail while removed files are still being freed. */
 const ATTEMPTS = 3;
 const RETRY_MS = 1_000;
-/** How long a checkpoint can fail for lack of space before the log gives way, and before the compaction gives up. */
-const STUCK_MS = 2_000;
+/** How long a checkpoint can fail for lack of space before the compaction gives up. */
 const STUCK_MS_MAX = 15_000;
 /** Less garbage than this, or than this share of the data, is normal: dense files are not rewritten. */
 const NOTED_BYTES_MIN = 8 * 1024 * 1024;
@@ -118,10 +117,10 @@ export class LocalSpace {
 
   /**
    * The store retries a checkpoint on a full disk forever, and only a checkpoint can free the garbage. Returns false if the checkpoint
-   * does not fit even without the log's next segment. The work then continues when there is space.
+   * does not fit, although the log and the history have given way. The work then continues when there is space.
    */
   async #unlessStuck(work: Promise<void>): Promise<boolean> {
-    const { store, wal } = this.#parts;
+    const { store } = this.#parts;
     let isSettled = false;
     const settle = (): boolean => (isSettled = true);
     work.then(settle, settle);
@@ -129,8 +128,6 @@ export class LocalSpace {
     for (;;) {
       await this.#until(() => isSettled || store.checkpointError !== null, Infinity);
       if (isSettled) return work.then(() => true);
-      if (await this.#until(isMoving, STUCK_MS)) continue;
-      wal.releaseNextSegment();
       if (!(await this.#until(isMoving, STUCK_MS_MAX))) return false;
     }
   }

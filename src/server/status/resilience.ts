@@ -58,6 +58,7 @@ const isUnfit = (server: Up): boolean =>
   hasStalledDisk(server) ||
   server.refusal !== '' ||
   server.integrity?.isQuarantined === true ||
+  server.integrity?.lacksSpaceToCatchUp === true ||
   (server.health?.applyLagMs ?? 0) > 0;
 
 /** The voters that are up, but cannot store or apply new entries in time, so that they could not replace a server that fails. */

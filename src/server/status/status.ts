@@ -16,6 +16,7 @@ import type { Validity } from '../../common/tls/key-files.ts';
 import type { BackupSchedule } from '../../state/backup/restore.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { SpaceRemedy } from '../../replication/replica/space-reserve.ts';
+import type { PinnedSpace } from '../../replication/store/store.ts';
 import type { LowResource, RequestMemoryShortage } from './resources.ts';
 
 /** The status of one client port. */
@@ -34,6 +35,9 @@ export interface TlsStatus {
   readonly clients?: Readonly<Record<'tls' | 'plaintext', ConnectionUsage>>;
 }
 
+/** The `repairObstacle` of a lagging server that no longer needs to discard its data. */
+export const HAS_SPACE_AGAIN = 'its disk has enough space again';
+
 /** What a server knows about damage to its data (see docs/operations.md). Times are Unix times in milliseconds. */
 export interface IntegrityStatus {
   /** The damage that awaits repair, or empty. */
@@ -44,6 +48,8 @@ export interface IntegrityStatus {
   readonly verdict?: VerdictKind;
   /** Set if the damage is a request that the server cannot apply. Its files are then intact. */
   readonly fatalRequest?: FatalRequest;
+  /** True while a snapshot or the log does not fit beside the server's outdated state. It then rebuilds itself as after damage. */
+  readonly lacksSpaceToCatchUp?: boolean;
   /** Why the server cannot repair itself yet, or empty. */
   readonly repairObstacle: string;
   readonly lastRepair: { readonly at: number; readonly damage: string } | null;
@@ -105,6 +111,8 @@ export interface ServerStatus {
   readonly diskSpace?: SpaceLevel;
   /** Absent while the space is ample, and before version 0.5.0. */
   readonly spaceRemedy?: SpaceRemedy;
+  /** Present while a backup reads this server's state. */
+  readonly pinnedByBackup?: PinnedSpace;
   /** The resources that are more than 90% used. Absent before version 0.5.0. */
   readonly lowResources?: readonly LowResource[];
   readonly requestMemoryShortage?: RequestMemoryShortage;

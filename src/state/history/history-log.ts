@@ -27,11 +27,15 @@ import {
 import type { Share } from './shares.ts';
 
 export interface LogSizes {
-  /** A segment is sealed at this size. */
+  /** A segment is sealed at this size at the latest. */
   readonly segmentBytes: number;
   /** This many bytes of the most recent changes are kept for watches, even after a compaction. */
   readonly watchedBytes: number;
 }
+
+/** Only whole segments are dropped, so a short history has short ones: this share of the earlier ones, with a minimum. */
+const SEGMENT_SHARE = 1 / 4;
+const SEGMENT_BYTES_MIN = 4 * 1024 * 1024;
 
 export type StartState = Pick<Moment, 'version' | 'goneThroughMs' | 'flushedThrough'>;
 
@@ -153,7 +157,7 @@ export class HistoryLog {
   append(type: number, key: StateKey, before: Uint8Array | undefined, marks: Marks): void {
     const now = this.#now;
     const canSeal = !this.#mayHaveHiddenKeys || now.stampMs !== marks.stampMs;
-    if (canSeal && this.#at(this.#segments.length - 1).bytes >= this.sizes.segmentBytes) this.seal();
+    if (canSeal && this.#at(this.#segments.length - 1).bytes >= this.#segmentBytes) this.seal();
     this.#mayHaveHiddenKeys = type === entryType.note || type === entryType.lease;
     if (now.version !== marks.version) this.#append(entryType.jump, '', encodeJump(marks));
     else if (
@@ -185,10 +189,14 @@ export class HistoryLog {
     const kept = this.#positionOfLast(keptBytes);
     while (this.#segments.length > 1) {
       if (this.#firstSegmentEnd >= this.compactedTo || this.#at(1).first.position > kept) return;
-      this.#sealedBytes -= this.#segments.shift()?.bytes ?? 0;
-      this.#storage.files.remove(nameOf(this.#share, this.#number++));
-      this.#removals.dropBefore(this.start);
+      this.#dropFirst();
     }
+  }
+
+  /** See `History.dropAll`. */
+  dropAll(): void {
+    this.seal();
+    while (this.#segments.length > 1) this.#dropFirst();
   }
 
   /** The version to which the log must be compacted to drop its oldest segment, or null if that needs no compaction. */
@@ -308,6 +316,16 @@ export class HistoryLog {
     }
     this.#removeOthers();
     this.#sealedBytes = sumOf(this.#segments.slice(0, -1));
+  }
+
+  get #segmentBytes(): number {
+    return Math.min(this.sizes.segmentBytes, Math.max(SEGMENT_BYTES_MIN, SEGMENT_SHARE * this.#sealedBytes));
+  }
+
+  #dropFirst(): void {
+    this.#sealedBytes -= this.#segments.shift()?.bytes ?? 0;
+    this.#storage.files.remove(nameOf(this.#share, this.#number++));
+    this.#removals.dropBefore(this.start);
   }
 
   #open(number: number, parts: SegmentParts): Segment | null {

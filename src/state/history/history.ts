@@ -15,6 +15,8 @@ import { type HistoryScope, isInRedisShare } from './shares.ts';
 export interface HistoryLimits {
   /** The maximum size on disk. */
   readonly bytesMax: number;
+  /** True if `bytesMax` is a default, which a small disk lowers. */
+  readonly fitsDisk?: boolean;
   /** Records replaced longer ago than this, in log time, are compacted soon after. */
   readonly msMax: number;
 }
@@ -32,6 +34,8 @@ interface HistoryHost {
   readonly release: () => number;
 }
 
+/** The part of a disk that the history takes at most, unless its size is configured. */
+const DISK_SHARE = 1 / 8;
 /** The size limit is split into this many segments, which are dropped one at a time. */
 const SEGMENTS = 16;
 const SEGMENT_BYTES_MAX = 32 * 1024 * 1024;
@@ -40,8 +44,9 @@ const COMPACTIONS_PER_RETENTION = 8;
 /** The part of the size limit that each log may keep only for watches. */
 const WATCHED_SHARE = 1 / 4;
 
-/** While disk space is short, small segments let the history shrink to a few megabytes. */
-const SMALL_SIZES: LogSizes = { segmentBytes: 2 * 1024 * 1024, watchedBytes: 1024 * 1024 };
+/** While disk space is short, small segments let the history shrink to a few megabytes, or to this share of a tiny disk. */
+const SMALL_SEGMENT_BYTES = 2 * 1024 * 1024;
+const SMALL_SEGMENT_SHARE = 1 / 128;
 /** Even then, open watches get this long to read a change. */
 const KEPT_MS_MIN = 1_000;
 
@@ -65,7 +70,9 @@ export class History {
   readonly redis: HistoryLog;
   readonly #release: () => number;
   readonly #limits: HistoryLimits;
-  readonly #sizes: LogSizes;
+  readonly #watchedBytes: number;
+  #usableBytes = Infinity;
+  #hasSmallFiles = false;
   /** True if this server, as the leader, compacts all that it can to free disk space. */
   #isShrinking = false;
   /** The history of Redis keys before this version has been compacted. */
@@ -87,10 +94,7 @@ export class History {
   constructor({ storage, hash, release }: HistoryHost, limits: HistoryLimits, watchedBytes: number) {
     this.#release = release;
     this.#limits = limits;
-    this.#sizes = {
-      segmentBytes: Math.min(SEGMENT_BYTES_MAX, limits.bytesMax / SEGMENTS),
-      watchedBytes: Math.min(watchedBytes, WATCHED_SHARE * limits.bytesMax),
-    };
+    this.#watchedBytes = watchedBytes;
     this.main = new HistoryLog(storage, 'main', this.#sizes);
     this.redis = new HistoryLog(storage, 'redis', this.#sizes);
     this.#redisCompaction = new MetadataEntry(storage, hash, 'redisCompaction');
@@ -166,9 +170,21 @@ export class History {
 
   /** With `hasSmallFiles`, this server keeps little that is compacted. With `isShrinking`, it compacts regardless of the limits if it leads. */
   conserveSpace(hasSmallFiles: boolean, isShrinking: boolean): void {
-    const isSmaller = hasSmallFiles && SMALL_SIZES.segmentBytes < this.#sizes.segmentBytes;
-    this.main.sizes = this.redis.sizes = isSmaller ? SMALL_SIZES : this.#sizes;
+    this.#hasSmallFiles = hasSmallFiles;
+    this.main.sizes = this.redis.sizes = this.#sizes;
     this.#isShrinking = isShrinking;
+  }
+
+  /** See `SpaceUser.fitTo`. */
+  fitTo(usableBytes: number): void {
+    this.#usableBytes = usableBytes;
+    this.main.sizes = this.redis.sizes = this.#sizes;
+  }
+
+  /** Removes all files, including those that are not compacted. Other servers keep theirs, which is safe because no command reads them. */
+  dropAll(): void {
+    this.main.dropAll();
+    this.redis.dropAll();
   }
 
   /** Discards the history before this version. A version above `#cutMax` is ignored. */
@@ -339,6 +355,19 @@ export class History {
     this.transaction = Math.max(this.main.now.transaction, this.redis.isOn ? this.redis.now.transaction : 0);
   }
 
+  get #bytesMax(): number {
+    const { bytesMax, fitsDisk = false } = this.#limits;
+    return fitsDisk ? Math.min(bytesMax, DISK_SHARE * this.#usableBytes) : bytesMax;
+  }
+
+  get #sizes(): LogSizes {
+    const segmentBytes = Math.min(SEGMENT_BYTES_MAX, this.#bytesMax / SEGMENTS);
+    const watchedBytes = Math.min(this.#watchedBytes, WATCHED_SHARE * this.#bytesMax);
+    if (!this.#hasSmallFiles) return { segmentBytes, watchedBytes };
+    const small = Math.min(segmentBytes, SMALL_SEGMENT_BYTES, SMALL_SEGMENT_SHARE * this.#usableBytes);
+    return { segmentBytes: small, watchedBytes: Math.min(watchedBytes, small / 2) };
+  }
+
   /** The log time of the first change after a version that is still kept. */
   #nextStampMs(version: number): number {
     const cursor = cursorAt(version);
@@ -364,7 +393,7 @@ export class History {
 
   /** If the history is near its size limit, the version to which the larger log must be compacted. */
   get #sizeCut(): number | null {
-    if (this.main.bytes + this.redis.bytes <= this.#limits.bytesMax - this.#sizes.segmentBytes) return null;
+    if (this.main.bytes + this.redis.bytes <= this.#bytesMax - this.main.sizes.segmentBytes) return null;
     const version = this.#larger.nextCut;
     // The pages of a deleted collection take no versions, so the last change alone can exceed the limit.
     const last = this.#larger === this.redis ? this.#cutMax : this.version;

@@ -226,6 +226,11 @@ export class PageStore {
     this.#writeDownTo(0);
   }
 
+  /** The memory of the committed pages that the storage does not have yet. */
+  get unwrittenBytes(): number {
+    return this.#cache.unwrittenBytes;
+  }
+
   /** Stores all committed pages, now and at the end of every later batch. */
   writeThrough(): void {
     this.#unwrittenBytesMax = 0;

@@ -11,26 +11,36 @@ export interface FileUsage {
 const BATCH_SHARE = 1 / 8;
 /** Defragmentation rewrites a file unless more than this share of it is in use. */
 const DENSE_SHARE = 7 / 8;
+/** Scattered removals from collections rewrite their pages, and can use up the reserve with a little garbage in every file. */
+const URGENT_DENSE_SHARE = 63 / 64;
+
+/** A defragmentation of the files whose numbers are below `below`. */
+export interface Defragmentation {
+  readonly below: number;
+  readonly isUrgent: boolean;
+}
 
 /**
  * Chooses the files to collect next, emptiest first. A file qualifies if:
  *
  * - none of its values is in use;
  * - garbage exceeds the bytes in use by more than `slackBytes` overall, and at most half of the file is in use; or
- * - its number is below `defragmentedBelow`, and it is not dense.
+ * - it is being defragmented, and is not dense.
  *
  * Once no file qualifies, the values in all files take at most twice the bytes in use, plus `slackBytes`.
  */
 export function chooseGarbage<File extends FileUsage>(
   files: readonly File[],
   slackBytes: number,
-  defragmentedBelow: number,
+  defragmentation: Defragmentation | null,
 ): File[] {
+  const { below = 0, isUrgent = false } = defragmentation ?? {};
+  const denseShare = isUrgent ? URGENT_DENSE_SHARE : DENSE_SHARE;
   const total = files.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
   const used = files.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const shareMax = total > 2 * used + slackBytes ? 1 / 2 : 0;
   const candidates = files
-    .filter((file) => usedShare(file) <= (file.number < defragmentedBelow ? DENSE_SHARE : shareMax))
+    .filter((file) => usedShare(file) <= (file.number < below ? denseShare : shareMax))
     .sort((a, b) => usedShare(a) - usedShare(b));
   const chosen: File[] = [];
   let bytes = 0;

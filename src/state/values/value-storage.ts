@@ -5,7 +5,7 @@ import { Buffers } from '../history/entry-log.ts';
 import type { Share } from '../history/shares.ts';
 import { prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import { chooseGarbage, copiedBytes, withinSpace } from './garbage.ts';
+import { chooseGarbage, copiedBytes, withinSpace, type Defragmentation } from './garbage.ts';
 import {
   damagedFile,
   decodeReference,
@@ -28,6 +28,8 @@ import { VerifiedParts } from './verified-parts.ts';
  */
 const SMALL_FILES_MAX = 32;
 const FILE_GROWTH_MAX = 32;
+/** A file takes at most this share of the disk, so that the reserve has space for the copies that free it. */
+const FILE_DISK_SHARE = 1 / 64;
 
 /** Work is measured in bytes copied. These are the equivalents of a key lookup, a retained reference and a scanned byte. */
 const LOOKUP_COST = 256;
@@ -88,8 +90,8 @@ export class ValueStorage implements StateStorage {
   #collected: ValueFile[] = [];
   /** The space that collections have taken since the last checkpoint that interrupted none. */
   #copiedBytes = 0;
-  /** See `chooseGarbage`. */
-  #defragmentedBelow = 0;
+  #defragmentation: Defragmentation | null = null;
+  #fileBytesMax = Infinity;
 
   constructor(storage: StateStorage, options: ValueOptions) {
     this.#storage = storage;
@@ -184,13 +186,18 @@ export class ValueStorage implements StateStorage {
     );
   }
 
-  /** Makes the next checkpoints rewrite all existing files that contain much garbage. */
-  defragment(): void {
-    if (this.#files.size > 0) this.#defragmentedBelow = this.#nextFile;
+  /** See `SpaceUser.fitTo`. */
+  fitTo(usableBytes: number): void {
+    this.#fileBytesMax = FILE_DISK_SHARE * usableBytes;
+  }
+
+  /** Makes the next checkpoints rewrite all existing files that contain much garbage, or with `isUrgent`, even a little. */
+  defragment(isUrgent = false): void {
+    if (this.#files.size > 0) this.#defragmentation = { below: this.#nextFile, isUrgent };
   }
 
   get isDefragmenting(): boolean {
-    return this.#defragmentedBelow > 0;
+    return this.#defragmentation !== null;
   }
 
   /**
@@ -250,7 +257,7 @@ export class ValueStorage implements StateStorage {
     this.#lastKey = null;
     this.#collection = null;
     this.#collected = [];
-    this.#defragmentedBelow = 0;
+    this.#defragmentation = null;
     this.#renewBudget();
   }
 
@@ -356,7 +363,7 @@ export class ValueStorage implements StateStorage {
   #isFull({ bytes }: ValueFile): boolean {
     const excess = Math.max(1, this.#files.size / SMALL_FILES_MAX);
     const growth = Math.min(excess * excess, FILE_GROWTH_MAX);
-    return bytes >= growth * this.#options.valueFileBytesMin;
+    return bytes >= Math.min(growth * this.#options.valueFileBytesMin, this.#fileBytesMax);
   }
 
   #beginFile(): ValueFile {
@@ -404,12 +411,12 @@ export class ValueStorage implements StateStorage {
   #collect(): number {
     if (this.#collection === null) {
       const { valueFileBytesMin } = this.#options;
-      const garbage = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentedBelow);
+      const garbage = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentation);
       const files = garbage.length === 0 ? [] : withinSpace(garbage, this.#spaceForCopies);
       if (files.length === 0) {
         // If space is short, continue once this checkpoint has removed the collected files.
         if (garbage.length > 0 && this.#collected.length > 0) this.#budget = 0;
-        else this.#defragmentedBelow = 0;
+        else this.#defragmentation = null;
         return 0;
       }
       for (const file of files) this.#copiedBytes += copiedBytes(file);
@@ -445,7 +452,10 @@ export class ValueStorage implements StateStorage {
     for (const file of files) {
       if (file.usedBytes !== 0) throw damagedFile(file.number, 'does not list all of its values');
       this.#files.delete(file.number);
-      this.#collected.push(file);
+      // Its unwritten values could otherwise keep the checkpoint that drops it from fitting on the disk.
+      if (this.#storage.isUnsaved?.(fileName(file.number)) === true)
+        this.#storage.files.remove(fileName(file.number));
+      else this.#collected.push(file);
     }
     return undefined;
   }

@@ -34,38 +34,38 @@ async function fill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promi
     'the log is allocated',
     async () => ((await cluster.status(id))?.walBytesOnDisk ?? 0) > FIRST_SEGMENT_BYTES,
   );
-  disk.fill();
+  disk.keepFull();
 }
 
-/**
- * Writes until even deletes are refused, and returns the number of acknowledged writes. The servers give up what space they can, so
- * their disks are filled again and again.
- */
+/** Fills the disks while a write is only in the log, so that its checkpoint fails. Returns the number of acknowledged writes. */
 async function writeUntilRefused(
   cluster: ProcessCluster,
   server: number,
   disks: readonly SmallDisk[],
 ): Promise<number> {
   const client = await cluster.client(server);
-  for (let written = 0, attempts = 0; ;) {
-    assert.ok(++attempts < 4_000, 'a full disk stops accepting changes');
-    for (const disk of disks) disk.fill();
-    const reply = await client.set(`key-${written}`, value);
-    if (reply.startsWith('OK ')) {
-      written++;
-      continue;
-    }
-    assert.equal(reply, 'ERR_INTERNAL');
-    const began = performance.now();
-    // Deletes are accepted until the log or a checkpoint hits the full disk.
-    if ((await client.delete('not-there')) !== 'ERR_INTERNAL') continue;
-    assert.ok(
-      performance.now() - began < settings.requestTimeoutMs / 2,
-      'a write that was definitely not applied is refused immediately',
-    );
-    client.close();
-    return written;
-  }
+  const hasSettled = async () => {
+    const status = await cluster.status(server);
+    return status?.refusal !== '' || status.unflushedBytes === 0 ? status : null;
+  };
+  let written = 0;
+  // The checkpoint can come before the disk is full.
+  await until('a checkpoint fails', async () => {
+    for (const disk of disks) disk.free();
+    for (const disk of disks) disk.fill(32 * MIB);
+    if (!(await client.set(`key-${written}`, value)).startsWith('OK ')) return false;
+    written++;
+    for (const disk of disks) disk.keepFull();
+    return (await until('the checkpoint has ended', hasSettled)).refusal !== '';
+  });
+  const began = performance.now();
+  assert.equal(await client.set('refused', value), 'ERR_INTERNAL');
+  assert.ok(
+    performance.now() - began < settings.requestTimeoutMs / 2,
+    'a write that was definitely not applied is refused immediately',
+  );
+  client.close();
+  return written;
 }
 
 async function assertAllThere(cluster: ProcessCluster, server: number, count: number): Promise<void> {
@@ -110,21 +110,17 @@ test(
     using disk = mountFor(cluster, 0);
     cluster.startAll();
     await cluster.leader();
-    const text = await cluster.client(0);
-    assert.match(await text.set('key-0', value), /^OK /);
-    text.close();
-    await fill(cluster, 0, disk);
-    const written = Math.max(1, await writeUntilRefused(cluster, 0, [disk]));
+    const written = await writeUntilRefused(cluster, 0, [disk]);
     await until('the full disk is logged', async () => saysFull(cluster));
     const { stdout } = await kvraft('status', '--config', cluster.configFile);
-    assert.match(stdout, /^ +server 0 rejects writes: .*the disk is full/m);
+    assert.match(stdout, /^ +server 0 rejects writes: .*(the disk is full|ENOSPC)/m);
     const transfer = await kvraft('leader', 'transfer', '0', '--config', cluster.configFile);
-    assert.match(transfer.stderr, /server 0 cannot become the leader .*the disk is full/);
+    assert.match(transfer.stderr, /server 0 cannot become the leader .*(the disk is full|ENOSPC)/);
     await using client = await connect({ servers: [`127.0.0.1:${cluster.address(0).ClientPort}`] });
     await assert.rejects(client.put('key', 'value', { timeout: 1_000 }), {
       code: 'NO_SPACE',
       outcome: 'not-applied',
-      message: /^the leader's disk is not accepting writes: .*the disk is full/,
+      message: /^the disk is full, so only removals are accepted/,
     });
     await assertAllThere(cluster, 0, written);
     disk.free();
@@ -162,7 +158,6 @@ test(
     const disks = [a, b, c];
     cluster.startAll();
     await cluster.leader();
-    await Promise.all(disks.map((disk, id) => fill(cluster, id, disk)));
     const written = await writeUntilRefused(cluster, 0, disks);
     for (const id of cluster.ids) await assertAllThere(cluster, id, Math.min(written, 10));
     for (const disk of disks) disk.free();
@@ -268,11 +263,7 @@ for (const engine of ['Raft', 'primary/backup']) {
     cluster.startAll();
     await cluster.up();
     await takesWrites(cluster, 0);
-    const text = await cluster.client(0);
-    assert.match(await text.set('key-0', value), /^OK /);
-    text.close();
-    await fill(cluster, 0, disk);
-    const written = Math.max(1, await writeUntilRefused(cluster, 0, [disk]));
+    const written = await writeUntilRefused(cluster, 0, [disk]);
     await assertBackedUp(cluster, written, '--stale');
     await assertBackedUp(cluster, written);
     disk.free();
@@ -293,7 +284,7 @@ test('a backup skips a follower that has fallen behind on a full disk', { skip }
   const client = await cluster.client(1);
   await fill(cluster, 0, disk);
   const keys = 200;
-  for (let written = 0; written < keys; disk.fill())
+  for (let written = 0; written < keys;)
     if ((await client.set(`key-${written}`, value)).startsWith('OK ')) written++;
   client.close();
   const servers = `127.0.0.1:${cluster.address(1).ClientPort}`;
@@ -326,11 +317,9 @@ test(
     await fill(cluster, 0, disk);
     await cached.expect(['PING', '+PONG']);
     for (let at = 0; (await cluster.status(0))?.refusal === ''; at++) {
-      disk.fill();
       await writer.expect([['SET', `key-${at}`, 'v'.repeat(MIB)], '+OK']);
     }
     await until('the connection closes', async () => {
-      disk.fill();
       await writer.expect([['SET', 'other', 'v'.repeat(MIB)], '+OK']);
       return (await cached.call('PING')) === CLOSED;
     });

@@ -14,8 +14,8 @@ import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
 import { TextClient } from '../../support/text-client.ts';
 
 const MIB = 1024 * 1024;
-/** The log needs 128 MiB of this and the reserve is 32 MiB, which leaves 96 MiB for data. */
-const DISK_MIB = 256;
+/** The reserve is 18 MiB of this. Small values take more space than their size. */
+const DISK_MIB = 144;
 const DATA_MIB_MIN = 64;
 const REFUSED = /^-OOM .*nearly full/;
 const skip = cannotMount();
@@ -156,10 +156,10 @@ for (const replies of ['acknowledged', 'unacknowledged'])
     assert.ok(disk.freeBytes > 0);
   });
 
-/** Fills a disk until less than the reserve is left, beside the space that the log needs. */
+/** Fills a disk until less than the smallest reserve is left, even once the log has shrunk. */
 async function nearlyFill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<void> {
   const { walBytesOnDisk = 0 } = (await cluster.status(id)) ?? {};
-  disk.fill(136 * MIB - walBytesOnDisk);
+  disk.fill(8 * MIB - walBytesOnDisk);
   await until('the server notices', async () => cluster.logs.get(id)?.includes('the disk is nearly full'));
 }
 

@@ -1,10 +1,11 @@
 /** Resources of the operating system that run out. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { readdirSync, readFileSync, statfsSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../processes.ts';
+import { isAccepted } from '../disk-filler.ts';
 import { SmallDisk } from '../small-disk.ts';
 import { runPrinted } from './advice.ts';
 import type { FaultCluster } from './fault-cluster.ts';
@@ -21,21 +22,21 @@ export const HOST_FAULTS: readonly Fault[] = [
     size: 1,
     code: 'cluster-full',
     summary: /disks are nearly full/,
-    advice: /delete keys and run `kvraft compact/,
+    advice: /`kvraft du.*delete keys/,
     exitCode: 1,
     async plant(cluster) {
       await cluster.start();
       const client = await cluster.connect(0);
-      for (let key = 0; key < 60; key++) await client.put(`bulk/${key}`, randomBytes(MIB));
-      // The size is reduced afterwards, because a pending checkpoint would count twice and stop the writes early.
-      await checkpointed(cluster);
-      cluster.disk(0).remount('size=208m');
+      cluster.disk(0).remount('size=64m');
+      const put = (): Promise<boolean> => isAccepted(client.put(`bulk/${randomUUID()}`, randomBytes(MIB)));
+      // A pending checkpoint counts twice, and stops the writes early.
+      do while (await put());
+      while ((await checkpointed(cluster)) && (await put()));
       return {
         blamed: [],
         async follow(problem) {
           assert.match(await runPrinted(problem, 'du'), /bulk\//);
           await client.deletePrefix('bulk/');
-          await runPrinted(problem, 'compact', '--yes');
         },
       };
     },
@@ -49,7 +50,7 @@ export const HOST_FAULTS: readonly Fault[] = [
     async plant(cluster) {
       const [, backup] = await cluster.start();
       const disk = cluster.disk(backup);
-      disk.resizeToLeave(8 * MIB);
+      disk.resizeToLeave(3 * MIB);
       return { blamed: [backup], follow: () => disk.resizeToLeave(GIB) };
     },
   },
@@ -63,12 +64,15 @@ export const HOST_FAULTS: readonly Fault[] = [
     async plant(cluster) {
       const disk = cluster.disk(0);
       const skip = await cluster.startWithClocks();
-      disk.resizeToLeave(8 * MIB);
-      disk.fill();
+      disk.resizeToLeave(32 * MIB);
+      // The checkpoint of this value is what fails.
+      await cluster.request(0, '/v1/keys/large', 'v'.repeat(MIB / 16));
+      disk.keepFull();
       cluster.keepWriting(0);
       return {
         blamed: [0],
         async follow() {
+          disk.free();
           disk.resizeToLeave(GIB);
           await until(
             'writes resume',

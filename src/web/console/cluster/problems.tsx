@@ -13,6 +13,7 @@ export const severities: Readonly<Record<Severity, { readonly title: string; rea
 /** The view that shows more about a problem, by its code. */
 const views: Readonly<Record<string, readonly [View, title: string]>> = {
   'disk-low': ['storage', 'Show storage'],
+  'backup-pins-space': ['storage', 'Show storage'],
   'disk-unwritable': ['storage', 'Show storage'],
   'cluster-full': ['storage', 'Show storage'],
   'quota-nearly-used': ['quotas', 'Show quotas'],

@@ -26,6 +26,7 @@ export const diskFull = (): Error =>
 export class FakeBackend implements StoreBackend {
   position: Position = ZERO_POSITION;
   installedIndex = 0;
+  isInterrupted = false;
   bytesOnDisk = 0;
   entryBytesOnDisk = 0;
   readonly files = null;
