@@ -115,6 +115,8 @@ export const isByDiskFault = (error: unknown): boolean =>
 export class SimDisk {
   readonly faults: DiskFaults;
   capacityBytes: number;
+  /** The bytes of the files that take no space, like the holes of a sparse file. */
+  holeBytes = 0;
   readonly #blockBytes: number;
   readonly counts: DiskCounts = {
     writes: 0,
@@ -151,11 +153,15 @@ export class SimDisk {
     this.faults = { ...QUICK, ...options.faults };
   }
 
-  /** The total size of all files. */
+  /** The space that all files take. */
   get usedBytes(): number {
-    let bytes = 0;
+    let bytes = -this.holeBytes;
     for (const file of this.#names.values()) bytes += file.size;
     return bytes;
+  }
+
+  get freeBytes(): number {
+    return Math.max(0, this.capacityBytes - this.usedBytes);
   }
 
   /** Returns the file system for a new process and invalidates all earlier mounts. */
@@ -223,6 +229,7 @@ export class SimDisk {
   /** Erases the disk durably. No process may be using it. */
   wipe(): void {
     this.#mount++;
+    this.holeBytes = 0;
     this.#names.clear();
     this.#durableNames.clear();
     this.#unsyncedOperations = [];

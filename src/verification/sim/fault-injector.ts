@@ -172,8 +172,9 @@ export class FaultInjector<Machine extends SimMachine<OpenParts>> {
       }
       case 'full-disk': {
         const { disk } = server;
-        disk.capacityBytes = disk.usedBytes + prng.below(this.#world.segmentBytes);
-        this.#later(lengthMs * 2, () => (disk.capacityBytes = Infinity));
+        const { diskBytes = Infinity, segmentBytes } = this.#world;
+        disk.capacityBytes = Math.min(diskBytes, disk.usedBytes + prng.below(segmentBytes));
+        this.#later(lengthMs * 2, () => (disk.capacityBytes = this.#active ? diskBytes : Infinity));
         return `of ${server.id}`;
       }
       case 'failing-disk': {

@@ -53,7 +53,7 @@ export type MachineWorld = Pick<
   Partial<
     Pick<
       WorldOptions,
-      'requestTimeoutMs' | 'sessionsMax' | 'changeLogBytesMax' | 'mixesReleases' | 'reportsMemory'
+      'requestTimeoutMs' | 'sessionsMax' | 'changeLogBytesMax' | 'mixesReleases' | 'reportsMemory' | 'diskBytes'
     >
   > & {
     /** Replaces the simulation's small key-value limits. Omitted limits have their production values. */
@@ -124,6 +124,7 @@ export abstract class SimMachine<Open extends OpenParts> {
       prng: createPrng(prng.uint32()),
       schedule: (delayMs, callback) => this.#run?.process.after(delayMs, callback),
       faults: world.disk,
+      capacityBytes: world.diskBytes ?? Infinity,
     });
     this.disk.onBlockingChange = () => {
       if (this.crashPointsOn && prng.chance(world.crashPointChance)) this.#crashHere();
@@ -302,7 +303,8 @@ export abstract class SimMachine<Open extends OpenParts> {
       openStore: (folder) => {
         const { checkpointBytes } = world;
         const own = { vfs, clock: process.clock, prng: createPrng(seed + 2 ** 32) };
-        const store = openSimStore(folder, { ...own, checkpointBytes });
+        const disk = world.diskBytes === undefined ? undefined : this.disk;
+        const store = openSimStore(folder, { ...own, checkpointBytes, disk });
         const advance = store.advance.bind(store);
         store.advance = (position) => {
           advance(position);

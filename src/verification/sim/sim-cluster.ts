@@ -248,7 +248,8 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
       this.#guard(() => this.#invariants.checkWhole(open.replica.node));
       this.#checkState(id, open.store.position, open.machine.stateHash());
     }
-    this.#checkHistories();
+    // A server whose disk is full drops its history by itself.
+    if (this.world.diskBytes === undefined) this.#checkHistories();
   }
 
   /** Checks that servers at the same index retain the same range of past versions. */

@@ -58,7 +58,8 @@ export class Client {
     this.#sender.send({ client: this.#name, server, planned, delayMs }, (ok, results) => {
       results.forEach((result, i) => {
         const key = planned[i]?.invocation.key;
-        if (result?.version !== undefined && key !== undefined) this.#versions.set(key, result.version);
+        if (result !== 'fail' && result.version !== undefined && key !== undefined)
+          this.#versions.set(key, result.version);
       });
       this.#failed = !ok;
       if (!ok || prng.chance(0.02)) this.#server = this.#anyServer();

@@ -27,11 +27,11 @@ export interface RequestOptions {
   readonly delayMs: () => number;
 }
 
-/** The outcome of a request: a result for each operation, a definite failure, or unknown. */
-export type RequestOutcome = readonly OperationResult[] | 'fail' | 'unknown';
+/** The outcome of a request: a result or a refusal for each operation, a definite failure, or unknown. */
+export type RequestOutcome = readonly (OperationResult | 'fail')[] | 'fail' | 'unknown';
 
 /** Called when a request has finished for its client, with whether it was answered and each operation's result. */
-export type RequestDone = (answered: boolean, results: readonly OperationResult[]) => void;
+export type RequestDone = (answered: boolean, results: readonly (OperationResult | 'fail')[]) => void;
 
 /** One request in flight: to the server, through the server's session, and back. */
 export class Request {
@@ -97,7 +97,9 @@ export class Request {
       if (!outcome.ok) return this.#reply(outcome.error.outcome === 'not-applied' ? 'fail' : 'unknown');
       this.#reply(
         planned.map(({ model, invocation }, i) =>
-          writeResult(model, invocation, outcome.results[i] as WriteResult),
+          outcome.results[i]?.status === 'no-space'
+            ? 'fail'
+            : writeResult(model, invocation, outcome.results[i] as WriteResult),
         ),
       );
     };
@@ -120,8 +122,9 @@ export class Request {
 /** Records a request's outcome in the histories. */
 export function settle(calls: readonly RecordedCall[], outcome: RequestOutcome): void {
   calls.forEach((call, i) => {
-    if (outcome === 'fail') call.fail();
-    else if (outcome === 'unknown') call.unknown();
-    else call.ok(outcome[i] as OperationResult);
+    const result = typeof outcome === 'string' ? outcome : outcome[i];
+    if (result === 'fail') call.fail();
+    else if (result === 'unknown') call.unknown();
+    else call.ok(result as OperationResult);
   });
 }

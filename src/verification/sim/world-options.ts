@@ -69,6 +69,8 @@ export interface WorldOptions {
   readonly clockDrift: number;
   readonly network: NetworkFaults;
   readonly disk: Partial<DiskFaults>;
+  /** The size of each disk until the faults end. A disk without one does not report its free space, and fills without warning. */
+  readonly diskBytes?: number | undefined;
   readonly replica: ReplicaOptions;
   readonly segmentBytes: number;
   /** The number of applied bytes that triggers a checkpoint. */
@@ -216,6 +218,20 @@ function drawRedis(
   const redisScripts = redisClients > 0 && prng.chance(0.5);
   const redisWorkload = prng.chance(0.3) ? 'generated' : 'modelled';
   return { redisClients, redisScripts, redisWorkload, reportsMemory: redisClients > 0 && prng.chance(0.5) };
+}
+
+/**
+ * Gives most simulations without specialized clients disks that their data can fill. Those clients do not expect refused
+ * writes, so apply this after any overrides.
+ */
+export function withSmallDisks<World extends WorldOptions>(world: World): World {
+  const { typedClients, furtherClients, namedClients, etcdClients, redisClients } = world;
+  const prng = createPrng(world.seed + 28_000_000);
+  if (typedClients + furtherClients + namedClients + etcdClients + redisClients > 0 || prng.chance(0.25))
+    return world;
+  const logBytes = 12_000 + Math.min(world.segmentBytes, 65_536) + world.segmentBytes / 4;
+  const dataBytes = (2_000 + 8 * world.valueBytesMax) * 2 ** (4 * prng.float());
+  return { diskBytes: Math.floor(logBytes + dataBytes), ...world };
 }
 
 function drawRates(prng: Prng, servers: number, density: number): Partial<Record<FaultKind, number>> {

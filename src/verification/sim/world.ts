@@ -17,7 +17,7 @@ import type { SimServer } from './sim-server.ts';
 import { Transcript } from './transcript.ts';
 import { TypedClients } from './typed-clients.ts';
 import { Workload, type WorkloadCounts } from './workload.ts';
-import { drawWorld, type FaultKind, type WorldOptions } from './world-options.ts';
+import { drawWorld, withSmallDisks, type FaultKind, type WorldOptions } from './world-options.ts';
 
 /** The virtual time within which a healed majority must elect a leader and complete operations. */
 const PROGRESS_MS_MAX = 30_000;
@@ -79,7 +79,7 @@ export function runWorld(
     /** Called before the first event. */ readonly onBegin?: (watched: Watched) => void;
   } = {},
 ): RunResult {
-  const world = { ...drawWorld(seed), ...options.world };
+  const world = withSmallDisks({ ...drawWorld(seed), ...options.world });
   const made = new World<SimServer, SimCluster>(
     world,
     options,

@@ -1,4 +1,5 @@
 import { World, type RunOptions, type RunResult } from '../world.ts';
+import { withSmallDisks } from '../world-options.ts';
 import { PrimaryBackupCluster } from './cluster.ts';
 import { drawPrimaryBackupWorld, type PrimaryBackupWorldOptions } from './world-options.ts';
 
@@ -9,7 +10,7 @@ export interface PrimaryBackupRunOptions extends Omit<RunOptions, 'world'> {
 
 /** Like `runWorld`, but with the primary-backup engine and a view service. */
 export function runPrimaryBackupWorld(seed: number, options: PrimaryBackupRunOptions = {}): RunResult {
-  const world = { ...drawPrimaryBackupWorld(seed), ...options.world };
+  const world = withSmallDisks({ ...drawPrimaryBackupWorld(seed), ...options.world });
   return new World(world, options, (scheduler, prng, transcript) => {
     return new PrimaryBackupCluster(world, scheduler, prng, transcript);
   }).run();

@@ -18,6 +18,7 @@ import {
   ZERO_POSITION,
   type PositionRecord,
 } from '../../../replication/store/position-record.ts';
+import type { SimDisk } from '../disk.ts';
 import { SimFile } from './file.ts';
 import { SimDirectory } from './directory.ts';
 import { encodeFrames, recoverFile } from './log.ts';
@@ -33,16 +34,20 @@ const REWRITE_BYTES_MIN = 64 * 1024;
 
 export interface SimStoreOptions extends StoreOptions {
   readonly vfs: Vfs;
+  /** The disk behind `vfs`, if the store is to know its free space. */
+  readonly disk?: Pick<SimDisk, 'freeBytes' | 'holeBytes'> | undefined;
 }
 
 /** Opens or creates a store on a simulated disk. Throws `STORE_DAMAGED`. */
 export function openSimStore(directory: string, options: SimStoreOptions): Store {
-  return new OverlayStore(new SimBackend(options.vfs, directory, options.clock), options);
+  return new OverlayStore(new SimBackend(directory, options), options);
 }
 
 /**
  * An in-memory state that is persisted on a simulated disk. Batches are appended to a file. When that grows
  * to several times the size of the state, the next batch goes into a new file along with the whole state.
+ *
+ * LMDB reuses the space of replaced entries and needs no such copies, so a disk of known size does not count either.
  */
 class SimBackend implements StoreBackend {
   readonly files = null;
@@ -50,13 +55,15 @@ class SimBackend implements StoreBackend {
   readonly #vfs: Vfs;
   readonly #directory: SimDirectory;
   readonly #clock: Clock;
+  readonly #disk: SimStoreOptions['disk'];
   #record: PositionRecord = { position: ZERO_POSITION, installedIndex: 0, hasJournal: false };
   #state = new Generation();
   #file: SimFile;
   /** The new file that is being written to replace the current one. */
   #rewritten: SimFile | null = null;
 
-  constructor(vfs: Vfs, directory: string, clock: Clock) {
+  constructor(directory: string, { vfs, clock, disk }: SimStoreOptions) {
+    this.#disk = disk;
     this.#vfs = vfs;
     this.#clock = clock;
     this.#directory = new SimDirectory(vfs, directory);
@@ -70,6 +77,7 @@ class SimBackend implements StoreBackend {
     file.syncSync();
     this.#record = record;
     this.#file = new SimFile(name, file, end);
+    this.#punchHoles();
   }
 
   get position(): Position {
@@ -81,7 +89,11 @@ class SimBackend implements StoreBackend {
   }
 
   get bytesOnDisk(): number {
-    return this.#file.bytes;
+    return this.#file.bytes - (this.#disk?.holeBytes ?? 0);
+  }
+
+  freeBytes(): number {
+    return this.#disk?.freeBytes ?? Infinity;
   }
 
   get entryBytesOnDisk(): number {
@@ -152,6 +164,7 @@ class SimBackend implements StoreBackend {
         this.#replaceFile(staged);
         this.#state = state;
         this.#record = record;
+        this.#punchHoles();
       },
       abort: () => this.#drop(staged),
     };
@@ -164,16 +177,23 @@ class SimBackend implements StoreBackend {
   #commit(batch: readonly Uint8Array[], position: Position, done: Done): void {
     const record = nextRecord(this.#record, position);
     const written = (error: unknown): void => {
-      if (error !== null) return done(diskError(error, 'cannot write the state'));
-      for (const part of batch) applyRecords(this.#state, part);
-      this.#record = record;
-      done(null);
+      if (error === null) {
+        for (const part of batch) applyRecords(this.#state, part);
+        this.#record = record;
+      }
+      this.#punchHoles();
+      done(error === null ? null : diskError(error, 'cannot write the state'));
     };
     if (this.#file.bytes < Math.max(REWRITE_BYTES_MIN, 4 * this.#state.bytes)) {
       this.#file.append(encodeFrames(batch, record), true, written);
     } else {
+      if (this.#disk !== undefined) this.#disk.holeBytes = this.#file.bytes;
       this.#rewrite(encodeFrames([encodeAll(this.#state), ...batch], record), written);
     }
+  }
+
+  #punchHoles(): void {
+    if (this.#disk !== undefined) this.#disk.holeBytes = Math.max(0, this.#file.bytes - this.#state.bytes);
   }
 
   #createFirst(): string {

@@ -22,7 +22,7 @@ export interface Sabotage {
 export function play({ world, scenario, play }: Sabotage, seed: number): string | null {
   if (play !== undefined) return play(seed);
   if (scenario !== undefined) return runScenario(scenario, seed).failure;
-  return runWorld(seed, { world: { ...world, seed } }).failure;
+  return runWorld(seed, { world: { ...world, seed, diskBytes: undefined } }).failure;
 }
 
 /** Returns the first seed that detects the bug, with its failure, or null if none does. */

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SegmentReserver } from '../../replication/wal/segment-reserver.ts';
+import { FileSpace } from '../../state/file-space.ts';
+import { History } from '../../state/history/history.ts';
+import { byTier } from '#test/support/full.js';
+import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
+import { runPrimaryBackupWorld } from './primary-backup/world.ts';
+import { Stage } from './scenarios/stage.ts';
+import { runWorld } from './world.ts';
+
+const SEEDS = byTier(16, 40, 400);
+const ONLY_WORKLOAD = {
+  typedClients: 0,
+  furtherClients: 0,
+  namedClients: 0,
+  etcdClients: 0,
+  redisClients: 0,
+};
+
+for (const [engine, run] of [
+  ['Raft', runWorld],
+  ['primary/backup', runPrimaryBackupWorld],
+] as const) {
+  test(`random simulations fill small disks, and run the code that manages their space: ${engine}`, ({
+    mock,
+  }) => {
+    const reports = mock.method(FileSpace.prototype, 'report');
+    const history = mock.method(History.prototype, 'conserveSpace');
+    const log = mock.method(SegmentReserver.prototype, 'conserveSpace');
+    const reclaims = mock.method(FileSpace.prototype, 'reclaim');
+    const sheds = mock.method(FileSpace.prototype, 'shed');
+    let failedWrites = 0;
+    runSeeds(
+      SEEDS,
+      (seed) => {
+        const result = run(seed, { world: ONLY_WORKLOAD });
+        if (result.world.diskBytes !== undefined) failedWrites += result.details['noSpace'] ?? 0;
+        return result;
+      },
+      () => {
+        const reached = {
+          'the log conserves space': log.mock.calls.some(({ arguments: [isOn] }) => isOn),
+          'the history shrinks': history.mock.calls.some(({ arguments: [, isShrinking] }) => isShrinking),
+          'garbage is collected': reclaims.mock.callCount() > 0,
+          'writes are refused': reports.mock.calls.some(
+            ({ arguments: [, level] }) => level === 'nearly-full',
+          ),
+          'a disk is full': failedWrites > 0,
+          'a full disk drops its history': sheds.mock.callCount() > 0,
+        };
+        for (const [what, isReached] of Object.entries(reached)) assert.ok(isReached, what);
+      },
+    );
+  });
+}
+
+test('disks that data has filled accept deletes, and then new data, across a power loss', () => {
+  for (let seed = 1; seed <= byTier(1, 3, 20); seed++) {
+    const stage = new Stage(seed, {
+      servers: 3,
+      diskBytes: 2_000_000,
+      segmentBytes: 65_536,
+      checkpointBytes: 100_000,
+      mixesReleases: false,
+    });
+    const { clients } = stage;
+    const value = 'v'.repeat(25_000);
+    const set = (key: string) => clients.call('c', stage.leader(), { kind: 'set', key, value }, 'versioned');
+    const isFull = (): boolean => stage.leader().open?.machine.isNearlyFull === true;
+    stage.startAll();
+    for (let round = 0; round < 2; round++) {
+      const keys: string[] = [];
+      // A refusal is temporary while space is being freed.
+      do {
+        while (set(`${round}/${keys.length}`).ok) keys.push(`${round}/${keys.length}`);
+        stage.run(3_000);
+      } while (!isFull());
+      assert.ok(keys.length * value.length > 1_000_000, `seed ${seed}: only ${keys.length} keys fit`);
+      const victim = stage.server(round);
+      victim.losePower();
+      victim.start();
+      for (const key of keys) clients.mustCall('c', stage.leader(), { kind: 'delete', key }, 'versioned');
+      stage.until('the cluster has space again', () => !isFull());
+    }
+    stage.finish();
+  }
+});
