@@ -1,0 +1,71 @@
+/** Small disks fill up again and again, and the cluster needs no operator to continue. */
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { connect } from '#dist/client/index.js';
+import { DATA_TYPES, DiskFiller, type Clients, type DataType } from '../../support/disk-filler.ts';
+import { byTier } from '../../support/full.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster, until } from '../../support/processes.ts';
+import { redisClient } from '../../support/redis-data.ts';
+import { cannotMount, SmallDisk } from '../../support/small-disk.ts';
+
+const MIB = 1024 * 1024;
+const DISK_MIB = 64;
+const ROUNDS = byTier(3, DATA_TYPES.length, 20);
+/** Deleting half of the data must make space for at least this much of any other type. */
+const ADDED_BYTES_MIN = 4 * MIB;
+const RETURN_MS_MAX = 120_000;
+
+test(
+  'three disks are filled, a server is killed, and half of the data is deleted',
+  { skip: cannotMount() },
+  async (t) => {
+    const ports = await freePorts(3);
+    await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
+    const mount = (id: number) => SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), DISK_MIB);
+    using _first = mount(0);
+    using _second = mount(1);
+    using _third = mount(2);
+    cluster.startAll();
+    await cluster.leader();
+    const servers = cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`);
+    await using client = await connect({ servers });
+    const connections = ports.map((port) => redisClient(t, port));
+    const through = (id: number): Clients => ({ client, redis: connections[id % 3] as Clients['redis'] });
+    const statuses = () => Promise.all(cluster.running.map((id) => cluster.status(id)));
+    const isCheckpointed = async () => (await statuses()).every((row) => (row?.unflushedBytes ?? MIB) < MIB);
+    const filler = new DiskFiller();
+
+    for (let round = 0; round < ROUNDS; round++) {
+      const [type, next] = [0, 1].map((ahead) => DATA_TYPES[(round + ahead) % DATA_TYPES.length]) as [
+        DataType,
+        DataType,
+      ];
+      const leader = await cluster.leader();
+      const victim = round % 2 === 0 ? leader : (leader + 1) % 3;
+      const clients = through(victim + 1);
+      await filler.fill(clients, type, isCheckpointed);
+      const fullMib = Math.round(filler.bytes / MIB);
+      await cluster.kill('SIGKILL', victim);
+      await cluster.leader();
+      await filler.remove(clients, 1 / 2);
+      await filler.fillTo(clients, next, filler.bytes + ADDED_BYTES_MIN);
+      cluster.start(victim);
+      await until(
+        `server ${victim} votes again`,
+        async () =>
+          (await statuses()).every(
+            (row) =>
+              row?.voters.length === 3 &&
+              row.learners.length === 0 &&
+              row.lastApplied === row.commitIndex &&
+              row.leaderId !== null,
+          ),
+        RETURN_MS_MAX,
+      );
+      await cluster.converged(RETURN_MS_MAX);
+      await filler.check(through(victim));
+      t.diagnostic(`round ${round + 1}: ${type.name} filled the disks at ${fullMib} MiB of values`);
+    }
+  },
+);
