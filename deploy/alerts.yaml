@@ -76,7 +76,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is low on space
           description: >-
-            Add disk space, or delete keys and compact if `kvraft status` suggests that. When a
+            Add disk space, or delete keys if `kvraft status` suggests that. When a
             majority of the servers lacks space, the cluster compacts its history, and then refuses new data.
 
       - alert: KvraftRefusesNewData
