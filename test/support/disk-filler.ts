@@ -10,6 +10,8 @@ const MIB = 1024 * 1024;
 const COMMAND_BYTES = 64 * 1024;
 const BATCH_BYTES = MIB;
 const READ_ITEMS = 500;
+/** Each removal can rewrite a page, and the pages of one request must fit in the reserve. */
+const REMOVED_ITEMS = 200;
 
 export interface Clients {
   readonly redis: Redis;
@@ -194,7 +196,7 @@ export class DiskFiller {
       const isRemoved = (at: number): boolean =>
         type.isQueue === true ? at < share * items.length : (at * share) % 1 < share;
       const removed = items.filter((_, at) => isRemoved(at));
-      for (const chunk of chunksOf(removed, READ_ITEMS)) await type.remove(clients, chunk);
+      for (const chunk of chunksOf(removed, REMOVED_ITEMS)) await type.remove(clients, chunk);
       this.#items.set(
         type,
         items.filter((_, at) => !isRemoved(at)),

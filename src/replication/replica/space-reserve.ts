@@ -203,10 +203,12 @@ export class SpaceReserve {
    * they free any. On a full disk they do not wait, because the checkpoint may fit only with them.
    */
   get mustWait(): boolean {
-    if (this.#level !== 'nearly-full') return false;
+    if (this.shortage === null) return false;
     const { store, space, machine } = this.#parts;
     if (store.checkpointError !== null || space.isFull) return false;
-    if (this.#dirtyBytes > DIRTY_RESERVE_SHARE * this.reserveBytes) return true;
+    const spareBytes = this.shortage.freeBytes - this.reserveBytes;
+    if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, DIRTY_SLACK_SHARE * spareBytes))
+      return true;
     return this.#isBelow(URGENT_SHARE) && machine.space?.isDefragmenting === true;
   }
 

@@ -26,7 +26,13 @@ import { successorOf } from '../recovery/superseded.ts';
 import type { IntegrityStatus, ServerStatus } from '../status/status.ts';
 import { watchForCrashes } from './crash-watch.ts';
 import { discardableSpace, readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
-import { discardObstacle, LOG_HAS_ENTRY, repairObstacle, verdictObstacle, type DamagedServer } from './repair-rules.ts';
+import {
+  discardObstacle,
+  LOG_HAS_ENTRY,
+  repairObstacle,
+  verdictObstacle,
+  type DamagedServer,
+} from './repair-rules.ts';
 import { reportsOf, reportsOfServing, type IntegrityReport } from './report.ts';
 import { resetStarts } from './start-check.ts';
 import { runningServers } from './uncaught.ts';
@@ -75,7 +81,10 @@ export interface IntegrityParts {
 export async function findObstacle(
   setup: IntegritySetup,
   identity: DamagedServer['identity'],
-  { fatalIndex, discards = false }: { readonly fatalIndex?: number | undefined; readonly discards?: boolean } = {},
+  {
+    fatalIndex,
+    discards = false,
+  }: { readonly fatalIndex?: number | undefined; readonly discards?: boolean } = {},
 ): Promise<string> {
   const { config, serverId, logger } = setup;
   const others = otherServers(setup);

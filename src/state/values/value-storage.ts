@@ -30,6 +30,9 @@ const SMALL_FILES_MAX = 32;
 const FILE_GROWTH_MAX = 32;
 /** A file takes at most this share of the disk, so that the reserve has space for the copies that free it. */
 const FILE_DISK_SHARE = 1 / 64;
+/** About half of the reserve. */
+const HEADROOM_FILES = 4;
+const HEADROOM_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Work is measured in bytes copied. These are the equivalents of a key lookup, a retained reference and a scanned byte. */
 const LOOKUP_COST = 256;
@@ -414,8 +417,8 @@ export class ValueStorage implements StateStorage {
       const garbage = chooseGarbage([...this.#files.values()], valueFileBytesMin, this.#defragmentation);
       const files = garbage.length === 0 ? [] : withinSpace(garbage, this.#spaceForCopies);
       if (files.length === 0) {
-        // If space is short, continue once this checkpoint has removed the collected files.
-        if (garbage.length > 0 && this.#collected.length > 0) this.#budget = 0;
+        // If space is short, continue once this checkpoint is durable and has removed the collected files.
+        if (garbage.length > 0 && (this.#collected.length > 0 || this.#headroomBytes > 0)) this.#budget = 0;
         else this.#defragmentation = null;
         return 0;
       }
@@ -433,7 +436,14 @@ export class ValueStorage implements StateStorage {
    * disk that the copies filled would stay full.
    */
   get #spaceForCopies(): number {
-    return ((this.#storage.files.freeBytes?.() ?? Infinity) - this.#copiedBytes) / 2;
+    return ((this.#storage.files.freeBytes?.() ?? Infinity) - this.#copiedBytes - this.#headroomBytes) / 2;
+  }
+
+  /** A checkpoint with new values has other changes too, and more are arriving. Copies then leave them this much space. */
+  get #headroomBytes(): number {
+    return this.#separatedBytes > 0 && this.#fileBytesMax < Infinity
+      ? Math.min(HEADROOM_FILES * this.#fileBytesMax, HEADROOM_BYTES_MAX)
+      : 0;
   }
 
   /**

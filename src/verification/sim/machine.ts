@@ -53,7 +53,12 @@ export type MachineWorld = Pick<
   Partial<
     Pick<
       WorldOptions,
-      'requestTimeoutMs' | 'sessionsMax' | 'changeLogBytesMax' | 'mixesReleases' | 'reportsMemory' | 'diskBytes'
+      | 'requestTimeoutMs'
+      | 'sessionsMax'
+      | 'changeLogBytesMax'
+      | 'mixesReleases'
+      | 'reportsMemory'
+      | 'diskBytes'
     >
   > & {
     /** Replaces the simulation's small key-value limits. Omitted limits have their production values. */
