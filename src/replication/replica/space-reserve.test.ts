@@ -124,7 +124,12 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
       freePageBytes: 0,
       dirtyBytes: 0,
     },
-    ...{ position: { index: 1 }, snapshotCount: 1, checkpointError: null as Error | null },
+    ...{
+      position: { index: 1 },
+      snapshotCount: 1,
+      pinned: null as object | null,
+      checkpointError: null as Error | null,
+    },
     whenDurable: (done: () => void) => done(),
     checkpoint: () => calls.push('checkpoint'),
   };
@@ -154,6 +159,8 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
   user.unsavedBytes = 0;
   assert.deepEqual(tickAt(127), [true, 'urgent']);
   assert.deepEqual(tickAt(63), [true, 'shed', 'urgent']);
+  store.pinned = {};
+  assert.deepEqual(tickAt(127), [true], 'the files of a backup are not rewritten');
   store.checkpointError = new Error('the disk is full');
   assert.equal(reserve.mustWait, false);
 });

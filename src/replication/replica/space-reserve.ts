@@ -163,9 +163,8 @@ export class SpaceReserve {
   #repeatAtMs = 0;
   #logShortAtMs = 0;
   #fullSinceMs = Infinity;
-  /** The applied index at which space was last reclaimed, and whether the disk was full then. */
-  #reclaimedIndex = -1;
-  #wasFull = false;
+  /** The conditions under which space was last reclaimed. Until one changes, there is nothing more to gain. */
+  #reclaimedState = '';
   /** True until the checkpoint that follows is durable. */
   #isReclaiming = false;
   /** The durable index at which the store last began to shrink, and when it can begin again. */
@@ -339,11 +338,13 @@ export class SpaceReserve {
 
   #reclaim(): void {
     const { store, machine, space } = this.#parts;
-    if (store.position.index === this.#reclaimedIndex && space.isFull === this.#wasFull) return;
-    this.#reclaimedIndex = store.position.index;
-    this.#wasFull = space.isFull;
+    const isPinned = store.pinned !== null;
+    const state = `${store.position.index} ${space.isFull} ${isPinned}`;
+    if (state === this.#reclaimedState) return;
+    this.#reclaimedState = state;
     if (space.isFull || this.#isBelow(RESERVE_FREE_SHARE)) machine.space?.shed();
-    machine.space?.reclaim(this.#isBelow(URGENT_SHARE));
+    // A backup keeps the files that it reads, so rewriting them would only take more space.
+    if (!isPinned) machine.space?.reclaim(this.#isBelow(URGENT_SHARE));
     this.#isReclaiming = true;
     store.whenDurable(() => (this.#isReclaiming = false));
   }

@@ -22,7 +22,7 @@ const REMOVING: ReadonlySet<Op['op']> = new Set([
 export const onlyRemovalsError = (): KvraftError =>
   new KvraftError(
     'NO_SPACE',
-    'the disk is full, so only removals are accepted: remove data or add disk space',
+    'the disk is full or nearly full, so only removals are accepted: remove data or add disk space',
     {
       retryable: true,
     },
