@@ -145,7 +145,7 @@ export const isAccepted = (write: Promise<unknown>): Promise<boolean> =>
   write.then(
     () => true,
     (error: unknown) => {
-      assert.match(String(error), /nearly full|disk is full/);
+      assert.match(String(error), /nearly full|disk is full|ENOSPC/);
       return false;
     },
   );
@@ -175,12 +175,13 @@ export class DiskFiller {
   async fillTo(clients: Clients, type: DataType, bytes: number): Promise<void> {
     while (this.bytes < bytes) {
       const what = `there is space for ${type.name} beside ${Math.round(this.bytes / MIB)} MiB`;
-      await until(what, () => this.add(clients, type), 60_000);
+      const before = this.bytes;
+      await until(what, () => this.add(clients, type).then(() => this.bytes > before), 60_000);
     }
   }
 
   /** Adds data until it is refused although `isCheckpointed`. Changes count twice until then. */
-  async fill(clients: Clients, type: DataType, isCheckpointed: () => Promise<boolean>): Promise<void> {
+  async fillUp(clients: Clients, type: DataType, isCheckpointed: () => Promise<boolean>): Promise<void> {
     const isFull = async (): Promise<boolean> => {
       if (!(await isCheckpointed())) return false;
       if (!(await this.add(clients, type))) return true;

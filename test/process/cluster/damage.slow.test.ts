@@ -357,7 +357,7 @@ test(
     using own = SmallDisk.mount(cluster.path(0), 256);
     using other = SmallDisk.mount(cluster.path(1), 256);
     await cluster.start();
-    other.fill();
+    other.keepFull();
     await using db = await cluster.connect([2]);
     await db.put('more', LARGE);
     await cluster.until('a checkpoint fails', async () =>
@@ -365,7 +365,7 @@ test(
     );
     await flipLog(cluster, 0);
     await cluster.integrity(0, ({ repairObstacle }) => /found 1/.test(repairObstacle));
-    own.fill(4 << 20);
+    own.keepFull();
     other.free();
     await cluster.integrity(0, ({ repairObstacle }) => /MiB more disk space/.test(repairObstacle));
     assert.deepEqual(copiesOf(cluster, 0), []);

@@ -38,7 +38,7 @@ for (const [diskMib, valueBytes, share] of soak ? CASES : CASES.slice(0, 1)) {
       const clients = { client, redis: redisClient(t, RedisPort) };
       const [filler, type] = [new DiskFiller(), strings(valueBytes, keyOf)];
       await filler.fillTo(clients, type, share * diskMib * MIB);
-      await filler.fill(clients, type, async () => (await cluster.status(0))?.unflushedBytes === 0);
+      await filler.fillUp(clients, type, async () => (await cluster.status(0))?.unflushedBytes === 0);
       t.diagnostic(`full at ${((100 * filler.bytes) / (diskMib * MIB)).toFixed(1)}%`);
       if (diskMib < 1_024) {
         await filler.remove(clients, 0.35);

@@ -23,9 +23,9 @@ test(
     const ports = await freePorts(3);
     await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
     const mount = (id: number) => SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), DISK_MIB);
-    using _first = mount(0);
-    using _second = mount(1);
-    using _third = mount(2);
+    using first = mount(0);
+    using second = mount(1);
+    using third = mount(2);
     cluster.startAll();
     await cluster.leader();
     const servers = cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`);
@@ -44,7 +44,7 @@ test(
       const leader = await cluster.leader();
       const victim = round % 2 === 0 ? leader : (leader + 1) % 3;
       const clients = through(victim + 1);
-      await filler.fill(clients, type, isCheckpointed);
+      await filler.fillUp(clients, type, isCheckpointed);
       const fullMib = Math.round(filler.bytes / MIB);
       await cluster.kill('SIGKILL', victim);
       await cluster.leader();
@@ -67,5 +67,8 @@ test(
       await filler.check(through(victim));
       t.diagnostic(`round ${round + 1}: ${type.name} filled the disks at ${fullMib} MiB of values`);
     }
+    await until('no disk is full', async () =>
+      [first, second, third].every(({ freeBytes }) => freeBytes > 0),
+    );
   },
 );

@@ -120,7 +120,7 @@ test(
     await assert.rejects(client.put('key', 'value', { timeout: 1_000 }), {
       code: 'NO_SPACE',
       outcome: 'not-applied',
-      message: /^the disk is full, so only removals are accepted/,
+      message: /^the disk is full or nearly full, so only removals are accepted/,
     });
     await assertAllThere(cluster, 0, written);
     disk.free();

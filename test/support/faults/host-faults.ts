@@ -25,7 +25,7 @@ export const HOST_FAULTS: readonly Fault[] = [
     advice: /`kvraft du.*delete keys/,
     exitCode: 1,
     async plant(cluster) {
-      await cluster.start();
+      const skip = await cluster.startWithClocks();
       const client = await cluster.connect(0);
       cluster.disk(0).remount('size=64m');
       const put = (): Promise<boolean> => isAccepted(client.put(`bulk/${randomUUID()}`, randomBytes(MIB)));
@@ -37,6 +37,8 @@ export const HOST_FAULTS: readonly Fault[] = [
         async follow(problem) {
           assert.match(await runPrinted(problem, 'du'), /bulk\//);
           await client.deletePrefix('bulk/');
+          await until('writes resume', put);
+          skip(600);
         },
       };
     },
