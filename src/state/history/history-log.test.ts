@@ -56,3 +56,18 @@ test('a history without changes of keys is split into segments too', () => {
   client.machine.save();
   assert([...storage.files.names()].length > 20);
 });
+
+test('a file that the saved state names is never written again after it was dropped', () => {
+  const storage = new MemoryStorage();
+  const client = started(storage);
+  for (const value of ['x', 'y']) client.do(1, set('a', value));
+  client.machine.save();
+  const saved = [...storage.files.names()];
+  assert.notDeepEqual(saved, []);
+  for (const name of saved) storage.files.remove(name);
+  const { machine } = open({}, storage);
+  new Client(machine, 2).do(2, set('a', 'z'));
+  machine.save();
+  const reused = [...storage.files.names()].filter((name) => saved.includes(name));
+  assert.deepEqual(reused, []);
+});

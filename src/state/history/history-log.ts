@@ -304,7 +304,11 @@ export class HistoryLog {
     this.#number = number + parts.length;
     this.#now.position = last.position + last.bytes;
     const file = this.#openFile(this.#number, last.bytes, last.sums);
-    if (file === null) return this.restart(state);
+    if (file === null) {
+      // The saved state names the missing file until the next checkpoint, so its name must not be reused.
+      this.#number++;
+      return this.restart(state);
+    }
     const segment = new Segment(file, this.#context, last);
     this.#segments.push(segment);
     segment.replay(Object.assign(this.#now, last));
