@@ -115,7 +115,7 @@ test("a client's write waits while its reply does not fit, and smaller replies d
   bench.put('a', MIB);
   bench.put('medium', 10 * KIB);
   const { held } = bench.exhaust([touch('a')]);
-  assert.equal(held.length, 7);
+  assert.equal(held.length, 8);
   const swap = bench.first([append('b', 'x'), getset('a', 'new'), append('b', 'y')]);
   assert.equal(statuses(bench.run(swap)), 'ok,deferred,deferred');
   assert.equal(
@@ -175,7 +175,7 @@ test('overdue replies are evicted oldest first, only for another reply, and thei
   assert.equal(statuses(bench.run(next(deferred))), 'ok,ok', 'keep-alives protect no reply');
   for (const machine of [bench.restarted(), bench.machine]) {
     const lost = held.map((batch) => run(machine, batch, bench.nowMs).status === 'results-lost');
-    assert.deepEqual(lost, [true, true, false, false, false, false, false]);
+    assert.deepEqual(lost, [true, true, false, false, false, false, false, false]);
     assert.equal(textOf(machine, 'log')?.length, held.length + 1);
     assert.equal(statuses(run(machine, next(held[0]!), bench.nowMs)), 'ok,ok', 'the session continues');
   }
@@ -201,8 +201,20 @@ test('a busy client cannot keep the space for large replies', () => {
   assert.equal(statuses(bench.run(next(deferred))), 'ok');
 });
 
+for (const clients of [4, 12]) {
+  test(`${clients} busy clients with smaller replies cannot starve a larger one`, () => {
+    const bench = new Bench();
+    bench.put('a', MIB);
+    bench.put('b', 9 * MIB);
+    const busy = Array.from({ length: clients }, () => bench.first([touch('a')]));
+    for (const batch of busy) bench.run(batch);
+    bench.run(next(busy[0]!));
+    assert.equal(statuses(bench.run(bench.first([touch('b')]))), 'ok');
+  });
+}
+
 test('while the small replies fill their pool, each session executes only its lowest batch', () => {
-  const bench = new Bench({ replyPoolBytes: [2_000, MIB, MIB] });
+  const bench = new Bench({ replyPoolBytes: [1_500, MIB, MIB] });
   const first = bench.first([append('a', 'x')]);
   const verdicts = [1, 2, 3, 4, 5, 6, 7].map((number) => statuses(bench.run({ ...first, number })));
   assert.deepEqual(verdicts, ['ok', 'ok', 'ok', 'ok', 'ok', 'ok', 'window-full']);
@@ -281,8 +293,8 @@ test('random batches run at most once within the bound, and a restart changes no
     seen.add(statuses(reply));
     if (step % 100 === 0) twin = bench.restarted();
     assert.equal(twin.stateHash(), bench.machine.stateHash());
-    // Each client can exceed the pools by its lowest batch, and each server by the markers of its unacknowledged ones.
-    assert.ok(bench.machine.recordedReplyBytes <= 16_000 + 10 * 400 + 2 * 20 * 256);
+    // A pool can be exceeded by one reply, by each client's lowest batch, and by the markers of each server's unacknowledged ones.
+    assert.ok(bench.machine.recordedReplyBytes <= 16_000 + 1_000 + 2_400 + 10 * 400 + 2 * 20 * 256);
   }
   for (let step = 0; step < sent.length; step++) assert.notEqual(textOf(bench.machine, `token${step}`), 'xx');
   assert.deepEqual([...seen].sort(), ['deferred,deferred', 'ok,ok', 'results-lost', 'stale', 'window-full']);

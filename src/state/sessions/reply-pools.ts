@@ -64,10 +64,9 @@ export class ReplyPools<H extends Holder> {
     this.#used.fill(0);
   }
 
-  /** By how much a reply of this size would overfill its pool. However large it is, it fits into a pool that is half empty. */
+  /** By how much a reply of this size would overfill its pool. Its first byte decides, or smaller replies could starve it. */
   excess(bytes: number, pool = this.poolOf(bytes)): number {
-    const bytesMax = this.#options.replyPoolBytes[pool];
-    return this.#used[pool] + Math.min(bytes, bytesMax / 2) - bytesMax;
+    return this.#used[pool] + Math.min(bytes, 1) - this.#options.replyPoolBytes[pool];
   }
 
   /** The bytes of a pool that can be evicted for a reply of `holder`. */
