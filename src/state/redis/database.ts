@@ -289,7 +289,10 @@ export class Database {
   /** A missing key gives an empty collection. It becomes the key's value once it has elements and `changed` is called. */
   collection(key: string, type: CollectionType): Collection {
     const slot = this.#slot(key);
-    return (this.#typed(slot, type) as Collection | undefined) ?? (slot.value = this.newCollection(type));
+    const existing = this.#typed(slot, type) as Collection | undefined;
+    if (existing !== undefined) return existing;
+    this.#discardValue(slot);
+    return (slot.value = this.newCollection(type));
   }
 
   newCollection(type: CollectionType): Collection {
@@ -340,7 +343,8 @@ export class Database {
     if (slot.type === null) return false;
     this.#resize(-1);
     slot.type = null;
-    slot.value = slot.cached = undefined;
+    this.#discardValue(slot);
+    slot.cached = undefined;
     slot.expiresAtMs = slot.flags = slot.lease = 0;
     slot.isChanged = true;
     if (event !== null) this.notify('g', event, key);
@@ -561,6 +565,11 @@ export class Database {
     slot.value = undefined;
     if (slot.record instanceof StandIn) slot.record.release();
     (this.#dropped ??= new Set()).add(slot);
+  }
+
+  #discardValue(slot: Slot): void {
+    if (slot.value instanceof Collection) this.work.memory.keep(-MEMORY.collection);
+    slot.value = undefined;
   }
 
   #typed(slot: Slot, type: KeyType): Value | undefined {

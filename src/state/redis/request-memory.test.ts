@@ -116,3 +116,9 @@ test('the fast path of SET accepts the same values as the usual one', () => {
     assert.deepEqual(fast, usual);
   }
 });
+
+test('a collection that is missing or has been emptied is not charged again and again', () => {
+  const redis = small();
+  for (const calls of ["redis.call('sismember','s',i)", "redis.call('rpush','l',i) redis.call('lpop','l')"])
+    assert.equal(redis.call('eval', `for i=1,30000 do ${calls} end return 1`, '0'), 1);
+});
