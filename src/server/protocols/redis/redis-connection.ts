@@ -573,8 +573,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       const result = outcome.ok ? (outcome.refusals?.get(at) ?? outcome.results[at]) : outcome.error;
       if (result instanceof KvraftError) this.#fail(result);
       else if (result === undefined || mustRepeat(result)) break;
-      else if (this.#mustDrop(result.value)) this.#fail(REPLY_DROPPED);
-      else if (result.value !== undefined) this.#finish(step, result.value, result.blocked ?? null);
+      else if (this.#mustDrop(result.value)) {
+        // The rest of the step, such as a SELECT in a block, needs the reply. Without it, the connection's state would be wrong.
+        if (step.finish !== null) return this.#end();
+        this.#fail(REPLY_DROPPED);
+      } else if (result.value !== undefined) this.#finish(step, result.value, result.blocked ?? null);
       else if (result.status === 'quota-exceeded') this.#fail(OVER_QUOTA);
       else this.#fail(error(`ERR the command was not executed: ${result.status}`));
     }
