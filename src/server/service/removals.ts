@@ -19,11 +19,10 @@ const REMOVING: ReadonlySet<Op['op']> = new Set([
   'lease-keep-alive',
 ] as const);
 
-export const onlyRemovalsError = (): KvraftError =>
+/** Removals must not be retried together with the other operations. After a permanent error, the client sends each call alone. */
+export const onlyRemovalsError = (ops: readonly Op[]): KvraftError =>
   new KvraftError(
     'NO_SPACE',
     'the disk is full or nearly full, so only removals are accepted: remove data or add disk space',
-    {
-      retryable: true,
-    },
+    { retryable: !ops.some(onlyRemoves) },
   );

@@ -307,7 +307,7 @@ export class Service {
     const origin = { principal, checkedAt, beganMs: this.#clock.monotonicMs(), terms };
     const owned = isPlain ? signed : withOwner(signed, principal, this.#machine.release);
     const call = callOf(owned, deadlineMs, answer, origin);
-    if (this.#wouldFillLog(ops)) return this.#clock.defer(() => fail(call, onlyRemovalsError()));
+    if (this.#wouldFillLog(ops)) return this.#clock.defer(() => fail(call, onlyRemovalsError(ops)));
     if (!this.#policy.hasUnknownLease(ops)) return this.#admit(call);
     this.#catchUp(deadlineMs, (error) => (error === null ? this.#admit(call) : fail(call, error)));
   }
@@ -327,7 +327,7 @@ export class Service {
       if (refusal !== null) return done({ ok: false, error: refusal });
       if (this.#isRefusedForSpace(command)) return done({ ok: false, error: nearlyFull() });
       if (command.command === 'batch' && this.#wouldFillLog(command.ops))
-        return done({ ok: false, error: onlyRemovalsError() });
+        return done({ ok: false, error: onlyRemovalsError(command.ops) });
       if (command.command === 'batch' && this.#isWindowFull(command))
         return done({ ok: true, result: { status: 'window-full' } });
       const { userId } = principal;
