@@ -124,7 +124,15 @@ export class EnvWriter {
   /** Packs a run of sparse pages, which changes no entry. Returns the key at which to continue, or null after the last one. */
   async pack(from: StateKey): Promise<StateKey | null> {
     const { writes, next } = this.#readLatest((tree) => sparseRun(tree, from));
-    if (writes.length > 0) await this.#transact(writes, null);
+    // Packing is optional, so its lack of space must not delay checkpoints, which may fit into free pages.
+    const lack = this.#lack;
+    this.#lack = lack && { ...lack };
+    try {
+      if (writes.length > 0) await this.#transact(writes, null);
+    } catch (error) {
+      this.#lack = lack;
+      throw error;
+    }
     return next;
   }
 

@@ -123,16 +123,12 @@ export class Generation {
   /** Returns a generation with the same entries, which later writes do not change. */
   copy(): Generation {
     const copy = new Generation();
-    for (const entry of this.#entries.all()) copy.put(keyOf(entry), valueOf(entry), entry.hash);
+    copy.putAll(this);
     return copy;
   }
 
-  /** Adds the entries of an older generation that this one does not replace. */
-  absorb(older: Generation): void {
-    for (const entry of older.#entries.all()) {
-      const key = keyOf(entry);
-      if (this.get(key, entry.hash) === undefined) this.put(key, valueOf(entry), entry.hash);
-    }
+  putAll(newer: Generation): void {
+    for (const entry of newer.#entries.all()) this.put(keyOf(entry), valueOf(entry), entry.hash);
   }
 
   /** All entries, unsorted. Callers must not modify the map. */

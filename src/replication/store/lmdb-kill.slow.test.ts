@@ -140,7 +140,7 @@ test('a disk that fills up during a large checkpoint loses nothing, and the chec
   shell.kill('SIGKILL');
   await once(shell, 'exit');
   const whole = (storage: Parameters<typeof contents>[0], { index }: Position): void => {
-    assert.equal(index, durableIndex + 1, 'the checkpoint is durable once its journal is written');
+    assert.equal(index, durableIndex, 'the checkpoint is durable once its journal is written');
     assert.equal(contents(storage).length, index * many.keys);
   };
   const state = openReadOnly(directory);

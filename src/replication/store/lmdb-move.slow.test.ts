@@ -97,6 +97,21 @@ test('a crash before the moved tree is committed changes nothing', async () => {
   await close(reopened);
 });
 
+test('shrinking succeeds wherever the new end of the file cuts through a large value', async () => {
+  for (let kept = 100; kept <= 600; kept += 100) {
+    const store = open(`across-${kept}`);
+    const keys = Array.from({ length: 1_200 }, (_, i) => `k${10_000 + i}`);
+    await checkpointAt({ until }, store, 1, Object.fromEntries(keys.map((key) => [key, key.padEnd(900)])));
+    await checkpointAt({ until }, store, 2, { l1: 'v'.repeat(500_000), l2: 'v'.repeat(600_000) });
+    for (const key of keys.slice(kept)) store.delete(key);
+    await checkpointAt({ until }, store, 3, {});
+    const entries = contents(store);
+    assert.equal(await shrink(store), null);
+    assertIntact(store, entries);
+    await close(store);
+  }
+});
+
 test('an open snapshot keeps its pages', async () => {
   const store = await halfDeleted('held', 900);
   const [entries, bytes] = [contents(store), store.bytesOnDisk];

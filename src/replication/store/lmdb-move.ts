@@ -153,7 +153,8 @@ class Move {
     const cursors = new Map<number, number>();
     for (const { firstPage, pages } of this.#values.toSorted((a, b) => b.firstPage - a.firstPage)) {
       if (firstPage + pages <= this.#end) return;
-      const target = this.#findFree(cursors.get(pages) ?? META_PAGES, pages);
+      // A value across the end stays, because it would otherwise take pages twice.
+      const target = firstPage < this.#end ? null : this.#findFree(cursors.get(pages) ?? META_PAGES, pages);
       if (target === null) {
         this.#end = firstPage + pages;
         return;

@@ -485,7 +485,10 @@ export class OverlayStore implements Store {
     checkpoint.cancel();
     this.#checkpoint = null;
     this.#frozenPosition = this.#durable;
-    this.#active.absorb(checkpoint.generation);
+    // Copying the larger generation would block the event loop at every attempt, so it is reused unless a snapshot may read it.
+    const merged = this.#snapshots.count === 0 ? checkpoint.generation : checkpoint.generation.copy();
+    merged.putAll(this.#active);
+    this.#active = merged;
     // The cache has values of the checkpoint that the backend never received.
     this.#cache = new ReadCache(this.#cacheBytes);
     this.#freezeSoon();
