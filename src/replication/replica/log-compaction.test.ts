@@ -16,7 +16,6 @@ function serverWith(change: {
   dirtyBytes?: number;
   replayMs?: number;
   wantedCut?: number;
-  isNearlyFull?: boolean;
   logFitsDisk?: boolean;
   usableBytes?: number;
   refusal?: string;
@@ -63,7 +62,6 @@ function serverWith(change: {
     },
     space: { refusal: change.refusal ?? '' },
     reserve: () => ({
-      level: change.isNearlyFull === true ? 'nearly-full' : 'short',
       isConserving: change.wantedCut !== undefined,
       usableBytes: change.usableBytes ?? Infinity,
       reserveBytes: 400,
@@ -170,8 +168,8 @@ for (const [reader, allowed, change] of [
     const cutAt = (last: number, disk = {}) => stepsOf({ ...change, last, wantedCut: 520, ...disk })[0];
     const isCatchingUp = allowed > 800;
     assert.deepEqual([cutAt(550), cutAt(551)], [500, isCatchingUp ? 500 : 520]);
-    assert.deepEqual([cutAt(550, { isNearlyFull: true }), cutAt(551, { isNearlyFull: true })], [500, 520]);
-    assert.equal(cutAt(521, { refusal: 'ENOSPC' }), 520);
+    const full = { refusal: 'ENOSPC' };
+    assert.deepEqual([cutAt(550, full), cutAt(551, full)], [isCatchingUp ? 500 : 520, 520]);
   });
 
   test(`damaged entries are compacted although ${reader} lacks them`, () => {

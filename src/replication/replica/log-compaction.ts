@@ -19,7 +19,7 @@ interface CompactionParts {
   readonly wal: Wal;
   readonly snapshots: Pick<SnapshotTraffic, 'sentTo'>;
   readonly space: Pick<DiskSpace, 'refusal'>;
-  readonly reserve: () => Pick<SpaceReserve, 'level' | 'isConserving' | 'usableBytes' | 'reserveBytes'>;
+  readonly reserve: () => Pick<SpaceReserve, 'isConserving' | 'usableBytes' | 'reserveBytes'>;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
 }
@@ -166,12 +166,16 @@ export class LogCompaction {
     return lowest;
   }
 
-  /** How much log the disk can keep for a reader. Only a follower that is catching up is worth space that is short. */
+  /**
+   * How much log the disk can keep for a reader. Only a follower that is catching up is worth space that is short: a snapshot
+   * might not fit on its disk, and it cannot discard its state once the quorum needs it.
+   */
   #affordableBytes(isCatchingUp: boolean): number {
-    const { level, isConserving, reserveBytes } = this.#parts.reserve();
+    const { isConserving, reserveBytes } = this.#parts.reserve();
     if (!isConserving) return Infinity;
-    if (this.#parts.space.refusal !== '') return 0;
-    return isCatchingUp && level !== 'nearly-full' ? Infinity : AFFORDABLE_SHARE * reserveBytes;
+    const shareBytes = AFFORDABLE_SHARE * reserveBytes;
+    if (this.#parts.space.refusal !== '') return isCatchingUp ? shareBytes : 0;
+    return isCatchingUp ? Infinity : shareBytes;
   }
 
   /** Compacts the log up to `index`, or starts the checkpoint that must come first. */
