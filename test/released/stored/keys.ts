@@ -93,7 +93,7 @@ export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: n
 function describeMetadata(machine: KvStateMachine, timeMs: number): object {
   const { epochMs, downtimeMs, backupSchedule, archived, importedDatabases, alarms, isNearlyFull } = machine;
   const settings = Object.entries(machine.settings).filter(
-    ([name, value]) => value !== DEFAULT_SETTINGS[name as SettingName],
+    ([name, value]) => machine.isSet(name as SettingName) && value !== DEFAULT_SETTINGS[name as SettingName],
   );
   const expiries = Array.from({ length: DATABASES }, (_, database) => {
     const { expiring, averageTtlMs } = machine.redis.expiriesOf(database, timeMs);
