@@ -269,12 +269,19 @@ export class Admission {
     for (const connection of this.#connections.keys()) connection.pressureChanged();
   }
 
-  #waitForClients(waitedMs = shedEveryMs): void {
+  /**
+   * The stall timeout is counted in checks, because a client makes no visible progress while a long request blocks this server.
+   * `checkedMs` has the times of the earlier checks, latest first.
+   */
+  #waitForClients(checkedMs = [this.#clock.monotonicMs()]): void {
     this.#shedTimer = this.#clock.setTimer(shedEveryMs, () => {
-      if (waitedMs >= stallTimeoutMsMin) this.#exhaustedMs = this.#clock.monotonicMs();
-      const sinceMs = this.#clock.monotonicMs() - this.#timeoutMs;
+      const nowMs = this.#clock.monotonicMs();
+      const waitedMs = shedEveryMs * checkedMs.length;
+      if (waitedMs >= stallTimeoutMsMin) this.#exhaustedMs = nowMs;
+      const sinceMs = (checkedMs.at(-1) ?? nowMs) + waitedMs - this.#timeoutMs;
       for (const connection of this.#connections.keys()) connection.shed(sinceMs);
-      if (this.#shedTimer !== null) this.#waitForClients(waitedMs + shedEveryMs);
+      const checksMax = Math.ceil(this.#timeoutMs / shedEveryMs);
+      if (this.#shedTimer !== null) this.#waitForClients([nowMs, ...checkedMs].slice(0, checksMax));
     });
   }
 }
