@@ -37,9 +37,9 @@ export class MemoryAccount {
     return this.bytes + bytes <= this.bytesMax;
   }
 
-  /** True if even the reply to a write must be dropped, because its clients have left so many others unread. */
-  get isOverrun(): boolean {
-    return this.bytes > OVERRUN_FACTOR * this.bytesMax;
+  /** True if even the reply to a write must be dropped, because clients have left so many others unread. */
+  isOverrunBy(replyBytes: number): boolean {
+    return !this.fits(0) && this.bytes + replyBytes > OVERRUN_FACTOR * this.bytesMax;
   }
 
   /** Releases memory if `bytes` is negative. */

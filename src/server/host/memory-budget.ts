@@ -7,12 +7,14 @@ import { limits } from '../../common/limits.ts';
 
 const MIB = 1024 * 1024;
 /** The least memory that sustains any load. */
-const BYTES_MIN = 256 * MIB;
+export const MEMORY_BYTES_MIN = 256 * MIB;
 /** What does not shrink: Node.js, the young generation, the store's thread and the sessions. */
 const FIXED_BYTES = 128 * MIB;
 /** The share of the rest that one request can use. The share of V8's heap limit is higher, because a request also uses buffers. */
 const REQUEST_SHARE = 0.4;
 const REQUEST_HEAP_SHARE = 3 / 4;
+/** The part of that share that the garbage of earlier requests takes between two collections. */
+const GARBAGE_BYTES = 12 * MIB;
 /** The store's buffers and the account for clients grow between these amounts of memory, from a minimum to the sizes in `limits`. */
 const SCALED = { from: 288 * MIB, to: 3_072 * MIB, shareMin: 1 / 20 } as const;
 /** Up to this share of the rest, the account for clients is large enough for a command with the largest value. */
@@ -42,9 +44,12 @@ export function memoryBudget(
   bytesMax: number,
   heapBytesMax = getHeapStatistics().heap_size_limit,
 ): MemoryBudget {
-  const variableBytes = Math.max(bytesMax, BYTES_MIN) - FIXED_BYTES;
+  const variableBytes = Math.max(bytesMax, MEMORY_BYTES_MIN) - FIXED_BYTES;
   const share = Math.min(Math.max((bytesMax - SCALED.from) / (SCALED.to - SCALED.from), SCALED.shareMin), 1);
-  const requestBytes = Math.min(REQUEST_SHARE * variableBytes, REQUEST_HEAP_SHARE * heapBytesMax);
+  const requestBytes = Math.min(
+    REQUEST_SHARE * variableBytes - GARBAGE_BYTES,
+    REQUEST_HEAP_SHARE * heapBytesMax,
+  );
   return {
     bytesMax,
     requestBytes: Math.max(MIB * Math.floor(requestBytes / MIB), SETTINGS.redisRequestMemoryBytesMax.min),
@@ -60,7 +65,7 @@ export function memoryBudget(
 /** Logs the budget, as a warning if it is too little for any server. */
 export function logMemory(logger: Logger, { bytesMax, requestBytes }: MemoryBudget): void {
   const canUse = `this server can use ${bytesText(bytesMax)} of memory`;
-  if (bytesMax >= BYTES_MIN)
+  if (bytesMax >= MEMORY_BYTES_MIN)
     logger.info({}, `${canUse}, of which ${bytesText(requestBytes)} for one Redis request`);
-  else logger.warn({}, `${canUse}, but needs ${bytesText(BYTES_MIN)} under load: raise its limit`);
+  else logger.warn({}, `${canUse}, but needs ${bytesText(MEMORY_BYTES_MIN)} under load: raise its limit`);
 }

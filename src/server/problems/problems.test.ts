@@ -281,6 +281,12 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(low('leases'), low('leases')), /^warning \[\] the cluster has run out of leases/],
     [cluster(low('threads')), /run out of threads.* => a newer version/],
   ],
+  'memory-too-small': [
+    [
+      cluster({}, { memoryShortage: { bytesMax: 2 ** 27, neededBytes: 2 ** 28 } }),
+      /^warning \[1\] .* can use 128 MiB of memory, but needs 256 MiB => raise/,
+    ],
+  ],
   'request-memory-short': [
     [
       cluster({}, { requestMemoryShortage: { ownBytes: 2 ** 26, allowedBytes: 2 ** 30, isSet: true } }),

@@ -9,7 +9,7 @@ import { fatalRequest } from './fatal-request.ts';
 import * as limits from './limits.ts';
 import * as maintenance from './maintenance.ts';
 import * as progress from './progress.ts';
-import { requestMemoryShort, resourceLow } from './resources.ts';
+import { memoryTooSmall, requestMemoryShort, resourceLow } from './resources.ts';
 import { taskFailing } from './tasks.ts';
 
 /** The rules by problem code, causes before their effects. Programs depend on the codes, so never change one. */
@@ -34,6 +34,7 @@ export const RULES = {
   'server-down': availability.serverDown,
   'monitor-down': availability.monitorDown,
   'resource-low': resourceLow,
+  'memory-too-small': memoryTooSmall,
   'request-memory-short': requestMemoryShort,
   'disk-slow': progress.diskSlow,
   'server-throttled': progress.serverThrottled,

@@ -78,6 +78,19 @@ export const resourceLow: Rule = ({ running, newest }) =>
     }),
   );
 
+export const memoryTooSmall: Rule = ({ running }) =>
+  running.flatMap(({ id, memoryShortage: shortage }) =>
+    shortage === undefined
+      ? []
+      : {
+          severity: 'warning',
+          servers: [id],
+          summary: `server ${id} can be killed under load: it can use ${bytesText(shortage.bytesMax)} of memory, but needs ${bytesText(shortage.neededBytes)}`,
+          nextStep:
+            'raise the memory limit of its container or unit, or its setting memoryBytesMax, and restart it',
+        },
+  );
+
 export const requestMemoryShort: Rule = ({ running, command }) =>
   running.flatMap(({ id, requestMemoryShortage: shortage }) =>
     shortage === undefined

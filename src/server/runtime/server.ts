@@ -61,7 +61,12 @@ import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from '../status/status.ts';
 import { ClockCheck } from '../status/clock-check.ts';
-import { lowResources, requestMemoryShortage, type LowResource } from '../status/resources.ts';
+import {
+  lowResources,
+  memoryShortage,
+  requestMemoryShortage,
+  type LowResource,
+} from '../status/resources.ts';
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
@@ -563,6 +568,7 @@ class Server implements OpenServer {
       ...(pinned && { pinnedByBackup: pinned }),
       lowResources: this.#lowResources,
       ...requestMemoryShortage(machine, this.memory),
+      ...memoryShortage(this.memory),
       connectedServers: this.#directory.servers.flatMap(({ id }) =>
         this.#transport.connected(id) ? id : [],
       ),

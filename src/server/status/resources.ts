@@ -4,7 +4,7 @@ import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { ClusterConfig } from '../config/config.ts';
-import type { MemoryBudget } from '../host/memory-budget.ts';
+import { MEMORY_BYTES_MIN, type MemoryBudget } from '../host/memory-budget.ts';
 import { anonymousMemoryBytes, memoryLimitBytes } from '../host/process-limits.ts';
 import type { Admission } from '../listeners/admission.ts';
 
@@ -57,12 +57,20 @@ export function lowResources(parts: ResourceParts): LowResource[] {
 }
 
 /** A server has less memory for one Redis request than the cluster allows it to use. */
+export interface MemoryShortage {
+  readonly bytesMax: number;
+  readonly neededBytes: number;
+}
+
 export interface RequestMemoryShortage {
   readonly ownBytes: number;
   readonly allowedBytes: number;
   /** Whether an administrator has set the limit. Otherwise the cluster version has none. */
   readonly isSet: boolean;
 }
+
+export const memoryShortage = ({ bytesMax }: MemoryBudget): { readonly memoryShortage?: MemoryShortage } =>
+  bytesMax < MEMORY_BYTES_MIN ? { memoryShortage: { bytesMax, neededBytes: MEMORY_BYTES_MIN } } : {};
 
 export function requestMemoryShortage(
   machine: Pick<KvStateMachine, 'settings' | 'isSet' | 'release'>,

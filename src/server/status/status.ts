@@ -17,7 +17,7 @@ import type { BackupSchedule } from '../../state/backup/restore.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { SpaceRemedy } from '../../replication/replica/space-reserve.ts';
 import type { PinnedSpace } from '../../replication/store/store.ts';
-import type { LowResource, RequestMemoryShortage } from './resources.ts';
+import type { LowResource, MemoryShortage, RequestMemoryShortage } from './resources.ts';
 
 /** The status of one client port. */
 export interface ListenerStatus {
@@ -116,6 +116,8 @@ export interface ServerStatus {
   /** The resources that are more than 90% used. Absent before version 0.5.0. */
   readonly lowResources?: readonly LowResource[];
   readonly requestMemoryShortage?: RequestMemoryShortage;
+  /** Present if the server can use less memory than it needs. */
+  readonly memoryShortage?: MemoryShortage;
   /** The other servers to which this one has a connection. Absent before version 0.5.0. */
   readonly connectedServers?: readonly number[];
   /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */

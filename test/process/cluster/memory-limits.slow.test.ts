@@ -201,6 +201,28 @@ for (const mib of LIMITS_MIB) {
     );
   });
 
+  test(`${mib} MiB: concurrent reads and writes get the largest replies`, { skip }, async (t) => {
+    const { ports, open, observe, request, fill } = await startServer(t, mib);
+    const fields = range(40 * mib).map((at) => `f${at}`);
+    for (let at = 0; at < fields.length; at += 100)
+      await fill([
+        'HSET',
+        'hash',
+        ...fields.slice(at, at + 100).flatMap((name) => [name, value.slice(0, 10_000)]),
+      ]);
+    const read = ['HMGET', 'hash', ...fields.slice(0, Math.min(6.5 * mib, 9_000))];
+    const requests = [encoded([read]), encoded([['MULTI'], words('INCR count'), read, ['EXEC']])];
+    const sockets = range(12).map(() => open(ports.RedisPort));
+    for (const _ of range(3)) {
+      assert(await request('the whole hash', ['MULTI'], words('HGETALL hash'), words('DEL hash'), ['EXEC']));
+      await observe('reads and writes', async () => {
+        const refusals = await Promise.all(sockets.map((socket, at) => sendTo(socket, requests[at % 2]!)));
+        assert(!refusals.includes(true));
+        return false;
+      });
+    }
+  });
+
   test(
     `${mib} MiB: the other protocols answer or refuse requests on more data than memory`,
     { skip },

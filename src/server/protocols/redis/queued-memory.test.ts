@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { redisStage } from '#test/support/server/protocols/redis/redis.js';
+import { MemoryAccount } from '../../../common/memory-account.ts';
+import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -30,3 +31,15 @@ for (const [padding, command, count] of [
     assert(grownBytes < input.length / 2, `${grownBytes} bytes for an input of ${input.length}`);
   });
 }
+
+test('a dropped reply is an error, or closes the connection if it was to change its state', async (t) => {
+  const client = await (await redisStage(t)).open();
+  for (const _ of [1, 2]) await client.call(['RPUSH', 'list', 'v'.repeat(600_000)]);
+  t.mock.method(MemoryAccount.prototype, 'isOverrunBy', () => true);
+  const execute = async (...commands: string[]): Promise<string> => {
+    for (const command of ['MULTI', 'INCR n', 'LRANGE list 0 -1', ...commands]) await client.call(command);
+    return client.call('EXEC');
+  };
+  assert.match(await execute(), /^-ERR the command was executed/);
+  assert.equal(await execute('SELECT 1'), CLOSED);
+});

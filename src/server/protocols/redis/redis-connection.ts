@@ -586,7 +586,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   };
 
   #mustDrop(reply: Uint8Array | undefined): boolean {
-    const isDropped = (reply?.length ?? 0) > DROPPED_BYTES_MIN && this.#setup.service.memory.isOverrun;
+    const bytes = reply?.length ?? 0;
+    const isDropped = bytes > DROPPED_BYTES_MIN && this.#setup.service.memory.isOverrunBy(bytes);
     if (isDropped) this.principal.refused('replySize', {});
     return isDropped;
   }
