@@ -105,3 +105,9 @@ test('a joining server sizes its buffers for its own memory, unless they are set
   assert.ok(config.replica.logBytesMax < 2 ** 24);
   assert.deepEqual([replica.logBytesMax, replica.dirtyBytesMax], [192 * 2 ** 20, 3_000_000]);
 });
+
+test('a joining server chooses the defaults that depend on its memory or disk', () => {
+  const sent = sharedSettings(parseConfig(JSON.stringify({ servers }), '/old/config.json'));
+  for (const name of ['historyBytesMax', 'logBytesMax', 'unflushedBytesMax', 'connectionsMax'])
+    assert.ok(!(name in sent), name);
+});

@@ -64,8 +64,8 @@ const settings: Settings = {
     unless(scaled(memory, limits.unflushedBytesMax), replica.dirtyBytesMax),
   uncommittedBytesMax: ({ replica, memory }) =>
     unless(scaled(memory, limits.uncommittedBytesMax), replica.uncommittedBytesMax),
+  historyBytesMax: ({ history }) => (history.fitsDisk === true ? undefined : history.bytesMax),
   historyMsMax: ({ history }) => history.msMax,
-  historyBytesMax: ({ history }) => history.bytesMax,
   etcdCompacts: ({ etcdCompacts }) => etcdCompacts,
   // These defaults are left out, because earlier releases reject the settings.
   etcdMemberPrefix: ({ etcdMemberPrefix }) => unless(ETCD_MEMBER_PREFIX, etcdMemberPrefix),
