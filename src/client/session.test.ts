@@ -12,7 +12,7 @@ const SPARED_MS = 2_000;
 
 /** A cluster that has space for two replies with a value of `VALUE_BYTES`. */
 function smallCluster(): FakeCluster {
-  const cluster = new FakeCluster(1, 3, { replyPoolBytes: [1e6, 1e6, 700_000], replySparedMs: SPARED_MS });
+  const cluster = new FakeCluster(1, 3, { replyPoolBytes: [1e6, 1e6, 600_000], replySparedMs: SPARED_MS });
   cluster.machine.upgrade(RELEASE, 0);
   return cluster;
 }
