@@ -26,14 +26,14 @@ test('the limit of a request follows the smallest member, unless it is set', { s
       return Number(value) === mib * MIB;
     });
   const problems = async (): Promise<string> => (await kvraft('status', ...config)).stdout;
-  await limitBecomes(358);
+  await limitBecomes(346);
   for (let at = 0; at < 60; at++) await redis.rpush('jobs', Buffer.alloc(MIB, at));
   const drain = (): Promise<unknown> => redis.multi().lrangeBuffer('jobs', 0, -1).del('jobs').exec();
 
   await cluster.kill('SIGTERM', 2);
   limit(2, 256 * MIB, true);
   cluster.start(2);
-  await limitBecomes(51);
+  await limitBecomes(39);
   await assert.rejects(drain(), new RegExp(`nothing was executed; the replicated setting ${SETTING}`));
   assert.equal(await redis.llen('jobs'), 60);
 
@@ -42,7 +42,7 @@ test('the limit of a request follows the smallest member, unless it is set', { s
   await cluster.converged();
   const advice = /exhaust the memory of server 2.*?kvraft (settings reset \w+)/s.exec(await problems());
   await done(...(advice?.[1] ?? assert.fail('no advice')).split(' '), ...config);
-  await limitBecomes(51);
+  await limitBecomes(39);
   await cluster.converged();
   assert.doesNotMatch(await problems(), /exhaust the memory/);
   assertAlive('the refused drain');
@@ -52,7 +52,7 @@ test('the limit of a request follows the smallest member, unless it is set', { s
   await cluster.leader();
   await assert.rejects(drain(), /nothing was executed/);
   await done('member', 'remove', '2', ...config);
-  await limitBecomes(358);
+  await limitBecomes(346);
   await drain();
   assert.equal(await redis.llen('jobs'), 0);
 });

@@ -175,6 +175,8 @@ const checks: Readonly<Record<string, readonly Check[]>> = {
     exact((redis, size) => redis.call(commandOf('SREM', size - 16, 2)), /^-.*arguments of a write/),
   ],
   'work of a command, block or script': [lowered('redisWorkMsMax', 500, checkWork)],
+  // It has no figure. The size test in control groups checks it.
+  'all memory of a request': [],
   'keys and changes of a request': [
     lowered(
       'redisChangesBytesMax',

@@ -370,7 +370,7 @@ test('at its memory limit, the server keeps a client that reads slowly and disco
   };
   for (let second = 0; second < 5; second++) {
     await takeMore();
-    clock.advance(1_000);
+    clock.idle(1_000);
   }
   while (admission.connections === 2) await new Promise(setImmediate);
   await once(never.resume(), 'close');
@@ -457,6 +457,6 @@ test('stop does not wait forever for a request that is never answered', async (t
   client.send(head('GET', '/v1/keys/k'));
   while (service.isIdle) await new Promise(setImmediate);
   const stopped = new Promise<void>((resolve) => listener.stop(resolve));
-  clock.advance(1_000);
+  clock.idle(1_000);
   await stopped;
 });

@@ -208,10 +208,10 @@ test('under sustained memory pressure, a client that trickles bytes is disconnec
   const header = Buffer.alloc(FRAME_HEADER_BYTES);
   header.writeUInt32LE(3 * MIB);
   client.send(header);
-  bench.clock.advance(2_900);
+  bench.clock.idle(2_900);
   client.send(Buffer.of(0));
   assert(!client.stream.destroyed);
-  bench.clock.advance(250);
+  bench.clock.idle(250);
   assert(client.stream.destroyed);
 });
 
@@ -222,7 +222,7 @@ test('a client that sends steadily is not disconnected under memory pressure', (
   header.writeUInt32LE(3 * MIB);
   client.send(header);
   for (let i = 0; i < 10; i++) {
-    bench.clock.advance(2_000);
+    bench.clock.idle(2_000);
     client.send(Buffer.alloc(MIB / 4));
   }
   assert(!client.stream.destroyed);

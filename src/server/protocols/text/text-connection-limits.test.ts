@@ -170,12 +170,12 @@ test('under memory pressure, a pipeline of values waits for its earlier requests
   const client = new TestClient(server);
   client.send(`${setOf('a', 1_200)}set b 0 1900\r\nab`);
   assert.equal(client.stream.paused, true);
-  server.clock.advance(4_000);
+  server.clock.idle(4_000);
   assert.equal(client.stream.destroyed, false);
   server.service.writes[0]?.done({ ok: true, results: [{ status: 'ok', version: 1 }], stampMs: 0 });
   assert.equal(server.admission.underPressure, true);
   assert.equal(client.stream.paused, false, 'the next value can now be finished');
-  server.clock.advance(3_250);
+  server.clock.idle(3_250);
   assert.equal(client.stream.destroyed, true, 'a client that does not finish it has stalled');
 });
 
@@ -188,9 +188,9 @@ test('under sustained memory pressure, connections that only wait for their clie
   sleeper.send('set a 0 1900\r\nab');
   busy.send('get k\r\n');
   assert.equal(admission.underPressure, true);
-  clock.advance(2_900);
+  clock.idle(2_900);
   assert.ok(!sleeper.stream.destroyed && !deaf.stream.destroyed);
-  clock.advance(250);
+  clock.idle(250);
   assert.ok(sleeper.stream.destroyed && deaf.stream.destroyed);
   assert.equal(busy.stream.destroyed, false, 'this client is waiting for the server');
   sleeper.vanish();
@@ -199,7 +199,7 @@ test('under sustained memory pressure, connections that only wait for their clie
   assert.equal(busy.stream.paused, false);
   service.finishAll();
   assert.equal(admission.inFlightBytes, 0);
-  clock.advance(100_000);
+  clock.idle(100_000);
   assert.equal(busy.stream.destroyed, false);
 });
 
@@ -229,10 +229,10 @@ test('clients that do not read share a fraction of the memory limit, and others 
 
   const slow = new TestClient(server);
   slow.send('set slow 0 5\r\na');
-  clock.advance(2_900);
+  clock.idle(2_900);
   assert.ok(deaf.every(({ stream }) => !stream.destroyed));
   slow.send('b');
-  clock.advance(1_000);
+  clock.idle(1_000);
   assert.equal(slow.stream.destroyed, false, 'this client is making progress');
   const dropped = deaf.filter(({ stream }) => stream.destroyed);
   assert.equal(dropped.length, 4, 'only the clients with unsent replies');
@@ -291,13 +291,13 @@ test('each successive group of clients that do not read is disconnected sooner',
     service.finishAll();
     assert.equal(server.admission.hasCapacity, false);
     const sinceMs = clock.monotonicMs();
-    while (!deaf.every(({ stream }) => stream.destroyed)) clock.advance(25);
+    while (!deaf.every(({ stream }) => stream.destroyed)) clock.idle(25);
     for (const client of deaf) client.vanish();
     assert.equal(server.admission.hasCapacity, true);
     return clock.monotonicMs() - sinceMs;
   };
   assert.deepEqual([lastsMs(), lastsMs(), lastsMs(), lastsMs(), lastsMs()], [3_000, 1_500, 750, 500, 500]);
-  clock.advance(61_000);
+  clock.idle(61_000);
   assert.equal(lastsMs(), 3_000, 'the timeout resets after a calm period');
 });
 
@@ -307,14 +307,14 @@ test('a client that stalls after the pressure began is disconnected after its ow
   const [early, late] = [new TestClient(server), new TestClient(server)];
   early.send('set a 0 1900\r\nab');
   late.send('set b 0 1900\r\nab');
-  clock.advance(1_500);
+  clock.idle(1_500);
   late.send('cd', `${'v'.repeat(1_896)}\r\nset b 0 1900\r\nab`);
   server.service.writes[0]?.done({ ok: true, results: [{ status: 'ok', version: 1 }], stampMs: 0 });
-  clock.advance(1_600);
+  clock.idle(1_600);
   assert.ok(early.stream.destroyed);
   assert.equal(late.stream.destroyed, false);
   early.vanish();
-  clock.advance(1_500);
+  clock.idle(1_500);
   assert.equal(late.stream.destroyed, true);
 });
 

@@ -189,7 +189,7 @@ test('a value of the wrong length gets its error before the connection closes, e
   await client.closed();
   assert.equal(service.records.size, 0);
   assert.equal(listener.connections, 1, 'the client has not closed its side');
-  clock.advance(10_000);
+  clock.idle(10_000);
   await until(() => listener.connections === 0);
   const other = await Client.connect(listener.port);
   await until(() => listener.connections === 1);
@@ -222,8 +222,8 @@ test('an unfinished handshake holds a connection slot until it times out', async
   const second = await Client.connect(listener.port);
   await second.expect('ERR_INTERNAL\r\n');
   // A single step of ten seconds would count as a blocked event loop.
-  clock.advance(5_000);
-  clock.advance(5_000);
+  clock.idle(5_000);
+  clock.idle(5_000);
   await closed;
   const third = await Client.connect(listener.port);
   third.send('get k\r\n');
@@ -271,7 +271,7 @@ test('stop does not wait forever for a client that stays connected', async (t) =
   client.send('bad\r\nget k\r\n');
   await client.expect('ERR_CMD_ERR\r\n');
   const stopped = new Promise<void>((resolve) => listener.stop(resolve));
-  clock.advance(10_000);
+  clock.idle(10_000);
   await stopped;
 });
 

@@ -41,6 +41,11 @@ export class ManualClock implements Clock {
     this.setTimer(0, callback);
   }
 
+  /** Lets time pass as on an idle server. After one long `advance`, timers fire late, as if the server had been blocked. */
+  idle(ms: number): void {
+    for (let left = ms; left > 0; left -= 50) this.advance(Math.min(left, 50));
+  }
+
   advance(ms: number): void {
     this.#nowMs += ms;
     const due = this.#timers.filter(({ atMs }) => atMs <= this.#nowMs);
