@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { virtualTime } from '#test/support/replication/store/store.js';
-import { raiseHeapLimits } from './heap-limits.ts';
+import { raiseHeapLimits, sizeYoungGeneration } from './heap-limits.ts';
 
 const MIB = 2 ** 20;
 
@@ -11,24 +11,26 @@ function tuned() {
   const state = {
     heapBytes: 16 * MIB,
     youngBytes: 2 * MIB,
-    busyShare: 0,
+    scavenge: (): void => undefined,
     flags: [] as string[],
     scheduler,
     longWork,
   };
-  longWork.onStep = raiseHeapLimits(256 * MIB, {
+  const owner = {
     clock: startIncarnation(),
     heapBytes: () => state.heapBytes,
     youngBytes: () => state.youngBytes,
-    busyShare: () => state.busyShare,
-    setFlag: (flag) => state.flags.push(flag),
-  });
+    onScavenge: (listener: () => void) => (state.scavenge = listener),
+    setFlag: (flag: string) => state.flags.push(flag),
+  };
+  sizeYoungGeneration(owner);
+  longWork.onStep = raiseHeapLimits(256 * MIB, owner);
   return state;
 }
 
 test('a small heap can grow to 256 MiB, but a large heap does not multiply', () => {
   const server = tuned();
-  assert.deepEqual(server.flags, ['--semi-space-growth-factor=4', '--heap-growing-percent=1500']);
+  assert.deepEqual(server.flags, ['--heap-growing-percent=1500']);
   server.heapBytes = 200 * MIB;
   server.scheduler.runFor(10_000);
   assert.equal(server.flags.at(-1), '--heap-growing-percent=0');
@@ -36,12 +38,19 @@ test('a small heap can grow to 256 MiB, but a large heap does not multiply', () 
 
 test('the young generation stays small under a light load, and grows under a heavy one', () => {
   const server = tuned();
+  const growthAfter = (count: number, intervalMs: number): string | undefined => {
+    for (let done = 0; done < count; done++) {
+      server.scheduler.runFor(intervalMs);
+      server.scavenge();
+    }
+    return server.flags.findLast((flag) => flag.startsWith('--semi-space-growth-factor='))?.slice(-1);
+  };
+  assert.equal(growthAfter(10, 1_000), '4');
   server.youngBytes = 8 * MIB;
-  server.scheduler.runFor(10_000);
-  assert.equal(server.flags.at(-1), '--semi-space-growth-factor=1');
-  server.busyShare = 0.9;
-  server.scheduler.runFor(10_000);
-  assert.equal(server.flags.at(-1), '--semi-space-growth-factor=4');
+  assert.equal(growthAfter(10, 1_000), '1');
+  assert.equal(growthAfter(2, 10), '1', 'one large request is no heavy load');
+  assert.equal(growthAfter(2, 50), '4');
+  assert.equal(growthAfter(4, 1_000), '1');
 });
 
 test('a heap that grows within one request is limited before any timer fires', () => {

@@ -9,7 +9,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { limitSlabs } from '../../base/slabs.ts';
 import { longWork } from '../../common/long-work.ts';
 import { anonymousMemoryBytes } from '../../server/host/process-limits.ts';
-import { raiseHeapLimits, youngGeneration } from './heap-limits.ts';
+import { raiseHeapLimits, sizeYoungGeneration, youngGeneration } from './heap-limits.ts';
 import { collectWhenIdle } from './idle-collector.ts';
 import { collectUnderPressure } from './pressure-collector.ts';
 
@@ -32,6 +32,7 @@ function collectNow(): void {
 /** Makes full collections rare under load, and runs them when idle or short of memory. `bytesMax` is the server's memory. Call this once it listens. */
 export function manageHeap(bytesMax: number, heldBytes: () => number): void {
   limitSlabs(SLAB_SHARE * bytesMax);
+  sizeYoungGeneration();
   const adjustLimits = raiseHeapLimits(Math.min(UNCOLLECTED_SHARE * bytesMax, UNCOLLECTED_BYTES_MAX));
   const checkPressure = collectUnderPressure({
     clock: nodeClock,
