@@ -43,13 +43,13 @@ test('the young generation stays small under a light load, and grows under a hea
       server.scheduler.runFor(intervalMs);
       server.scavenge();
     }
-    return server.flags.findLast((flag) => flag.startsWith('--semi-space-growth-factor='))?.slice(-1);
+    return server.flags.findLast((flag) => flag.startsWith('--semi-space-growth-factor='))?.split('=')[1];
   };
   assert.equal(growthAfter(10, 1_000), '4');
   server.youngBytes = 8 * MIB;
   assert.equal(growthAfter(10, 1_000), '1');
   assert.equal(growthAfter(2, 10), '1', 'one large request is no heavy load');
-  assert.equal(growthAfter(2, 50), '4');
+  assert.equal(growthAfter(2, 50), '16');
   assert.equal(growthAfter(4, 1_000), '1');
 });
 

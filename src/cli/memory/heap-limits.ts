@@ -9,8 +9,8 @@ const HEAP_CHECK_STEPS = 32;
 const LONG_WORK_GROWTH_PERCENT = 30;
 /** Beyond this size, the young generation grows only while it is collected more often. A larger one would only hold garbage. */
 const LIGHT_YOUNG_BYTES = 6 * 1024 * 1024;
-const BUSY_SCAVENGE_INTERVAL_MS = 400;
-const YOUNG_GROWTH_FACTOR = 4;
+const BUSY_SCAVENGE_INTERVAL_MS = 250;
+const GROWTH_FACTORS = { small: 4, busy: 16, enough: 1 };
 /** The number of collections over which the interval is averaged. */
 const SCAVENGES_AVERAGED = 4;
 
@@ -53,7 +53,8 @@ export function sizeYoungGeneration(owner: HeapOwner = ownProcess): void {
     const nowMs = owner.clock.monotonicMs();
     const sinceMs = timesMs.push(nowMs) > SCAVENGES_AVERAGED ? timesMs.shift() : undefined;
     const isBusy = sinceMs !== undefined && nowMs - sinceMs < SCAVENGES_AVERAGED * BUSY_SCAVENGE_INTERVAL_MS;
-    const wanted = isBusy || owner.youngBytes() < LIGHT_YOUNG_BYTES ? YOUNG_GROWTH_FACTOR : 1;
+    const { small, busy, enough } = GROWTH_FACTORS;
+    const wanted = owner.youngBytes() < LIGHT_YOUNG_BYTES ? small : isBusy ? busy : enough;
     if (wanted !== growth) owner.setFlag(`--semi-space-growth-factor=${(growth = wanted)}`);
   });
 }
