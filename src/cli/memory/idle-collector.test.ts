@@ -55,15 +55,18 @@ test('garbage is collected once after a load, and again only when more has accum
   assert.deepEqual([server.collections, server.garbageBytes], [2, 0]);
 });
 
-test('a lightly loaded server accumulates more garbage before it collects', () => {
-  const server = new FakeProcess();
-  server.busyShare = 0.1;
-  server.garbageBytes = 12 * MIB;
-  server.runFor(10_000);
-  assert.equal(server.collections, 0);
-  server.garbageBytes = 20 * MIB;
-  server.runFor(10_000);
-  assert.deepEqual([server.collections, server.garbageBytes], [1, 0]);
+test('a lightly loaded server collects every ten seconds at most, and keeps little garbage', () => {
+  for (const busyShare of [0.1, 0.25]) {
+    const server = new FakeProcess();
+    server.busyShare = busyShare;
+    let peakBytes = 0;
+    for (let second = 0; second < 100; second++) {
+      peakBytes = Math.max(peakBytes, (server.garbageBytes += 1.5 * MIB));
+      server.runFor(1_000);
+    }
+    assert(server.collections <= 10, `${server.collections} collections`);
+    assert(peakBytes <= 20 * MIB, `${peakBytes / MIB} MiB`);
+  }
 });
 
 test('memory that is released at any time after the load is also collected', () => {

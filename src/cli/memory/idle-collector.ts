@@ -5,9 +5,10 @@ const INTERVAL_MS = 1_000;
 const IDLE_INTERVAL_MS_MAX = 4_000;
 /**
  * Below this event-loop utilization the process is idle, and a collection (tens of milliseconds) delays no
- * client. Above it, proportionally more garbage is required to justify a collection.
+ * client. Above it, collections are at least `LIGHT_PAUSE_MS` apart.
  */
 const IDLE_SHARE_MAX = 0.05;
+const LIGHT_PAUSE_MS = 10_000;
 /**
  * Above this event-loop utilization nothing is collected. A collection by itself stays below this limit in
  * the second after it starts.
@@ -48,6 +49,7 @@ export function collectWhenIdle(options: IdleCollectorOptions): void {
   /** The event-loop utilization at the previous check. */
   let share = 0;
   let intervalMs = INTERVAL_MS;
+  let collectedMs = -Infinity;
   /** Returns true if there was too little garbage to collect. */
   const check = (): boolean => {
     const then = heldThen;
@@ -61,8 +63,9 @@ export function collectWhenIdle(options: IdleCollectorOptions): void {
     const all = bytes();
     const held = heldBytes();
     otherBytes = Math.min(then === null ? otherBytes : all - then, all - held);
-    const garbageMin = GARBAGE_BYTES_MIN * Math.max(1, mostShare / IDLE_SHARE_MAX);
-    if (all - held - otherBytes < garbageMin) return true;
+    if (all - held - otherBytes < GARBAGE_BYTES_MIN) return true;
+    if (mostShare > IDLE_SHARE_MAX && clock.monotonicMs() - collectedMs < LIGHT_PAUSE_MS) return false;
+    collectedMs = clock.monotonicMs();
     collect();
     heldThen = held;
     // Reset the measurement so that the collection does not count as load.
