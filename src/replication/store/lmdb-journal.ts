@@ -6,6 +6,7 @@ import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { nodeVfs } from '../wal/node-vfs.ts';
 import { readRecords } from './batch-format.ts';
 import { Generation } from './generation.ts';
+import { writeWhole } from './write-whole.ts';
 
 /*
  * The journal keeps a large write atomic across crashes even though it is split into many small transactions.
@@ -90,12 +91,4 @@ function headerOf(chunk: Uint8Array): Uint8Array {
   header.writeUInt32LE(chunk.length, 0);
   header.writeUInt32LE(crc32(chunk), 4);
   return header;
-}
-
-/** Writes all of `bytes` and returns the file offset after them. */
-function writeWhole(file: number, bytes: Uint8Array, position: number): number {
-  for (let done = 0; done < bytes.length;) {
-    done += fs.writeSync(file, bytes, done, bytes.length - done, position + done);
-  }
-  return position + bytes.length;
 }

@@ -15,6 +15,7 @@ import { META, NODE, OVERFLOW, PAGE, type Meta } from './lmdb-layout.ts';
 import { withPageFile, type PageFile } from './lmdb-page-file.ts';
 import type { Overflow } from './lmdb-page.ts';
 import { EntryTree } from './lmdb-tree.ts';
+import { writeWhole } from './write-whole.ts';
 
 const META_PAGES = 2;
 /** A move is given up if it would leave more unused pages than this share of those that it returns. */
@@ -59,7 +60,7 @@ export function commitMove(directory: string, { transaction, root, bytes }: Move
     writeInt64(page, META.root, root);
     writeInt64(page, META.lastPage, bytes / pageSize - 1);
     writeInt64(page, META.transaction, transaction + 1);
-    writeAt(file, number * pageSize, page);
+    writeWhole(file, page, number * pageSize);
     fs.fdatasyncSync(file);
   } finally {
     fs.closeSync(file);
@@ -219,7 +220,7 @@ class Move {
 
   #write(number: number, bytes: Buffer): number {
     writeInt64(bytes, PAGE.number, number);
-    writeAt(this.#output, number * this.#meta.pageSize, bytes);
+    writeWhole(this.#output, bytes, number * this.#meta.pageSize);
     return number;
   }
 }
@@ -231,9 +232,4 @@ function readAt(file: number, offset: number, length: number): Buffer {
   const bytes = Buffer.allocUnsafe(length);
   if (fs.readSync(file, bytes, 0, length, offset) < length) throw new Error('the state file is truncated');
   return bytes;
-}
-
-function writeAt(file: number, offset: number, bytes: Buffer): void {
-  for (let done = 0; done < bytes.length;)
-    done += fs.writeSync(file, bytes, done, bytes.length - done, offset + done);
 }
