@@ -8,10 +8,10 @@
  * Failures to read or write the file are ignored, because they only delay a diagnosis.
  */
 import fs from 'node:fs';
-import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { entryIndexOf, isPosition, type RequestPosition } from './fatal-request.ts';
+import { memoryLimitBytes } from './process-limits.ts';
 import { programVersion } from './program-version.ts';
 
 const MARK_BYTES = 64;
@@ -50,15 +50,15 @@ export class CrashRecord {
 
   /** Positions in the log of another cluster are discarded. */
   constructor(path: string, clusterId: string) {
-    const memoryBytes = Math.min(process.constrainedMemory() || Infinity, totalmem());
+    const memoryBytes = memoryLimitBytes();
     const heapBytes = getHeapStatistics().heap_size_limit;
     this.#own = { clusterId, program: programVersion, heapBytes, memoryBytes };
-    const file = attempt(() => openOwnFile(path));
+    const file = orNull(() => openOwnFile(path));
     this.#path = path;
     this.#file = file;
-    const bytes = (file === null ? null : attempt(() => fs.readFileSync(file))) ?? Buffer.alloc(0);
+    const bytes = (file === null ? null : orNull(() => fs.readFileSync(file))) ?? Buffer.alloc(0);
     this.#fileBytes = Math.max(bytes.length, FILE_BYTES_MIN);
-    const last = attempt(() => parse(bytes.toString('utf8', MARK_BYTES)));
+    const last = orNull(() => parse(bytes.toString('utf8', MARK_BYTES)));
     const known = last?.clusterId === clusterId ? last : null;
     this.fatal = new Map(known?.fatal);
     const mark = known?.isRunning === true ? bytes.toString('latin1', 0, MARK_BYTES).trim() : '';
@@ -101,7 +101,7 @@ export class CrashRecord {
     for (const position of positions) this.fatal.delete(position);
     this.#save(true);
     const file = this.#file;
-    if (file !== null && positions.length > 0) attempt(() => fs.fdatasyncSync(file));
+    if (file !== null && positions.length > 0) orNull(() => fs.fdatasyncSync(file));
   }
 
   /** Call this once the state is past all entries on which an earlier process can have died. */
@@ -114,14 +114,14 @@ export class CrashRecord {
     this.#save(false);
     const file = this.#file;
     this.#file = null;
-    if (file !== null) attempt(() => fs.closeSync(file));
+    if (file !== null) orNull(() => fs.closeSync(file));
   }
 
   /** Closes and removes the file. */
   discard(): void {
     const isOwn = this.#file !== null;
     this.close();
-    if (isOwn) attempt(() => fs.unlinkSync(this.#path));
+    if (isOwn) orNull(() => fs.unlinkSync(this.#path));
   }
 
   #save(isRunning: boolean): void {
@@ -134,7 +134,7 @@ export class CrashRecord {
 
   #write(text: string): void {
     const file = this.#file;
-    if (file !== null) attempt(() => fs.writeSync(file, text, 0));
+    if (file !== null) orNull(() => fs.writeSync(file, text, 0));
   }
 }
 
@@ -155,7 +155,7 @@ function parse(text: string): Saved | null {
     : null;
 }
 
-function attempt<Result>(operation: () => Result): Result | null {
+function orNull<Result>(operation: () => Result): Result | null {
   try {
     return operation();
   } catch {

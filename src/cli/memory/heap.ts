@@ -8,7 +8,7 @@ import { memoryUsage } from '../../base/memory-usage.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { limitSlabs } from '../../base/slabs.ts';
 import { longWork } from '../../common/long-work.ts';
-import { anonymousMemoryBytes } from '../../server/host/process-limits.ts';
+import { anonymousMemoryBytes } from '../../common/process-limits.ts';
 import { raiseHeapLimits, sizeYoungGeneration, youngGeneration } from './heap-limits.ts';
 import { collectWhenIdle } from './idle-collector.ts';
 import { collectUnderPressure } from './pressure-collector.ts';

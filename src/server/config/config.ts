@@ -24,7 +24,7 @@ import {
   type AuditConfig,
 } from './security.ts';
 import { memoryBudget, scaled, type MemoryBudget } from '../host/memory-budget.ts';
-import { memoryLimitBytes } from '../host/process-limits.ts';
+import { memoryLimitBytes } from '../../common/process-limits.ts';
 
 /** One server of the cluster. */
 export interface ServerConfig extends HostConfig {

@@ -3,7 +3,7 @@ import { refusedPart } from '../listeners/admission.ts';
 import { excessConnectionsMax } from '../protocols/http/http-listener.ts';
 import { netLimits } from '../../replication/net/net-limits.ts';
 import type { ClusterConfig } from '../config/config.ts';
-import { openFilesMax, RAISE_OPEN_FILES } from '../host/process-limits.ts';
+import { openFilesMax, RAISE_OPEN_FILES } from '../../common/process-limits.ts';
 
 /*
  * Divides the process's limited file descriptors between the server and its clients. Clients never get the

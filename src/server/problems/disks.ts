@@ -1,7 +1,7 @@
 /** Rules about disks that are full or not writable. They suggest deleting only where that can help. */
 import { ageText } from '../../base/age-text.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
-import { RAISE_OPEN_FILES } from '../host/process-limits.ts';
+import { RAISE_OPEN_FILES } from '../../common/process-limits.ts';
 import { HAS_SPACE_AGAIN, type ServerStatus } from '../status/status.ts';
 import { stepForObstacle } from './data.ts';
 import { isOutage, perCluster, perServer, type Facts } from './facts.ts';

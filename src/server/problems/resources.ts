@@ -1,6 +1,6 @@
 /** Rules about resources that are running out. */
 import { bytesText } from '../../common/input/parse-bytes.ts';
-import { RAISE_OPEN_FILES } from '../host/process-limits.ts';
+import { RAISE_OPEN_FILES } from '../../common/process-limits.ts';
 import type { Resource } from '../status/resources.ts';
 import type { Rule } from './facts.ts';
 

@@ -5,7 +5,7 @@ import { supports } from '../../common/releases.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import { MEMORY_BYTES_MIN, type MemoryBudget } from '../host/memory-budget.ts';
-import { anonymousMemoryBytes, memoryLimitBytes } from '../host/process-limits.ts';
+import { anonymousMemoryBytes, memoryLimitBytes } from '../../common/process-limits.ts';
 import type { Admission } from '../listeners/admission.ts';
 
 /** Programs depend on these names, which are also the labels of `kvraft_resource_low`. */
