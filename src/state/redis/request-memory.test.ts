@@ -8,7 +8,8 @@ import type { KvOptions } from '../options.ts';
 
 const MIB = 2 ** 20;
 const SETTING = 'redisRequestMemoryBytesMax';
-const REFUSAL = /nothing was executed; the replicated setting redisRequestMemoryBytesMax is 16777216$/;
+const REFUSAL =
+  /nothing was executed: request less at once; the replicated setting redisRequestMemoryBytesMax is 16777216$/;
 
 const note = ({ opened, nowMs }: Redis, server: number, bytes: number): string =>
   opened.machine.apply(encodeCommand({ command: 'note-memory', server, bytes }), nowMs).status;

@@ -278,7 +278,9 @@ export class Work {
   describe(reason: Aborted): string {
     if (!(reason instanceof LimitExceeded)) return reason.message;
     const { message, setting } = reason;
-    return `ERR ${message}, so nothing was executed; the replicated setting ${setting} is ${this.settings[setting]}`;
+    // Raising this limit does not help, because it follows the memory of the servers.
+    const advice = setting === 'redisRequestMemoryBytesMax' ? ': request less at once' : '';
+    return `ERR ${message}, so nothing was executed${advice}; the replicated setting ${setting} is ${this.settings[setting]}`;
   }
 
   protected earn(units: number): void {
