@@ -16,6 +16,7 @@ import { RefusedClients } from './activity/refused-clients.ts';
 const REMEDIES = {
   redisRequestMemoryBytesMax:
     'request less at once, or give the smallest server more memory; an administrator may also have set this limit (kvraft settings list)',
+  connectionBuffers: 'send smaller commands, or give this server more memory',
   valueBytesMax: 'raise valueBytesMax in the configuration, up to 16 MiB',
   keyBytesMax:
     'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',

@@ -5,26 +5,32 @@ const IN_FLIGHT_SHARE_MAX = 3 / 4;
 /** Every server decodes a command before it can charge it to the request's memory. */
 const REQUEST_SHARE_MAX = 1 / 4;
 
+/** How an error reply names each limit on the size of a command. */
+const LIMIT_NAMES = {
+  redisCommandBytesMax: 'redisCommandBytesMax',
+  redisRequestMemoryBytesMax: 'a quarter of redisRequestMemoryBytesMax',
+  connectionBuffers: "this server's memory is too small for redisCommandBytesMax",
+} as const;
+
+const inFlightShare = ({ admission }: RedisSetup): number =>
+  Math.floor(IN_FLIGHT_SHARE_MAX * admission.inFlightBytesMax);
+
 /** The size limit of a command or MULTI block: the cluster's setting, or less if a server has little memory. */
-export function commandBytesMax({ service, admission }: RedisSetup): number {
-  const { redisCommandBytesMax, redisRequestMemoryBytesMax } = service.store.settings;
-  return Math.floor(
-    Math.min(
-      redisCommandBytesMax,
-      IN_FLIGHT_SHARE_MAX * admission.inFlightBytesMax,
-      REQUEST_SHARE_MAX * redisRequestMemoryBytesMax,
-    ),
+export function commandBytesMax(setup: RedisSetup): number {
+  const { redisCommandBytesMax, redisRequestMemoryBytesMax } = setup.service.store.settings;
+  return Math.min(
+    redisCommandBytesMax,
+    inFlightShare(setup),
+    Math.floor(REQUEST_SHARE_MAX * redisRequestMemoryBytesMax),
   );
 }
 
 /** The limit that determines `commandBytesMax`. */
-export const commandLimit = (setup: RedisSetup): 'redisCommandBytesMax' | 'redisRequestMemoryBytesMax' =>
-  commandBytesMax(setup) < setup.service.store.settings.redisCommandBytesMax
-    ? 'redisRequestMemoryBytesMax'
-    : 'redisCommandBytesMax';
+export function commandLimit(setup: RedisSetup): keyof typeof LIMIT_NAMES {
+  const bytesMax = commandBytesMax(setup);
+  if (bytesMax === setup.service.store.settings.redisCommandBytesMax) return 'redisCommandBytesMax';
+  return bytesMax === inFlightShare(setup) ? 'connectionBuffers' : 'redisRequestMemoryBytesMax';
+}
 
 /** Names what an operator has to raise to allow larger commands. */
-export const commandLimitName = (setup: RedisSetup): string =>
-  commandLimit(setup) === 'redisCommandBytesMax'
-    ? 'redisCommandBytesMax'
-    : "the server's memory is too small for redisCommandBytesMax";
+export const commandLimitName = (setup: RedisSetup): string => LIMIT_NAMES[commandLimit(setup)];
