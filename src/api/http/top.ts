@@ -23,7 +23,7 @@ export interface NamedKey {
 /** Estimates from a sample of the requests, as averages over `Top.seconds`, summed over all servers. */
 export interface Load {
   readonly perSecond: number;
-  /** The part of `perSecond` that went through the log. */
+  /** The part of `perSecond` that can change data. */
   readonly writesPerSecond: number;
   /** The time spent executing, without waiting. At 1,000, the requests keep one server busy. */
   readonly busyMsPerSecond: number;

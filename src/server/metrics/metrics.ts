@@ -179,7 +179,7 @@ function addRequests(
   to.counter('kvraft_keys_read_total', 'Number of keys read on this server.', activity.keysRead);
   to.counters(
     'kvraft_requests_total',
-    'Number of operations and commands executed for clients. A write is one that went through the log.',
+    'Number of operations and commands executed for clients. A write is one that can change data.',
     [...activity.counts].flatMap(([protocol, { reads, writes }]) => [
       [{ protocol, kind: 'read' }, reads] as const,
       [{ protocol, kind: 'write' }, writes] as const,

@@ -132,7 +132,12 @@ export class Service {
       readBarrier: (deadlineMs, done) => replica.readBarrier(this.#extended(deadlineMs), done),
     });
     this.gate = gate;
-    const activity = new Activity(clock, setup.serverId ?? 0, replica.traces);
+    const activity = new Activity(
+      clock,
+      setup.serverId ?? 0,
+      (sha) => machine.redis.scriptOf(sha),
+      replica.traces,
+    );
     this.activity = activity;
     machine.timer = activity.times;
     if (gate.auditor !== null) machine.redis.reportAccesses();

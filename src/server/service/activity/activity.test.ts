@@ -24,7 +24,7 @@ function stage() {
     defer: () => undefined,
   } as unknown as Clock;
   const traces = new Traces({ clock, node: { id: 1, leaderId: 2 }, machine: {} });
-  const activity = new Activity(clock, 0, traces);
+  const activity = new Activity(clock, 0, () => null, traces);
   /** Applies a batch with one operation of each client, for which the clients have waited since time 0. */
   const apply = (index: number, durationsMs: Readonly<Record<string, number>>): void => {
     activity.times.begin();
@@ -57,6 +57,31 @@ test('a slow read without a barrier is traced, and enters the slow log', () => {
   const [{ operation, key, totalMs } = {}] = traces.requests;
   assert.deepEqual([operation, key, totalMs], ['range', 'logs/', 50]);
   assert.deepEqual(activity.slowLog.answer({ limit: 1 }).entries[0]?.args, ['range', 'logs/']);
+});
+
+test('a Redis read that goes through the log counts as a read', () => {
+  const { time, activity } = stage();
+  const requests = [
+    [['GET', 'get']],
+    [['EVAL_RO', 'return 1', '1', 'eval_ro']],
+    [['SET', 'set', '1']],
+    [['EVAL', 'return 1', '1', 'eval']],
+    [
+      ['GET', 'block'],
+      ['INCR', 'block'],
+    ],
+  ];
+  const ops = requests.map((commands): Op => ({ op: 'redis', request: { database: 0, resp: 2, commands } }));
+  const results = ops.map(() => ({ status: 'ok', version: 1 }) as const);
+  activity.times.begin();
+  activity.wrote(caller('app'), ops, results, 0);
+  time.nowMs = 1_000;
+  const { keys } = activity.load({ seconds: 1, sort: 'rate', limit: 10 });
+  assert.deepEqual(
+    keys.map(({ key, writesPerSecond }) => `${key.slice('redis/0/'.length)} ${writesPerSecond}`),
+    ['get 0', 'eval_ro 0', 'set 1', 'eval 1', 'block 1'],
+  );
+  assert.deepEqual(activity.counts.get('rpc'), { reads: 2, writes: 3 });
 });
 
 test('the arguments of an unknown Redis command are not shown', () => {

@@ -1,9 +1,14 @@
 import type { Clock } from '../../../base/clock.ts';
 import { isKeyOp, type Op } from '../../../api/ops.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { OpResult } from '../../../api/replies.ts';
 import type { Subject, Subjects, Traces } from '../../../replication/replica/traces/traces.ts';
 import { describeOp, keysOfOp, keysReadIn, scriptOf, summarize } from '../../../state/describe.ts';
+import { needsLog } from '../../../state/redis/command.ts';
+import { isReadOnlyScript } from '../../../state/redis/commands/scripts.ts';
+import type { StoredScript } from '../../../state/redis/state.ts';
+import { rowOf } from '../../../state/redis/table.ts';
 import { opBytes } from '../calls.ts';
 import { CommandFeed } from './command-feed.ts';
 import { argumentsOf, asOp, endpoint, identityOf, keptKey, type Caller, type Executed } from './executed.ts';
@@ -17,6 +22,8 @@ import { SlowLog, type SlowLogAnswer, type SlowLogQuestion } from './slow-log.ts
 const HEAVY_MS = 1;
 const HEAVY_BYTES = 64 * 1_024;
 const SAMPLED_KEYS_MAX = 16;
+
+type StoredScriptOf = (sha: string) => StoredScript | null;
 
 /** How a server reaches all servers, including itself. Each method calls back later. */
 export interface ActivityPeers {
@@ -50,6 +57,7 @@ export class Activity implements Subjects {
   /** The duration of the slowest request since `begin`. */
   executionMs = 0;
   readonly #clock: Clock;
+  readonly #storedScript: StoredScriptOf;
   readonly #traces: Pick<Traces, 'ran'> | undefined;
   readonly #light = new Samples<Sample>();
   readonly #heavy = new Samples<Sample>();
@@ -59,7 +67,13 @@ export class Activity implements Subjects {
   #request: Executed = '';
   #key = '';
 
-  constructor(clock: Clock, serverId: number, traces?: Pick<Traces, 'ran' | 'subjects'>) {
+  constructor(
+    clock: Clock,
+    serverId: number,
+    storedScript: StoredScriptOf,
+    traces?: Pick<Traces, 'ran' | 'subjects'>,
+  ) {
+    this.#storedScript = storedScript;
     this.#clock = clock;
     this.#traces = traces;
     if (traces !== undefined) traces.subjects = this;
@@ -132,9 +146,12 @@ export class Activity implements Subjects {
       if (op.op === 'check' && keyOf(ops[at + 1]) === op.key) continue;
       const durationMs = times.durationMs(first + at);
       const bytes = ('value' in op ? op.value.length : 0) + (result.value?.length ?? 0);
-      counts.writes++;
+      // A Redis read goes through the log too, if it is pipelined with a write.
+      const isWrite = op.op !== 'redis' || op.request === null || this.#mayWrite(op.request);
+      if (isWrite) counts.writes++;
+      else counts.reads++;
       this.keysRead += keysReadIn(op, result);
-      this.#record(caller, op, '', true, times.beganMs, durationMs, bytes);
+      this.#record(caller, op, '', isWrite, times.beganMs, durationMs, bytes);
       this.#collect(caller, op, '', durationMs);
     }
   }
@@ -153,6 +170,16 @@ export class Activity implements Subjects {
       });
     }
     return totals.report(sort, limit);
+  }
+
+  #mayWrite({ commands }: RedisRequest): boolean {
+    for (const args of commands) {
+      const row = rowOf(args);
+      if (row === undefined) return true;
+      if (needsLog(row, args) && !(row.isScripting && isReadOnlyScript(row, args, this.#storedScript)))
+        return true;
+    }
+    return false;
   }
 
   #countsOf({ protocol }: Caller): { reads: number; writes: number } {
