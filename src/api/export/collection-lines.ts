@@ -31,8 +31,9 @@ export async function* collectionLines(
   key: string,
   type: CollectionType,
   last: { readonly version: number; readonly ttl: number | null },
+  keyInFile = key,
 ): AsyncGenerator<string, undefined> {
-  const name = toJson(key);
+  const name = toJson(keyInFile);
   const head = {
     ...bytesField('key', name),
     collection: type,

@@ -58,7 +58,7 @@ const chooseFormat = (formats: string): string => `specify the format (--format)
  * Validates a whole file, so that nothing is loaded from one with an invalid entry. Without a `format`, detects it. Throws
  * `INVALID_ARGUMENT` with the file name and the line number, also if the format is ambiguous.
  */
-export async function checkSource(source: LoadSource, given?: LoadFormat): Promise<CheckedSource> {
+export async function checkSource(source: LoadSource, given?: LoadFormat, base = ''): Promise<CheckedSource> {
   const { name } = source;
   const head = await headOf(source);
   if (isRdb(head))
@@ -70,7 +70,7 @@ export async function checkSource(source: LoadSource, given?: LoadFormat): Promi
     const fields = file.fieldsOf(line);
     if (fields === null) return { line, operation: null };
     inspect?.(fields);
-    return { line, operation: located(name, line, () => operationOf(convert(fields))) };
+    return { line, operation: located(name, line, () => operationOf(convert(fields), base)) };
   };
 
   const order = new PartOrder(name);

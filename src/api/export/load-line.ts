@@ -45,21 +45,22 @@ const KNOWN_FOR_COLLECTION = new Set([
   'version',
 ]);
 
-/** Returns null for a blank line. Throws `INVALID_ARGUMENT` with the file name and the line number. */
+/** Returns null for a blank line. Throws `INVALID_ARGUMENT` with the file name and the line number. See `operationOf` for `base`. */
 export function parseLine(
   { text, number }: Pick<Line, 'text' | 'number'>,
   file: string,
+  base = '',
 ): LineOperation | null {
   if (text.trim() === '') return null;
   try {
-    return operationOf(parseObject(text));
+    return operationOf(parseObject(text), base);
   } catch (error) {
     throw lineError(file, number, messageOf(error));
   }
 }
 
-/** Throws an error whose message is the reason. */
-export function operationOf(fields: Fields): LineOperation {
+/** `base` is put before the key, and must be ASCII. Throws an error whose message is the reason. */
+export function operationOf(fields: Fields, base = ''): LineOperation {
   const isCollection = fields['collection'] !== undefined;
   if (isCollection && fields['elements'] === undefined)
     throw new Error('this line only describes a Redis collection: kvraft export writes its elements');
@@ -73,7 +74,7 @@ export function operationOf(fields: Fields): LineOperation {
     if (op !== 'put' && fields[name] !== undefined)
       throw new Error(`"${name}" is valid only for a put, but "op" is "${op}"`);
   }
-  const key = bytes(fields, 'key');
+  const key = prefixed(base, bytes(fields, 'key'));
   if (ttl !== undefined && (!Number.isSafeInteger(ttl) || (ttl as number) < 1))
     throw new Error(`"ttl" must be a positive integer number of milliseconds, got ${describe(ttl)}`);
   if (flags !== undefined && (typeof flags !== 'number' || flags >>> 0 !== flags))
@@ -95,6 +96,9 @@ export function operationOf(fields: Fields): LineOperation {
   }
 }
 
+const prefixed = (base: string, key: LineBytes): LineBytes =>
+  typeof key === 'string' ? base + key : { base64: btoa(base + atob(key.base64)) };
+
 function parseCollection(
   { collection, part = 1, more = false, elements, ttl }: Fields,
   key: string,
@@ -103,7 +107,9 @@ function parseCollection(
   if (type === undefined)
     throw new Error(`"collection" must be one of ${collectionTypes.join(', ')}, got ${describe(collection)}`);
   if (redisKeyOf(key) === null)
-    throw new Error('the key of a collection must start with redis/0/ to redis/15/');
+    throw new Error(
+      'the key of a collection must start with redis/0/ to redis/15/, unless kvraft load has --db',
+    );
   if (!Number.isSafeInteger(part) || typeof more !== 'boolean')
     throw new Error('"part" must be an integer, and "more" true or false');
   if (!Array.isArray(elements) || elements.length === 0)

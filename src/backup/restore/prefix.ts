@@ -1,5 +1,4 @@
 /** Restores the keys with one prefix into a cluster that can have other keys. */
-import { databasePrefix } from '../../api/redis/request.ts';
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
 import { counted } from '../../base/counted.ts';
 import { mayRepeat } from '../../client/restorer.ts';
@@ -79,10 +78,7 @@ function nothingSelected(
 ): KvraftError {
   let message = `${name} has no keys with the prefix ${JSON.stringify(prefix)}`;
   if (expired > 0) message += `, except for ${counted(expired, 'key')} whose TTL has run out`;
-  else if (matchingDatabase !== null) {
-    const database = databasePrefix(matchingDatabase);
-    message += `; the keys of Redis database ${matchingDatabase} start with ${database}, so try --prefix ${JSON.stringify(database + prefix)}`;
-  }
+  else if (matchingDatabase !== null) message += `; it matches only Redis keys: add --db ${matchingDatabase}`;
   return new KvraftError('NOT_FOUND', message);
 }
 

@@ -3,6 +3,8 @@ import { lineText } from '../../base/escape.ts';
 import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import { jsonOption } from '../client/arguments.ts';
+import { runOnKeys } from '../client/command-keys.ts';
+import { databaseOption, type KeyNaming } from '../client/key-naming.ts';
 import { jsonBytes } from '../client/output.ts';
 import type { ClientSession } from '../client/session.ts';
 import { tableOf } from '../terminal/table.ts';
@@ -22,19 +24,22 @@ export function registerQuota(program: Command, session: ClientSession): void {
     .option('--keys <number>', 'maximum number of keys', parseNumber)
     .option('--bytes <size>', 'maximum size of keys and values, such as 500MB or 1GiB', parseSize)
     .option('--requests <number>', 'maximum reads and writes per second on each server', parseNumber)
+    .addOption(databaseOption())
     .addHelpText(
       'after',
-      '\nExample:\n  kvraft quota set sessions/ --keys 1000000 --bytes 1GiB --requests 1000',
+      '\nExamples:\n  kvraft quota set sessions/ --keys 1000000 --bytes 1GiB --requests 1000' +
+        '\n  kvraft quota set events: --db 0 --keys 50000',
     )
     .action((prefix: string, { keys, bytes, requests }: Limits, command: Command) =>
-      session.run(command, async ({ quotas }, signal) => {
+      runOnKeys(session, command, async ({ quotas }, signal, names) => {
         const limits = {
           ...(keys !== undefined && { keys }),
           ...(bytes !== undefined && { bytes }),
           ...(requests !== undefined && { requests }),
         };
-        await quotas.set(prefix, { ...limits, signal });
+        await quotas.set(names.prefix(prefix), { ...limits, signal });
         await session.write('OK\n');
+        await names.hint();
       }),
     );
 
@@ -42,9 +47,10 @@ export function registerQuota(program: Command, session: ClientSession): void {
     .addOptions(quota.command('remove'))
     .description('remove the quota of a prefix')
     .argument('<prefix>')
+    .addOption(databaseOption())
     .action((prefix: string, _options: object, command: Command) =>
-      session.run(command, async ({ quotas }, signal) => {
-        await quotas.remove(prefix, { signal });
+      runOnKeys(session, command, async ({ quotas }, signal, names) => {
+        await quotas.remove(names.prefix(prefix), { signal });
         await session.write('OK\n');
       }),
     );
@@ -52,15 +58,21 @@ export function registerQuota(program: Command, session: ClientSession): void {
   session
     .addOptions(quota.command('list'))
     .description('list all quotas and their usage')
+    .addOption(databaseOption('list only the quotas within this Redis database'))
     .addOption(jsonOption())
     .action(({ json }: { readonly json?: true }, command: Command) =>
-      session.run(command, async ({ quotas }, signal) => {
-        const all = await quotas.list({ signal });
+      runOnKeys(session, command, async ({ quotas }, signal, names) => {
+        const all = named(await quotas.list({ signal }), names);
         if (json) return session.write(`${JSON.stringify({ quotas: all.map(jsonOf) })}\n`);
         await session.write(tableOf([['prefix', 'keys', 'bytes', 'requests/s'], ...all.map(rowOf)]));
       }),
     );
 }
+
+const named = (quotas: readonly QuotaInfo[], naming: KeyNaming): QuotaInfo[] =>
+  quotas
+    .filter(({ prefix }) => naming.contains(prefix))
+    .map((quota) => ({ ...quota, prefix: naming.nameOf(quota.prefix) }));
 
 function parseNumber(text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError('must be a whole number, 0 or greater');

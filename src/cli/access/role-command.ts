@@ -2,6 +2,8 @@ import type { Command } from 'commander';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
 import { jsonOption } from '../client/arguments.ts';
+import { runOnKeys } from '../client/command-keys.ts';
+import { databaseOption, type KeyNaming } from '../client/key-naming.ts';
 import { jsonBytes } from '../client/output.ts';
 import type { ClientSession } from '../client/session.ts';
 import { tableOf } from '../terminal/table.ts';
@@ -38,6 +40,9 @@ export function registerRole(program: Command, session: ClientSession): void {
       "refuse this Redis command to the role's users, whatever their other roles allow",
       collect,
     )
+    .addOption(
+      databaseOption('apply --read and --write to the names in this Redis database').conflicts('manage'),
+    )
     .addHelpText(
       'after',
       `
@@ -46,6 +51,7 @@ An empty prefix matches all keys.
 Examples:
   kvraft role set reader --read ''
   kvraft role set app --read config/ --write sessions/
+  kvraft role set mailer --db 0 --write bull:mail:
   kvraft role set queues --write redis/ --deny flushall --deny keys
   kvraft role set backup --backup`,
     )
@@ -55,9 +61,13 @@ Examples:
         { read = [], write = [], manage = [], backup = false, deny = [] }: SetOptions,
         command: Command,
       ) =>
-        change(session, command, (access, options) =>
-          access.setRole(name, { read, write, manage, backup, deny, ...options }),
-        ),
+        runOnKeys(session, command, async ({ access }, signal, keys) => {
+          const stored = (prefixes: readonly string[]): string[] => prefixes.map((each) => keys.prefix(each));
+          const grants = { read: stored(read), write: stored(write), manage: stored(manage) };
+          await access.setRole(name, { ...grants, backup, deny, signal });
+          await session.write('OK\n');
+          await keys.hint();
+        }),
     );
 
   session
@@ -71,14 +81,43 @@ Examples:
   session
     .addOptions(role.command('list'))
     .description('list roles and their permissions; non-administrators see only their own roles')
+    .addOption(databaseOption('show only the permissions within this Redis database'))
     .addOption(jsonOption())
     .action(({ json }: { readonly json?: true }, command: Command) =>
-      session.run(command, async (client, signal) => {
-        const { roles } = await client.access.list({ signal });
+      runOnKeys(session, command, async (client, signal, keys) => {
+        const { roles: all } = await client.access.list({ signal });
+        const roles = keys.database === undefined ? all : all.map((each) => withinDatabase(each, keys));
         if (json) return session.write(`${JSON.stringify({ roles: roles.map(roleJson) })}\n`);
         await session.write(roleTable(roles));
       }),
     );
+}
+
+/** The permissions of a role on the keys of one database. A prefix that covers the whole database becomes empty. */
+function withinDatabase({ ranges = [], ...role }: RoleInfo, naming: KeyNaming): RoleInfo {
+  const named = (prefixes: readonly Bytes[]): Bytes[] =>
+    prefixes.flatMap((prefix) => {
+      if (naming.contains(prefix)) return [naming.nameOf(prefix)];
+      return typeof prefix === 'string' && naming.base.startsWith(prefix) ? [''] : [];
+    });
+  const isBefore = (key: Bytes): boolean => Buffer.compare(Buffer.from(key), Buffer.from(naming.base)) <= 0;
+  const parts = ranges
+    .filter(
+      ({ start, end }) => (isBefore(start) || naming.contains(start)) && (end === null || !isBefore(end)),
+    )
+    .map(({ right, start, end }) => ({
+      right,
+      start: isBefore(start) ? '' : naming.nameOf(start),
+      end: end !== null && naming.contains(end) ? naming.nameOf(end) : null,
+    }));
+  return {
+    ...role,
+    read: named(role.read),
+    // An empty prefix under `manage` means an administrator, and any other only allows writing.
+    write: named([...role.write, ...role.manage.filter((prefix) => prefix !== '')]),
+    manage: role.manage.filter((prefix) => prefix === ''),
+    ...(parts.length > 0 && { ranges: parts }),
+  };
 }
 
 /** The columns for ranges, backups and denied commands appear only if a role uses them. */

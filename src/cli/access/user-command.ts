@@ -5,6 +5,8 @@ import { bytesText } from '../../client/input.ts';
 import { Permissions } from '../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../api/access-change.ts';
 import { jsonOption } from '../client/arguments.ts';
+import { runOnKeys } from '../client/command-keys.ts';
+import { databaseOption } from '../client/key-naming.ts';
 import type { ClientSession } from '../client/session.ts';
 import { counted } from '../../base/counted.ts';
 import { exitCodes } from '../program/exit-codes.ts';
@@ -89,9 +91,10 @@ export function registerUser(program: Command, session: ClientSession): void {
     .argument('<name>')
     .argument('<permission>', permissions.join(', '))
     .argument('<key>')
+    .addOption(databaseOption())
     .action((name: string, right: string, key: string, _options: object, command: Command) =>
-      session.run(command, async (client, signal) => {
-        const isAllowed = mayDo(await client.access.list({ signal }), name, rightOf(right), key);
+      runOnKeys(session, command, async (client, signal, keys) => {
+        const isAllowed = mayDo(await client.access.list({ signal }), name, rightOf(right), keys.key(key));
         await session.write(`${name} may ${isAllowed ? '' : 'not '}${right} ${key}\n`);
         return isAllowed ? exitCodes.done : exitCodes.failed;
       }),

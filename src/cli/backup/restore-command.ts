@@ -2,6 +2,7 @@ import { Option, type Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { jsonOption } from '../client/arguments.ts';
+import { databaseOption, KeyNaming, parseDatabase, type DatabaseOptions } from '../client/key-naming.ts';
 import { createReporter } from '../client/reporter.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
@@ -11,7 +12,8 @@ import { reportJson, reportText } from './restore-report.ts';
 import { discardRestore } from '../../backup/restore/full.ts';
 import { restoreBackup, type RestoreRequest } from '../../backup/restore/restore.ts';
 
-interface RestoreOptions extends RestoreRequest {
+interface RestoreOptions extends RestoreRequest, DatabaseOptions {
+  readonly intoDb?: number;
   readonly json?: true;
   readonly discard?: true;
   readonly quiet?: true;
@@ -31,6 +33,12 @@ export function registerRestore(program: Command, session: ClientSession): void 
       'restore only keys with this prefix ("" for all); the cluster need not be empty',
     )
     .option('--into <prefix>', 'with --prefix: replace that prefix with this one in the restored keys')
+    .addOption(
+      databaseOption(
+        'restore only this Redis database; --prefix and --into then apply to the names in it',
+      ).conflicts('discard'),
+    )
+    .option('--into-db <number>', 'with --db: restore the keys into this database', parseDatabase)
     .addOption(
       new Option(
         '--existing <what>',
@@ -55,22 +63,47 @@ export function registerRestore(program: Command, session: ClientSession): void 
       '\nTo resume an interrupted full restore, run the same command again. The cluster' +
         '\nrejects other clients until the restore is complete.' +
         '\n\nTo restore a queue from Redis database 0 into database 1:' +
-        '\n  kvraft restore old.kvb --prefix redis/0/bull:mail: --into redis/1/bull:mail:',
+        '\n  kvraft restore old.kvb --db 0 --prefix bull:mail: --into-db 1',
     )
-    .action((file: string | undefined, options: RestoreOptions, command: Command) => {
+    .action((file: string | undefined, typed: RestoreOptions, command: Command) => {
+      const options = withStoredPrefixes(typed);
+      const naming = new KeyNaming(typed.intoDb ?? typed.db);
       checkOptions(file, options);
       const action: ClientAction = async (client, signal) => {
         if (file === undefined) return discard(client, signal);
         const { json, quiet, dryRun } = options;
         const reporter = createReporter({ json, quiet: quiet ?? json });
-        const result = await restoreBackup(client, file, { ...options, reporter, signal });
-        if (json) await session.write(`${reportJson(result, options)}\n`);
-        else if (!dryRun) reporter.info(reportText(result, options));
-        else if (!quiet) await session.write(`${reportText(result, options)}\n`);
+        const notice = (message: string): void => reporter.notice(naming.inMessage(message));
+        const request = { ...options, reporter: { ...reporter, notice }, signal };
+        const result = await restoreBackup(client, file, request).catch((error: unknown) => {
+          throw naming.inError(error);
+        });
+        if (json) await session.write(`${reportJson(result, options, naming)}\n`);
+        else if (!dryRun) reporter.info(reportText(result, options, naming));
+        else if (!quiet) await session.write(`${reportText(result, options, naming)}\n`);
       };
       // The credentials may be those of the old cluster, whose users are not restored yet.
       return session.run(command, action, { isLoginOptional: true });
     });
+}
+
+/** Converts `--db` and `--into-db` to prefixes of the store. */
+function withStoredPrefixes(options: RestoreOptions): RestoreOptions {
+  const { db, intoDb, prefix = '', into } = options;
+  if (db === undefined) {
+    if (intoDb !== undefined) throw new KvraftError('INVALID_ARGUMENT', '--into-db requires --db');
+    return options;
+  }
+  if (intoDb === db && into === undefined)
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      '--into-db is the same as --db: omit it to restore the keys in place',
+    );
+  return {
+    ...options,
+    prefix: new KeyNaming(db).stored(prefix),
+    ...((into ?? intoDb) !== undefined && { into: new KeyNaming(intoDb ?? db).stored(into ?? prefix) }),
+  };
 }
 
 function checkOptions(file: string | undefined, { prefix, into, existing, discard }: RestoreOptions): void {

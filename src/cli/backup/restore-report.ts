@@ -5,8 +5,13 @@ import { lineText } from '../../base/escape.ts';
 import type { Comparison, Existing, KeyGroup } from '../../backup/restore/prefix-keys.ts';
 import type { RestoreRequest, RestoreResult } from '../../backup/restore/restore.ts';
 import type { VerifiedBackup } from '../../backup/verify.ts';
+import type { KeyNaming } from '../client/key-naming.ts';
 
-export function reportText(result: RestoreResult, { into, existing }: RestoreRequest): string {
+export function reportText(
+  result: RestoreResult,
+  { into, existing }: RestoreRequest,
+  naming: KeyNaming,
+): string {
   const { versionsAbove } = result;
   const keys = keysAsOf(result.restored, result.backup);
   const above = versionsAbove === null ? '' : `; new versions are above ${versionsAbove}`;
@@ -24,19 +29,19 @@ export function reportText(result: RestoreResult, { into, existing }: RestoreReq
     case 'prefix': {
       const { same, changed } = result.found;
       const kept = same.count + (existing === 'replace' ? 0 : changed.count);
-      const destination = into === undefined ? '' : ` into ${JSON.stringify(into)}`;
+      const destination = into === undefined ? '' : ` into ${destinationText(into, naming)}`;
       return `restored ${keys}${destination}, and left ${counted(kept, 'key')} unchanged${above}`;
     }
     case 'prefix-preview':
       return [
-        ...comparisonLines(result.found, existing),
+        ...comparisonLines(named(result.found, naming), existing),
         ...(versionsAbove === null ? [] : [`${wouldRaise}, which ends all watches and clears the history`]),
         `would restore ${keys}`,
       ].join('\n');
   }
 }
 
-export function reportJson(result: RestoreResult, { dryRun }: RestoreRequest): string {
+export function reportJson(result: RestoreResult, { dryRun }: RestoreRequest, naming: KeyNaming): string {
   const { backup, restored, versionsAbove } = result;
   return JSON.stringify({
     dryRun: dryRun === true,
@@ -48,8 +53,22 @@ export function reportJson(result: RestoreResult, { dryRun }: RestoreRequest): s
       users: result.users,
       enablesAuthentication: result.enablesAuthentication,
     }),
-    ...('found' in result && comparisonJson(result.found)),
+    ...('found' in result && comparisonJson(named(result.found, naming))),
   });
+}
+
+function destinationText(into: string, naming: KeyNaming): string {
+  const prefix = JSON.stringify(naming.nameOf(into));
+  if (naming.database === undefined) return prefix;
+  return `${into === naming.base ? '' : `${prefix} in `}database ${naming.database}`;
+}
+
+function named(found: Comparison, naming: KeyNaming): Comparison {
+  const group = ({ count, examples }: KeyGroup): KeyGroup => ({
+    count,
+    examples: examples.map((key) => Buffer.from(naming.nameOf(key))),
+  });
+  return { ...found, missing: group(found.missing), changed: group(found.changed) };
 }
 
 /** For example, "3 keys as of 5 minutes ago". */

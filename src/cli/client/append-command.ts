@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, jsonOption, readValue } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -17,13 +19,14 @@ export function registerAppend(program: Command, session: ClientSession): void {
     .argument('<key>')
     .argument('<value>', 'value to append, or - for standard input')
     .addOption(fenceOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action(async (key: string, argument: string, { fence, json }: AppendOptions, command: Command) => {
       const value = await readValue(session, argument);
-      await session.run(command, async (client, signal) => {
+      await runOnKeys(session, command, async (client, signal, keys) => {
         await writeVersion(
           session,
-          await client.append(key, value, { signal, ...(fence === undefined ? {} : { fence }) }),
+          await client.append(keys.key(key), value, { signal, ...(fence === undefined ? {} : { fence }) }),
           json,
         );
       });

@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, jsonOption, parseVersion, readValue, ttlOption } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -22,6 +24,7 @@ export function registerCas(program: Command, session: ClientSession): void {
     .argument('<value>', 'new value, or - for standard input')
     .addOption(ttlOption())
     .addOption(fenceOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action(
       async (
@@ -32,13 +35,13 @@ export function registerCas(program: Command, session: ClientSession): void {
         command: Command,
       ) => {
         const value = await readValue(session, argument);
-        await session.run(command, async (client, signal) => {
+        await runOnKeys(session, command, async (client, signal, keys) => {
           const options = {
             signal,
             ...(ttl === undefined ? {} : { ttl }),
             ...(fence === undefined ? {} : { fence }),
           };
-          await writeVersion(session, await client.cas(key, version, value, options), json);
+          await writeVersion(session, await client.cas(keys.key(key), version, value, options), json);
         });
       },
     );

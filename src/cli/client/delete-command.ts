@@ -3,8 +3,10 @@ import { KvraftError } from '../../common/errors.ts';
 import type { Fence } from '../../client/index.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { fenceOption, ifVersionOption, jsonOption } from './arguments.ts';
+import { runOnKeys, type KeyAction } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { notFound } from './output.ts';
-import type { ClientAction, ClientSession } from './session.ts';
+import type { ClientSession } from './session.ts';
 
 interface DeleteOptions {
   readonly prefix?: string;
@@ -23,9 +25,15 @@ export function registerDelete(program: Command, session: ClientSession): void {
     .addOption(
       new Option('--prefix <prefix>', 'delete all keys with this prefix, one by one').conflicts('ifVersion'),
     )
-    .addOption(new Option('--all', 'delete all keys').conflicts(['prefix', 'ifVersion']))
+    .addOption(
+      new Option('--all', 'delete all keys, or with --db those of the database').conflicts([
+        'prefix',
+        'ifVersion',
+      ]),
+    )
     .addOption(ifVersionOption())
     .addOption(fenceOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action((key: string | undefined, options: DeleteOptions, command: Command) => {
       // An empty prefix is usually a shell variable that was not set.
@@ -33,17 +41,17 @@ export function registerDelete(program: Command, session: ClientSession): void {
         throw new KvraftError('INVALID_ARGUMENT', 'the prefix is empty: to delete all keys, use --all');
       const prefix = options.all ? '' : options.prefix;
       if (key !== undefined && prefix === undefined)
-        return session.run(command, deleteKey(session, key, options));
+        return runOnKeys(session, command, deleteKey(session, key, options));
       if (key === undefined && prefix !== undefined)
-        return session.run(command, deletePrefix(session, prefix, options));
+        return runOnKeys(session, command, deletePrefix(session, prefix, options));
       throw new KvraftError('INVALID_ARGUMENT', 'specify either a key, --prefix or --all');
     });
 }
 
 const deleteKey =
-  (session: ClientSession, key: string, { ifVersion, fence, json }: DeleteOptions): ClientAction =>
-  async (client, signal) => {
-    const { deleted } = await client.delete(key, {
+  (session: ClientSession, key: string, { ifVersion, fence, json }: DeleteOptions): KeyAction =>
+  async (client, signal, keys) => {
+    const { deleted } = await client.delete(keys.key(key), {
       signal,
       ...(ifVersion === undefined ? {} : { ifVersion }),
       ...(fence === undefined ? {} : { fence }),
@@ -54,9 +62,9 @@ const deleteKey =
   };
 
 const deletePrefix =
-  (session: ClientSession, prefix: string, { fence, json }: DeleteOptions): ClientAction =>
-  async (client, signal) => {
-    const { deleted } = await client.deletePrefix(prefix, {
+  (session: ClientSession, prefix: string, { fence, json }: DeleteOptions): KeyAction =>
+  async (client, signal, keys) => {
+    const { deleted } = await client.deletePrefix(keys.prefix(prefix), {
       signal,
       ...(fence === undefined ? {} : { fence }),
     });

@@ -7,6 +7,8 @@ import { KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption, type KeyNaming } from './key-naming.ts';
 import { textOf, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 import { wrongType } from '../../client/collections.ts';
@@ -24,18 +26,21 @@ export function registerEdit(program: Command, session: ClientSession): void {
     .summary('edit a value in $EDITOR')
     .description('edit a value in your editor ($VISUAL, $EDITOR or vi)')
     .argument('<key>', 'key to edit; created if it does not exist')
+    .addOption(databaseOption())
     .addHelpText(
       'after',
       '\nIf another client changes the key while you edit it, both versions are kept' +
         '\nand you are asked how to proceed. The key keeps its remaining TTL.',
     )
-    .action((key: string, _options: object, command: Command) =>
-      session.run(command, async (client, signal) => {
+    .action((name: string, _options: object, command: Command) =>
+      runOnKeys(session, command, async (client, signal, keys) => {
+        const key = keys.key(name);
         const entry = await readText(client, key, signal);
+        if (entry === null) await keys.hint();
         const draft = await Draft.create(key, entry?.value ?? NOTHING);
         let version: number | null;
         try {
-          version = await editUntilWritten(client, key, entry, draft, signal);
+          version = await editUntilWritten(client, keys, key, entry, draft, signal);
         } catch (error) {
           console.error(`kvraft: your text is saved in ${draft.path}`);
           if (!(error instanceof EditorFailed)) throw error;
@@ -75,6 +80,7 @@ async function readText(client: Client, key: string, signal: AbortSignal): Promi
 /** Resolves with the new version, or with null if the value is unchanged. */
 async function editUntilWritten(
   client: Client,
+  naming: KeyNaming,
   key: string,
   first: Seen,
   draft: Draft,
@@ -93,7 +99,9 @@ async function editUntilWritten(
     } catch (error) {
       if (!isConflict(error)) throw error;
       console.error(
-        `kvraft: another client changed ${JSON.stringify(key)} while you were editing: ${error.message}`,
+        naming.inMessage(
+          `kvraft: another client changed ${JSON.stringify(key)} while you were editing: ${error.message}`,
+        ),
       );
       if (!process.stdin.isTTY) throw error;
       seen = await readText(client, key, signal);

@@ -14,10 +14,12 @@ import { KeyNames } from '../../migration/key-names.ts';
 import { etcdExportOptions } from '../migration/etcd-options.ts';
 import type { EtcdExportFlags } from '../migration/export-etcd.ts';
 import type { runRedisExport, RedisExportFlags } from '../migration/export-redis.ts';
-import { redisExportOptions } from '../migration/redis-options.ts';
+import { databasesOption, redisExportOptions } from '../migration/redis-options.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { consistency, staleOption } from './arguments.ts';
 import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
+import { runOnKeys, type CommandKeys } from './command-keys.ts';
+import { KeyNaming } from './key-naming.ts';
 import { entryJson } from './output.ts';
 import { createProgress } from './progress.ts';
 import type { ClientSession } from './session.ts';
@@ -55,6 +57,11 @@ export function registerExport(program: Command, session: ClientSession): void {
       'after etcd: its endpoints, such as host:2379,host:2379; after redis: its URL, such as redis://host:6379',
     )
     .option('--prefix <prefix>', 'export only keys with this prefix')
+    .addOption(
+      databasesOption(
+        'export only this Redis database, under its Redis names; to Redis, these databases (default: the one in the URL, or all)',
+      ),
+    )
     .addOption(
       new Option(
         '--format <format>',
@@ -99,36 +106,50 @@ export function registerExport(program: Command, session: ClientSession): void {
             'INVALID_ARGUMENT',
             '--overwrite requires kvraft export etcd <endpoints> or redis <url>',
           );
+        const [database, ...others] = options.db ?? [];
+        if (others.length > 0)
+          throw new KvraftError('INVALID_ARGUMENT', 'an export to a file takes only one database in --db');
         if (options.format === 'rdb')
           return import('../migration/export-rdb.ts').then(({ runRdbExport }) =>
-            runRdbExport(session, command, name ?? '-', options),
+            runRdbExport(session, command, name ?? '-', {
+              ...options,
+              prefix: new KeyNaming(database).stored(options.prefix ?? ''),
+            }),
           );
         const file = name === '-' ? undefined : name;
         if (options.resume && file === undefined) {
           throw new KvraftError('INVALID_ARGUMENT', '--resume requires an output file');
         }
-        return session.run(command, async (client, signal) => {
-          const target =
-            file === undefined ? stream(session) : await ExportFile.open(file, options.resume === true);
-          const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
-          try {
-            const { count, changed } = await exportAll(client, target, options, signal, progress);
-            await target.finish();
-            progress.end();
-            if (!options.quiet) console.error(`exported ${counted(count, 'key')}${destination(file)}`);
-            if (changed.count === 0) return exitCodes.done;
-            console.error(
-              `kvraft: ${counted(changed.count, 'collection')} changed during the export and may be inconsistent: ${changed.text}; ` +
-                'stop the writers, or use kvraft backup',
-            );
-            return exitCodes.failed;
-          } catch (error) {
-            await target.leave();
-            throw target.partial === null ? error : resumable(error, target.partial);
-          } finally {
-            progress.end();
-          }
-        });
+        return runOnKeys(
+          session,
+          command,
+          async (client, signal, keys) => {
+            const target =
+              file === undefined
+                ? stream(session)
+                : await ExportFile.open(file, options.resume === true, keys.base);
+            const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
+            try {
+              const { count, changed } = await exportAll(client, keys, target, options, signal, progress);
+              await target.finish();
+              progress.end();
+              if (!options.quiet) console.error(`exported ${counted(count, 'key')}${destination(file)}`);
+              if (count === 0) await keys.hint();
+              if (changed.count === 0) return exitCodes.done;
+              console.error(
+                `kvraft: ${counted(changed.count, 'collection')} changed during the export and may be inconsistent: ${changed.text}; ` +
+                  'stop the writers, or use kvraft backup',
+              );
+              return exitCodes.failed;
+            } catch (error) {
+              await target.leave();
+              throw target.partial === null ? error : resumable(error, target.partial);
+            } finally {
+              progress.end();
+            }
+          },
+          database,
+        );
       },
     );
   exporting.optionsGroup('Options for etcd:');
@@ -150,6 +171,8 @@ async function exportToStore(
     );
   if (options.resume ?? options.stale)
     throw new KvraftError('INVALID_ARGUMENT', '--resume and --stale apply only to an export to a file');
+  if (store === 'etcd' && options.db !== undefined)
+    throw new KvraftError('INVALID_ARGUMENT', '--db does not apply to an export to etcd');
   if (store === 'etcd')
     return (await import('../migration/export-etcd.ts')).runEtcdExport(endpoints, options);
   if (options.prefix !== undefined)
@@ -189,12 +212,14 @@ function checkFormat({ format, rdbVersion, rdbListpacks }: ExportOptions, isToFi
 
 async function exportAll(
   client: Client,
+  keys: CommandKeys,
   target: ExportTarget,
-  { prefix, stale }: ExportOptions,
+  { prefix: typed, stale }: ExportOptions,
   signal: AbortSignal,
   progress: Progress,
 ): Promise<{ readonly count: number; readonly changed: KeyNames }> {
-  const total = prefix === undefined && !stale ? (await client.status({ signal })).keys : null;
+  const prefix = keys.prefix(typed);
+  const total = prefix === '' && !stale ? (await client.status({ signal })).keys : null;
   let count = 0;
   const query = { ...selection(prefix, target.lastKey), ...consistency(stale), signal };
   const range = client.range(query);
@@ -206,12 +231,12 @@ async function exportAll(
       { signal },
     );
     for (const [at, { keyBytes, version }] of collections.entries())
-      if (now[at]?.version !== version) changed.add(keyBytes);
+      if (now[at]?.version !== version) changed.add(keys.nameOf(keyBytes));
   };
   // The interrupted export has not reported its changed collections, and may not have checked the last ones.
   if (target.partial !== null && target.lastKey !== null) {
     const earlier: ExportedCollection[] = [];
-    for await (const collection of collectionsIn(target.partial))
+    for await (const collection of collectionsIn(target.partial, keys.base))
       if (earlier.push(collection) === WAITING_MAX) await check(earlier.splice(0));
     await check(earlier);
   }
@@ -219,13 +244,13 @@ async function exportAll(
   const waiting: Entry[] = [];
   const writeWaiting = async (): Promise<void> => {
     const entries = waiting.splice(0);
-    await writeEntries(entries, send, target);
+    await writeEntries(entries, keys, send, target);
     await check(entries.filter(({ collection }) => collection !== undefined));
   };
   for await (const entry of range) {
     // The progress markers of loads are meaningless in another cluster.
     if (isHidden(entry.key)) continue;
-    if (entry.collection === undefined && waiting.length === 0) await target.write(lineOf(entry));
+    if (entry.collection === undefined && waiting.length === 0) await target.write(lineOf(entry, keys));
     else if (waiting.push(entry) === WAITING_MAX) await writeWaiting();
     count++;
     if (total !== null) progress.update(Math.min(count, total), total);
@@ -236,16 +261,21 @@ async function exportAll(
   return { count, changed };
 }
 
-const lineOf = (entry: Entry): string => `${JSON.stringify(entryJson(entry))}\n`;
+const lineOf = (entry: Entry, naming: KeyNaming): string => `${JSON.stringify(entryJson(entry, naming))}\n`;
 
 /** The elements of a collection are not part of the range's snapshot, so they are read from the current state. */
-async function writeEntries(entries: readonly Entry[], send: Send, target: ExportTarget): Promise<void> {
+async function writeEntries(
+  entries: readonly Entry[],
+  naming: KeyNaming,
+  send: Send,
+  target: ExportTarget,
+): Promise<void> {
   const started = entries.map(async (entry) => {
     const { keyBytes, collection } = entry;
     const lines =
       collection === undefined
-        ? [lineOf(entry)].values()
-        : collectionLines(send, textOf(keyBytes), collection, entry);
+        ? [lineOf(entry, naming)].values()
+        : collectionLines(send, textOf(keyBytes), collection, entry, textOf(naming.nameOf(keyBytes)));
     return { first: await lines.next(), lines };
   });
   for (const { first, lines } of await Promise.all(started))
@@ -253,9 +283,9 @@ async function writeEntries(entries: readonly Entry[], send: Send, target: Expor
 }
 
 /** Returns the range that remains to be exported after `lastKey`. */
-function selection(prefix: string | undefined, lastKey: Uint8Array | null): object {
-  if (lastKey === null) return prefix === undefined ? {} : { prefix };
-  const end = prefix === undefined ? null : prefixEnd(Buffer.from(prefix).toString('latin1'));
+function selection(prefix: string, lastKey: Uint8Array | null): object {
+  if (lastKey === null) return { prefix };
+  const end = prefixEnd(Buffer.from(prefix).toString('latin1'));
   return {
     start: Buffer.concat([lastKey, Buffer.of(0)]),
     ...(end !== null && { end: Buffer.from(end, 'latin1') }),

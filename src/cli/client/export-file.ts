@@ -48,8 +48,8 @@ export class ExportFile implements ExportTarget {
     this.lastKey = lastKey;
   }
 
-  /** With `resume`, appends to the partial file of an earlier export. */
-  static async open(file: string, resume: boolean): Promise<ExportFile> {
+  /** With `resume`, appends to the partial file of an earlier export. Its keys lack the prefix `base`. */
+  static async open(file: string, resume: boolean, base = ''): Promise<ExportFile> {
     if (isSpecial(file)) return new ExportFile(file, null, await open(file, 'w'));
     const partial = partialName(file);
     if (!resume || !existsSync(partial)) {
@@ -59,7 +59,7 @@ export class ExportFile implements ExportTarget {
     let offset = 0;
     let lastKey: Buffer | null = null;
     for await (const line of readLines({ path: partial, name: partial }, 0, 1, { skipsPartialLine: true })) {
-      const operation = operationOf(line, partial);
+      const operation = operationOf(line, partial, base);
       // An incomplete collection is exported again.
       if (operation?.op === 'collection' && operation.hasMore) continue;
       if (operation !== null) lastKey = bytesOf(keyOf(operation));
@@ -98,9 +98,12 @@ export class ExportFile implements ExportTarget {
 }
 
 /** The complete collections in the partial file of an export. */
-export async function* collectionsIn(partial: string): AsyncGenerator<ExportedCollection, undefined> {
+export async function* collectionsIn(
+  partial: string,
+  base: string,
+): AsyncGenerator<ExportedCollection, undefined> {
   for await (const line of readLines({ path: partial, name: partial }, 0, 1)) {
-    const operation = operationOf(line, partial);
+    const operation = operationOf(line, partial, base);
     if (operation?.op !== 'collection' || operation.hasMore) continue;
     const { version } = JSON.parse(line.text) as ExportedCollection;
     yield { keyBytes: bytesOf(operation.key), version };

@@ -7,6 +7,8 @@ import type { Client, Entry, Moment } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { atOption, consistency, jsonOption, staleOption } from './arguments.ts';
 import { wrongType } from '../../client/collections.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { entryJson, notFound } from './output.ts';
 import { lossOf, RESTORE_HINT, sourceOf, versionAt } from './past.ts';
 import type { ClientSession } from './session.ts';
@@ -27,9 +29,11 @@ export function registerGet(program: Command, session: ClientSession): void {
     .argument('<key>')
     .addOption(atOption())
     .addOption(staleOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
-    .action((key: string, { at, stale, json }: GetOptions, command: Command) =>
-      session.run(command, async (client, signal) => {
+    .action((name: string, { at, stale, json }: GetOptions, command: Command) =>
+      runOnKeys(session, command, async (client, signal, keys) => {
+        const key = keys.key(name);
         const get = (at: Moment | undefined): Promise<Entry | null> =>
           client.get(key, { signal, ...consistency(stale), ...(at !== undefined && { at }) }).catch(rethrow);
         let entry = await get(at);
@@ -39,10 +43,11 @@ export function registerGet(program: Command, session: ClientSession): void {
           version = await versionAt(client, key, at, signal);
           entry = await get(version);
         }
-        if (entry === null) return notFound(session, key, json);
-        if (json) return session.write(`${JSON.stringify(entryJson(entry))}\n`);
+        if (entry === null) return notFound(session, name, json);
+        if (json) return session.write(`${JSON.stringify(entryJson(entry, keys))}\n`);
         if (entry.collection !== undefined) {
-          if (version === undefined) return printCurrent(session, client, entry, entry.collection, signal);
+          if (version === undefined)
+            return printCurrent(session, client, name, entry, entry.collection, signal);
           return printPast(session, key, sourceOf(client, entry.keyBytes, entry.collection, signal, version));
         }
         await session.write(entry.value);
@@ -72,14 +77,15 @@ async function printPast(session: ClientSession, key: string, source: Source): P
 async function printCurrent(
   session: ClientSession,
   client: Client,
-  { key, keyBytes, version }: Entry,
+  name: string,
+  { keyBytes, version }: Entry,
   type: CollectionType,
   signal: AbortSignal,
 ): Promise<void> {
   const pages = await printElements(session, sourceOf(client, keyBytes, type, signal));
   if (pages > 1 && (await client.get(keyBytes, { signal }))?.version !== version)
     console.error(
-      `kvraft: ${JSON.stringify(key)} changed while it was being read: elements may be missing or repeated`,
+      `kvraft: ${JSON.stringify(name)} changed while it was being read: elements may be missing or repeated`,
     );
 }
 

@@ -4,6 +4,8 @@ import type { Client, KeyChange, StoredValue } from '../../client/index.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { tableOf } from '../terminal/table.ts';
 import { jsonOption, parseCount } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { jsonBytes, notFound } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -31,11 +33,13 @@ export function registerHistory(program: Command, session: ClientSession): void 
     .addOption(
       new Option('--limit <changes>', 'maximum number of changes').argParser(parseCount).default(CHANGES),
     )
+    .addOption(databaseOption())
     .addOption(jsonOption())
-    .action((key: string, { limit, json }: HistoryOptions, command: Command) =>
-      session.run(command, async (client, signal) => {
+    .action((name: string, { limit, json }: HistoryOptions, command: Command) =>
+      runOnKeys(session, command, async (client, signal, keys) => {
+        const key = keys.key(name);
         const changes = await client.history(key, { signal, limit });
-        if (changes.length === 0) return withoutChanges(session, client, { key, json, signal });
+        if (changes.length === 0) return withoutChanges(session, client, { key, name, json, signal });
         if (json)
           return session.write(changes.map((change) => `${JSON.stringify(jsonOf(change))}\n`).join(''));
         const rows = changes.map(({ version, ago, type, value }) => [
@@ -53,14 +57,20 @@ async function withoutChanges(
   client: Client,
   {
     key,
+    name,
     json,
     signal,
-  }: { readonly key: string; readonly json: true | undefined; readonly signal: AbortSignal },
+  }: {
+    readonly key: string;
+    readonly name: string;
+    readonly json: true | undefined;
+    readonly signal: AbortSignal;
+  },
 ): Promise<number> {
   const entry = await client.get(key, { signal });
-  if (entry === null) return notFound(session, key, json);
+  if (entry === null) return notFound(session, name, json);
   console.error(
-    `${JSON.stringify(key)} has not changed since version ${entry.version}; no earlier history is available`,
+    `${JSON.stringify(name)} has not changed since version ${entry.version}; no earlier history is available`,
   );
   return exitCodes.done;
 }

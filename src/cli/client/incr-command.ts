@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, jsonOption, parseChange, ttlOption } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import type { ClientSession } from './session.ts';
 
 interface IncrOptions {
@@ -18,10 +20,11 @@ export function registerIncr(program: Command, session: ClientSession): void {
     .argument('[by]', 'amount to add, which can be negative', parseChange, 1)
     .addOption(ttlOption())
     .addOption(fenceOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action((key: string, by: number, { ttl, fence, json }: IncrOptions, command: Command) =>
-      session.run(command, async (client, signal) => {
-        const { value, version } = await client.increment(key, by, {
+      runOnKeys(session, command, async (client, signal, keys) => {
+        const { value, version } = await client.increment(keys.key(key), by, {
           signal,
           ...(ttl === undefined ? {} : { ttl }),
           ...(fence === undefined ? {} : { fence }),

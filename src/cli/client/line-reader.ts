@@ -28,7 +28,8 @@ export async function* readLines(
 export const operationOf = (
   line: Pick<Line, 'text' | 'number'>,
   file: string,
-): BatchOperation | CollectionLine | null => batchOperation(parseLine(line, file));
+  base = '',
+): BatchOperation | CollectionLine | null => batchOperation(parseLine(line, file, base));
 
 export function batchOperation(parsed: LineOperation | null): BatchOperation | CollectionLine | null {
   if (parsed === null || parsed.op === 'collection') return parsed;

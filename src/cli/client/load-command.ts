@@ -5,7 +5,10 @@ import { isRdbFile } from '../../migration/rdb/recognize.ts';
 import { redisOf } from '../../client/collections.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { createProgress } from './progress.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import type { ClientSession } from './session.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { withSourceFile } from '../../common/source-file.ts';
 
 interface LoadFlags {
@@ -33,6 +36,7 @@ export function registerLoad(program: Command, session: ClientSession): void {
         'rdb',
       ]),
     )
+    .addOption(databaseOption('load the keys of a JSON file into this Redis database'))
     .addHelpText(
       'after',
       '\n"op" is put (the default), append or delete. "ttl" is in milliseconds, and' +
@@ -44,12 +48,17 @@ export function registerLoad(program: Command, session: ClientSession): void {
         '\nreplace those with the same names.',
     )
     .action((file: string, { again = false, format, skipUnsupported = false }: LoadFlags, command: Command) =>
-      session.run(command, (client, signal) =>
+      runOnKeys(session, command, (client, signal, { base }) =>
         withSourceFile(file, signal, async (source) => {
           const progress = createProgress('loading', 'bytes');
           const onProgress = (bytes: number, total: number): void => progress.update(bytes, total);
           const endProgress = (): void => progress.end();
           if (format === 'rdb' || (format === undefined && (await isRdbFile(source)))) {
+            if (base !== '')
+              throw new KvraftError(
+                'INVALID_ARGUMENT',
+                '--db does not apply to an RDB file, which names its databases',
+              );
             const { loadRdb } = await import('../../migration/rdb/load-rdb.ts');
             const loading = loadRdb(redisOf(client, signal).write, source, {
               skipUnsupported,
@@ -59,7 +68,7 @@ export function registerLoad(program: Command, session: ClientSession): void {
             });
             return session.write(`${await loading.finally(endProgress)}\n`);
           }
-          const result = await loadFile(client, source, { again, format, signal, onProgress }).finally(
+          const result = await loadFile(client, source, { again, format, base, signal, onProgress }).finally(
             endProgress,
           );
           await session.write(`${summary(file, result)}\n`);

@@ -23,6 +23,8 @@ export interface LoadOptions {
   readonly again: boolean;
   /** Default: detected from the file. */
   readonly format?: LoadFormat | undefined;
+  /** The prefix that each key of the file gets. */
+  readonly base?: string;
   readonly signal: AbortSignal;
   /** Receives the number of bytes loaded and the size of the file. */
   readonly onProgress: (bytes: number, total: number) => void;
@@ -152,7 +154,7 @@ async function isRemoved(client: Client, markKey: string, version: number): Prom
 }
 
 /** Validates and hashes the whole file first, so that nothing is loaded from a file with an invalid line. */
-async function checkFile(file: SourceFile, { format, signal }: LoadOptions): Promise<CheckedFile> {
+async function checkFile(file: SourceFile, { format, base = '', signal }: LoadOptions): Promise<CheckedFile> {
   const source = loadSource(file);
   async function* read(offset: number): AsyncGenerator<Uint8Array> {
     for await (const chunk of source.read(offset)) {
@@ -160,12 +162,14 @@ async function checkFile(file: SourceFile, { format, signal }: LoadOptions): Pro
       yield chunk;
     }
   }
-  const checked = await checkSource({ ...source, read }, format).catch((error: unknown) => {
+  const checked = await checkSource({ ...source, read }, format, base).catch((error: unknown) => {
     if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT')) throw error;
     throw new KvraftError(error.code, `${error.message}; nothing was loaded`, { cause: error });
   });
-  // A load in one format must not resume a load of the same file in another.
-  const hash = createHash('sha256').update(checked.format === 'kvraft' ? '' : checked.format);
+  // A load in one format or database must not resume a load of the same file in another.
+  const hash = createHash('sha256')
+    .update(checked.format === 'kvraft' ? '' : checked.format)
+    .update(base);
   let bytes = 0;
   for await (const chunk of read(0)) {
     hash.update(chunk);

@@ -9,6 +9,8 @@ import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
 import { durationOption } from '../program/options.ts';
 import { ENDING_SIGNALS, ignoredSignals, onSignals, signalExitCode } from '../program/signals.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import type { ClientSession } from './session.ts';
 
 /** The time between SIGTERM and SIGKILL. */
@@ -54,13 +56,15 @@ export function registerLock(program: Command, session: ClientSession): void {
     )
     .addOption(durationOption('--wait <duration>', 'give up if the lock is not acquired within this time'))
     .option('--client-name <name>', 'name under which the console shows this holder')
+    .addOption(databaseOption())
     .addHelpText(
       'after',
       '\nThe command receives a fencing token in KVRAFT_FENCE. Writes that pass\n--fence "$KVRAFT_FENCE" are rejected once another client holds the lock.' +
         '\nIf the lock is lost, the command is terminated and the exit code is 1.',
     )
     .action((name: string, words: string[], { ttl, wait }: LockCommandOptions, command: Command) =>
-      session.run(command, async (client, interrupted) => {
+      runOnKeys(session, command, async (client, interrupted, keys) => {
+        const key = keys.stored(name);
         // A signal aborts only the wait for the lock. Once the command is running, it is terminated first and
         // the lock is released afterwards.
         const waiting = new AbortController();
@@ -68,13 +72,13 @@ export function registerLock(program: Command, session: ClientSession): void {
         interrupted.addEventListener('abort', giveUp, { once: true });
         const options = { ttl, signal: waiting.signal, ...(wait === undefined ? {} : { timeout: wait }) };
         try {
-          return await client.lock(name, options, (lock) => {
+          return await client.lock(key, options, (lock) => {
             interrupted.removeEventListener('abort', giveUp);
-            return runUnder(lock, name, words, interrupted);
+            return runUnder(lock, key, words, interrupted);
           });
         } catch (error) {
           if (!isTaken(error)) throw error;
-          console.error(`kvraft: ${messageOf(error)}`);
+          console.error(`kvraft: ${keys.inMessage(messageOf(error))}`);
           return exitCodes.failed;
         }
       }),

@@ -2,6 +2,7 @@ import type { JsonBytes } from '../../api/collections/commands.ts';
 import { bytesField, entryFields } from '../../api/export/entry-json.ts';
 import type { Entry } from '../../client/index.ts';
 import { exitCodes } from '../program/exit-codes.ts';
+import { KeyNaming } from './key-naming.ts';
 import type { ClientSession } from './session.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -22,8 +23,18 @@ const toJson = (bytes: Uint8Array): JsonBytes =>
 export const jsonBytes = (name: string, bytes: Uint8Array): Record<string, string> =>
   bytesField(name, toJson(bytes));
 
-export const entryJson = ({ keyBytes, value, version, ttl, flags, collection }: Entry): object =>
-  entryFields({ key: toJson(keyBytes), value: toJson(value), collection, version, ttl, flags });
+export const entryJson = (
+  { keyBytes, value, version, ttl, flags, collection }: Entry,
+  naming = new KeyNaming(),
+): object =>
+  entryFields({
+    key: toJson(naming.nameOf(keyBytes)),
+    value: toJson(value),
+    collection,
+    version,
+    ttl,
+    flags,
+  });
 
 /** Prints the result of a write. */
 export function writeVersion(

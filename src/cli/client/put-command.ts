@@ -2,6 +2,8 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, ifVersionOption, jsonOption, readValue, ttlOption } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -24,6 +26,7 @@ export function registerPut(program: Command, session: ClientSession): void {
     .option('--if-absent', 'only if the key does not exist')
     .addOption(ifVersionOption())
     .addOption(fenceOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action(async (key: string, argument: string, options: PutOptions, command: Command) => {
       const { ttl, ifAbsent, ifVersion, fence, json } = options;
@@ -32,8 +35,8 @@ export function registerPut(program: Command, session: ClientSession): void {
       }
       const value = await readValue(session, argument);
       const condition = ifAbsent ? { ifAbsent } : ifVersion === undefined ? {} : { ifVersion };
-      await session.run(command, async (client, signal) => {
-        const result = await client.put(key, value, {
+      await runOnKeys(session, command, async (client, signal, keys) => {
+        const result = await client.put(keys.key(key), value, {
           signal,
           ...(ttl === undefined ? {} : { ttl }),
           ...(fence === undefined ? {} : { fence }),

@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, jsonOption, readValue } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { jsonBytes } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -19,12 +21,13 @@ export function registerPutHash(program: Command, session: ClientSession): void 
     .argument('<key>')
     .argument('<value>', 'value to hash, or - for standard input')
     .addOption(fenceOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action(async (key: string, argument: string, { fence, json }: PutHashOptions, command: Command) => {
       const value = await readValue(session, argument);
-      await session.run(command, async (client, signal) => {
+      await runOnKeys(session, command, async (client, signal, keys) => {
         const options = { signal, ...(fence === undefined ? {} : { fence }) };
-        const { previous, version } = await client.putHash(key, value, options);
+        const { previous, version } = await client.putHash(keys.key(key), value, options);
         if (json)
           return session.write(`${JSON.stringify({ ...jsonBytes('previous', previous), version })}\n`);
         await session.write(previous);

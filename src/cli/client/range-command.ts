@@ -1,11 +1,14 @@
 import type { Command } from 'commander';
 import { isHidden, mayHide } from '../../api/export/own-keys.ts';
+import { prefixEnd } from '../../api/transaction.ts';
 import { lineText } from '../../base/escape.ts';
 import type { KeyEntry, Moment, Range, RangeSelection } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { reportNotice } from '../program/errors.ts';
 import { coloured } from '../terminal/colours.ts';
 import { atOption, consistency, jsonOption, onePrefix, parseCount, staleOption } from './arguments.ts';
+import { runOnKeys, type CommandKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { entryJson, jsonBytes } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -35,18 +38,20 @@ export function registerRange(program: Command, session: ClientSession): void {
     .option('--keys-only', 'omit the values')
     .addOption(atOption())
     .addOption(staleOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .addHelpText('after', '\nPrints one "key<TAB>value" line per key, with control characters escaped.')
     .action((begin: string | undefined, options: RangeCommandOptions, command: Command) => {
       const prefix = onePrefix(begin, options.prefix);
-      const selected = selection(prefix, options);
+      if (prefix !== undefined && (options.start ?? options.end) !== undefined)
+        throw new KvraftError('INVALID_ARGUMENT', 'a prefix cannot be combined with --start or --end');
       const { limit = Infinity, reverse = false, keysOnly, at, stale, json } = options;
       const asked = prefix ?? options.start;
-      return session.run(command, async (client, signal) => {
+      return runOnKeys(session, command, async (client, signal, keys) => {
         const query = {
-          ...selected,
+          ...selection(prefix, options, keys),
           // If the range can include hidden keys, apply the limit here after filtering them out.
-          ...(limit === Infinity || mayHide(prefix) ? {} : { limit }),
+          ...(limit === Infinity || mayHide(keys.stored(prefix ?? '')) ? {} : { limit }),
           ...consistency(stale),
           ...(at === undefined ? {} : { at }),
           reverse,
@@ -54,19 +59,24 @@ export function registerRange(program: Command, session: ClientSession): void {
         };
         const lines = keysOnly
           ? linesOf(command, client.keys(query), ({ keyBytes }) =>
-              json ? JSON.stringify(jsonBytes('key', keyBytes)) : lineText(keyBytes),
+              json
+                ? JSON.stringify(jsonBytes('key', keys.nameOf(keyBytes)))
+                : lineText(keys.nameOf(keyBytes)),
             )
           : linesOf(command, client.range(query), (entry) =>
               json
-                ? JSON.stringify(entryJson(entry))
-                : `${coloured(process.stdout, 'cyan', lineText(entry.keyBytes))}\t${lineText(entry.value)}`,
+                ? JSON.stringify(entryJson(entry, keys))
+                : `${coloured(process.stdout, 'cyan', lineText(keys.nameOf(entry.keyBytes)))}\t${lineText(entry.value)}`,
             );
         let left = limit;
+        let isEmpty = true;
         for await (const [key, line] of lines) {
           if (isHidden(key, asked)) continue;
+          isEmpty = false;
           await session.write(`${line}\n`);
           if (--left === 0) return;
         }
+        if (isEmpty) await keys.hint();
       });
     });
 }
@@ -83,12 +93,12 @@ async function* linesOf<Item extends KeyEntry>(
   if (range.isPartial) reportNotice(command, MORE);
 }
 
-function selection(prefix: string | undefined, { start, end }: RangeCommandOptions): RangeSelection {
-  if (prefix === undefined) {
-    return { ...(start === undefined ? {} : { start }), ...(end === undefined ? {} : { end }) };
-  }
-  if (start !== undefined || end !== undefined) {
-    throw new KvraftError('INVALID_ARGUMENT', 'a prefix cannot be combined with --start or --end');
-  }
-  return { prefix };
+function selection(
+  prefix: string | undefined,
+  { start = '', end }: RangeCommandOptions,
+  keys: CommandKeys,
+): RangeSelection {
+  if (prefix !== undefined) return { prefix: keys.prefix(prefix) };
+  const last = end === undefined ? prefixEnd(keys.base) : keys.stored(end);
+  return { start: keys.stored(start), ...(last !== null && { end: last }) };
 }

@@ -10,6 +10,7 @@ import { cleanArguments } from '../program/typed-input.ts';
 import { dataCommands } from './data-commands.ts';
 import { addConnectionOptions, connectBy, oneShotSession } from './one-shot-session.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
+import { databaseOption, KeyNaming, type DatabaseOptions } from './key-naming.ts';
 import type { ClientSession } from './session.ts';
 import { complete, type ShellVocabulary } from './shell-completion.ts';
 import { HISTORY_LINES_MAX, ShellHistory } from './shell-history.ts';
@@ -24,36 +25,35 @@ export function registerShell(program: Command): void {
   addConnectionOptions(program.command('shell'))
     .summary('interactive shell')
     .description('start an interactive shell with history and tab completion')
+    .addOption(databaseOption('the default of --db for the commands in the shell'))
     .addHelpText(
       'after',
       '\nThe history is stored in KVRAFT_HISTORY or ~/.kvraft_history. Without a' +
         '\nterminal, the shell runs the lines of standard input until one fails.',
     )
-    .action(async (_options: object, command: Command) => {
+    .action(async ({ db }: DatabaseOptions, command: Command) => {
       const client = await connectBy(command);
       try {
-        process.exitCode = await runShell(client);
+        process.exitCode = await new Shell(client, db).run();
       } finally {
         await client.close();
       }
     });
 }
 
-/** Runs commands until the input ends, and resolves with the exit code. */
-function runShell(client: Client): Promise<number> {
-  return new Shell(client).run();
-}
-
 class Shell {
   readonly #client: Client;
+  readonly #database: number | undefined;
   readonly #history = new ShellHistory(process.env);
   /** Aborts the running command. */
   #running: AbortController | null = null;
 
-  constructor(client: Client) {
+  constructor(client: Client, database: number | undefined) {
     this.#client = client;
+    this.#database = database;
   }
 
+  /** Runs commands until the input ends, and resolves with the exit code. */
   run(): Promise<number> {
     return process.stdin.isTTY ? this.#interact() : this.#runScript();
   }
@@ -137,6 +137,9 @@ class Shell {
       .helpCommand('help [command]', 'show the help for a command');
     const session = this.#session();
     for (const load of Object.values(dataCommands)) (await load())(program, session);
+    if (this.#database !== undefined)
+      for (const command of program.commands)
+        command.setOptionValueWithSource('db', this.#database, 'default');
     program
       .command('status')
       .description('show the cluster status as seen by the connected server')
@@ -179,10 +182,12 @@ class Shell {
           .filter(({ registeredArguments }) => registeredArguments[0]?.name() === 'key')
           .map((command) => command.name()),
       ),
-      keys: async (prefix) => {
+      keys: async (name, database = this.#database) => {
+        const naming = new KeyNaming(database);
+        const prefix = naming.stored(name);
         const keys: string[] = [];
         const range = this.#client.keys({ prefix, limit: COMPLETIONS_MAX, timeout: COMPLETION_MS_MAX });
-        for await (const { key } of range) if (!isHidden(key, prefix)) keys.push(key);
+        for await (const { key } of range) if (!isHidden(key, prefix)) keys.push(naming.nameOf(key));
         return keys;
       },
     };

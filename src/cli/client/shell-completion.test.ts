@@ -9,7 +9,7 @@ const vocabulary: ShellVocabulary = {
     ['range', ['--prefix']],
   ]),
   keyCommands: new Set(['get', 'getm']),
-  keys: (prefix) => Promise.resolve([`${prefix}1`, `${prefix} 2`]),
+  keys: (prefix, database = 1) => Promise.resolve([`${prefix}${database}`, `${prefix} 2`]),
 };
 
 test('commands, options and keys are completed according to their position', async () => {
@@ -19,6 +19,8 @@ test('commands, options and keys are completed according to their position', asy
     ['get --', ['--json', '--stale'], '--'],
     ['get --s', ['--stale'], '--s'],
     ['get user', ['user1', '"user 2"'], 'user'],
+    ['get --db 7 user', ['user7', '"user 2"'], 'user'],
+    ['get --db 7', [], '7'],
     ['get user more', [], 'more'],
     ['get "us', [], '"us'],
     ['range user', [], 'user'],

@@ -1,3 +1,4 @@
+import { parseDatabase } from './key-naming.ts';
 import { quoted } from './shell-words.ts';
 
 /** The words that the shell can complete. */
@@ -6,8 +7,8 @@ export interface ShellVocabulary {
   readonly commands: ReadonlyMap<string, readonly string[]>;
   /** Commands whose first argument is a key. */
   readonly keyCommands: ReadonlySet<string>;
-  /** Returns a limited number of keys with this prefix. */
-  keys(prefix: string): Promise<string[]>;
+  /** Returns a limited number of keys with this prefix, from the database that the line names, if any. */
+  keys(prefix: string, database?: number): Promise<string[]>;
 }
 
 /** Returns the completions for the last word of a line and that word, in the form that Node.js's readline expects. */
@@ -17,9 +18,11 @@ export async function complete(line: string, vocabulary: ShellVocabulary): Promi
   const [command = ''] = words;
   if (words.length === 1) return [startingWith(last, [...vocabulary.commands.keys()]), last];
   if (last.startsWith('-')) return [startingWith(last, vocabulary.commands.get(command) ?? []), last];
+  const at = words.slice(0, -2).indexOf('--db');
+  const [, database] = at === -1 ? [] : words.splice(at, 2);
   const isKey = words.length === 2 && vocabulary.keyCommands.has(command) && /^[^'"\\]*$/.test(last);
   if (!isKey) return [[], last];
-  const keys = await vocabulary.keys(last);
+  const keys = await vocabulary.keys(last, database === undefined ? undefined : parseDatabase(database));
   return [keys.map(quoted), last];
 }
 

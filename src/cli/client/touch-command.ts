@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { Fence } from '../../client/index.ts';
 import { fenceOption, jsonOption, parseLastingTtl } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { notFound, writeVersion } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -17,11 +19,12 @@ export function registerTouch(program: Command, session: ClientSession): void {
     .argument('<key>')
     .argument('<ttl>', 'new TTL, such as 30s, 5m or 1h30m, or "never"', parseLastingTtl)
     .addOption(fenceOption())
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action((key: string, ttl: number | null, { fence, json }: TouchOptions, command: Command) =>
-      session.run(command, async (client, signal) => {
+      runOnKeys(session, command, async (client, signal, keys) => {
         const options = { signal, ...(fence === undefined ? {} : { fence }) };
-        const entry = await client.touch(key, ttl, options);
+        const entry = await client.touch(keys.key(key), ttl, options);
         return entry === null ? notFound(session, key, json) : writeVersion(session, entry, json);
       }),
     );

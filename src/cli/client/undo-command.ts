@@ -1,5 +1,4 @@
 import { Option, type Command } from 'commander';
-import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Client, Moment } from '../../client/index.ts';
@@ -7,6 +6,8 @@ import { KvraftError } from '../../common/errors.ts';
 import { printNotice, reportError } from '../program/errors.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { atOption, jsonOption, parseLastingTtl } from './arguments.ts';
+import { runOnKeys, type CommandKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
 import { jsonBytes, writeVersion } from './output.ts';
 import { RESTORE_HINT, versionAt, versionBeforeDeletion } from './past.ts';
 import type { ClientSession } from './session.ts';
@@ -31,7 +32,7 @@ interface UndoOptions extends UndoRules {
   readonly json?: true;
 }
 
-type Run = UndoOptions & { readonly signal: AbortSignal };
+type Run = UndoOptions & { readonly signal: AbortSignal; readonly keys: CommandKeys };
 type PrefixRun = Run & { readonly prefix: string; readonly to: Moment };
 
 export function registerUndo(program: Command, session: ClientSession): void {
@@ -50,26 +51,27 @@ export function registerUndo(program: Command, session: ClientSession): void {
       ).argParser((text) => parseLastingTtl(text) ?? Infinity),
     )
     .option('--dry-run', 'list what would change, and change nothing')
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .action((key: string | undefined, options: UndoOptions, command: Command) =>
-      session.run(command, async (client, signal) => {
+      runOnKeys(session, command, async (client, signal, keys) => {
         const { prefix, to } = options;
         if (key !== undefined && prefix === undefined)
-          return runOnKey(session, client, key, { ...options, signal });
+          return runOnKey(session, client, keys.key(key), { ...options, signal, keys });
         if (key !== undefined || prefix === undefined || to === undefined)
           throw new KvraftError('INVALID_ARGUMENT', 'specify either a key, or both --prefix and --to');
-        return runOnPrefix(session, client, { ...options, prefix, to, signal });
+        return runOnPrefix(session, client, { ...options, prefix: keys.prefix(prefix), to, signal, keys });
       }),
     );
 }
 
-const lineOf = ({ action, key }: Reversal, { json }: Run): string =>
-  `${json ? JSON.stringify({ action, ...jsonBytes('key', key) }) : `${action}\t${lineText(key)}`}\n`;
+const lineOf = ({ action, key }: Reversal, { json, keys }: Run): string =>
+  `${json ? JSON.stringify({ action, ...jsonBytes('key', keys.nameOf(key)) }) : `${action}\t${lineText(keys.nameOf(key))}`}\n`;
 
 const UNAVAILABLE_HINT = `choose a later version from kvraft history, or ${RESTORE_HINT}`;
 
-const lossText = (key: Uint8Array, reason: string): string =>
-  `cannot revert the Redis collection ${nameOf(key)}: ${reason}`;
+const lossText = (key: Uint8Array, reason: string, { keys }: Run): string =>
+  `cannot revert the Redis collection ${nameOf(keys.nameOf(key))}: ${reason}`;
 
 /** The version to revert a key to, and its value then. Returns null if the history has no change to revert. */
 async function targetOf(
@@ -94,24 +96,28 @@ async function runOnKey(
   key: string,
   run: Run,
 ): Promise<number | void> {
-  const { json, signal } = run;
+  const { json, signal, keys } = run;
   /** Reports a negative result. A thrown `COMPACTED` would have another exit code. */
   const refuse = (code: KvraftError['code'], message: string): number => {
     reportError(new KvraftError(code, message), json === true);
     return exitCodes.failed;
   };
-  const name = JSON.stringify(key);
+  const name = JSON.stringify(keys.nameOf(key));
   const now = await client.get(key, { signal });
   const target = await targetOf(client, key, run);
-  if (target === null)
+  if (target === null) {
+    // `hint` would not find a Redis key that has been deleted.
+    const forRedis = keys.database === undefined && now === null ? '; for a Redis key, add --db' : '';
     return refuse(
       'COMPACTED',
-      `the history contains no change to ${name}; for one that has been compacted, ${RESTORE_HINT}`,
+      `the history contains no change to ${name}; for one that has been compacted, ${RESTORE_HINT}${forRedis}`,
     );
+  }
+  if (target.before === null && now === null) await keys.hint(target.at);
   const undo = { ...run, at: target.at };
   const reversal = await reversalOf(client, { key: Buffer.from(key), before: target.before, now }, undo);
   if (reversal.action === 'unavailable')
-    return refuse('WRONG_TYPE', `${lossText(reversal.key, reversal.reason)}; ${UNAVAILABLE_HINT}`);
+    return refuse('WRONG_TYPE', `${lossText(reversal.key, reversal.reason, run)}; ${UNAVAILABLE_HINT}`);
   if (run.dryRun) return session.write(lineOf(reversal, run));
   if (reversal.action === 'keep')
     return refuse('EXISTS', `${name} exists, so --keep-newer has left it as it is`);
@@ -143,6 +149,7 @@ async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRu
     printNotice(`using version ${undo.at}, as of ${time}`, run);
   }
   const undone = await undoWithProgress(session, client, undo);
+  if (Object.values(undone.counts).every((count) => count === 0)) await run.keys.hint(undo.at);
   await printSummary(session, undone, run);
   const count = undone.counts.unavailable;
   if (count > 0)
@@ -159,13 +166,13 @@ async function undoWithProgress(
   const timer = setInterval(() => {
     const [oldest] = inFlight;
     printNotice(
-      `processed ${counted(done, 'key')}${oldest === undefined ? '' : `; working on ${nameOf(oldest)}`}`,
+      `processed ${counted(done, 'key')}${oldest === undefined ? '' : `; working on ${nameOf(undo.keys.nameOf(oldest))}`}`,
       undo,
     );
   }, PROGRESS_MS);
   try {
     return await undoPrefix(client, undo, async (reversal) => {
-      if (reversal.action === 'unavailable') printNotice(lossText(reversal.key, reversal.reason), undo);
+      if (reversal.action === 'unavailable') printNotice(lossText(reversal.key, reversal.reason, undo), undo);
       inFlight.add(reversal.key);
       const step = undo.dryRun ? session.write(lineOf(reversal, undo)) : revert(client, reversal, undo);
       await step.finally(() => inFlight.delete(reversal.key));
@@ -181,19 +188,11 @@ async function undoWithProgress(
 }
 
 function printSummary(session: ClientSession, { counts, version }: Undone, run: PrefixRun): Promise<void> {
-  const { prefix, dryRun, json } = run;
+  const { dryRun, json } = run;
   const { restore: restored, delete: deleted, keep: kept, expired, unavailable } = counts;
   if (expired > 0)
     console.error(
       `skipped ${expired} of the keys, whose earlier values have expired; --expired-ttl includes them`,
-    );
-  if (
-    restored + deleted + kept + expired === 0 &&
-    !prefix.startsWith(REDIS_PREFIX) &&
-    !REDIS_PREFIX.startsWith(prefix)
-  )
-    console.error(
-      `no key with this prefix has changed; for Redis keys in database 0, use the prefix ${lineText(Buffer.from(databasePrefix(0) + prefix))}`,
     );
   if (json)
     return session.write(`${JSON.stringify({ restored, deleted, kept, expired, unavailable, version })}\n`);

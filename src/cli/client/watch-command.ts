@@ -8,6 +8,8 @@ import { foreignEnvironment } from '../memory/allocator.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { coloured } from '../terminal/colours.ts';
 import { jsonOption, onePrefix, parseCount, parseVersion } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption, type KeyNaming } from './key-naming.ts';
 import { entryJson, jsonBytes, textOf } from './output.ts';
 import type { ClientSession } from './session.ts';
 
@@ -38,6 +40,7 @@ export function registerWatch(program: Command, session: ClientSession): void {
         'json',
       ),
     )
+    .addOption(databaseOption())
     .addOption(jsonOption())
     .addHelpText(
       'after',
@@ -50,27 +53,32 @@ export function registerWatch(program: Command, session: ClientSession): void {
     )
     .action((begin: string | undefined, options: WatchCommandOptions, command: Command) => {
       const prefix = onePrefix(begin, options.prefix);
-      return session.run(command, async (client, signal) => {
+      return runOnKeys(session, command, async (client, signal, keys) => {
         const { fromVersion, count = Infinity, previous = false, exec, json } = options;
         const watch = client.watch({
-          ...{ signal, previous },
-          ...(prefix === undefined ? {} : { prefix }),
+          ...{ signal, previous, prefix: keys.prefix(prefix) },
           ...(fromVersion === undefined ? {} : { fromVersion }),
         });
+        // The watch must not start later because of the hint.
+        const hinted = keys.hint();
         let seen = 0;
         let exitCode: number = exitCodes.done;
         try {
           for await (const event of watch) {
             if (event.type !== 'flush' && isHidden(event.key, prefix)) continue;
             if (exec === undefined)
-              await session.write(json ? `${JSON.stringify(eventJson(event))}\n` : eventLine(event));
-            else if (!(await succeeds(exec, event))) exitCode = exitCodes.failed;
+              await session.write(
+                json ? `${JSON.stringify(eventJson(event, keys))}\n` : eventLine(event, keys),
+              );
+            else if (!(await succeeds(exec, event, keys))) exitCode = exitCodes.failed;
             seen++;
             if (seen >= count) return exitCode;
           }
         } catch (error) {
           // Ctrl-C is the normal way to stop watching.
           if (!signal.aborted) throw error;
+        } finally {
+          await hinted;
         }
         return exitCode;
       });
@@ -78,17 +86,20 @@ export function registerWatch(program: Command, session: ClientSession): void {
 }
 
 /** Runs the `--exec` command. A failure is reported but does not stop the watch. */
-async function succeeds(exec: string, event: WatchEvent): Promise<boolean> {
-  const exitCode = await runFor(exec, event);
+async function succeeds(exec: string, event: WatchEvent, naming: KeyNaming): Promise<boolean> {
+  const exitCode = await runFor(exec, event, naming);
   if (exitCode === exitCodes.done) return true;
   console.error(`kvraft: the command exited with code ${exitCode} for version ${event.version}`);
   return false;
 }
 
-function eventJson(event: WatchEvent): object {
+function eventJson(event: WatchEvent, naming: KeyNaming): object {
   const { type, version } = event;
   if (type === 'flush') return { type, version };
-  const entry = type === 'put' ? entryJson(event) : { ...jsonBytes('key', event.keyBytes), version };
+  const entry =
+    type === 'put'
+      ? entryJson(event, naming)
+      : { ...jsonBytes('key', naming.nameOf(event.keyBytes)), version };
   const { previous } = event;
   const before = previous && {
     ...jsonBytes('previous', previous.value),
@@ -97,10 +108,11 @@ function eventJson(event: WatchEvent): object {
   return { type, ...entry, ...before };
 }
 
-function eventLine(event: WatchEvent): string {
+function eventLine(event: WatchEvent, naming: KeyNaming): string {
   const { type, version } = event;
   const word = coloured(process.stdout, type === 'put' ? 'green' : 'red', type);
-  const key = type === 'flush' ? '' : `\t${coloured(process.stdout, 'cyan', lineText(event.keyBytes))}`;
+  const key =
+    type === 'flush' ? '' : `\t${coloured(process.stdout, 'cyan', lineText(naming.nameOf(event.keyBytes)))}`;
   const value = type === 'put' ? `\t${lineText(event.value)}` : '';
   const previous = type !== 'flush' && event.previous ? `\t${lineText(event.previous.value)}` : '';
   return `${word}\t${version}${key}${value}${previous}\n`;
@@ -110,7 +122,7 @@ function eventLine(event: WatchEvent): string {
  * Runs a shell command for a change and resolves with its exit code. The change is passed in the environment,
  * and the raw value also on standard input. Nothing is interpolated into the command.
  */
-function runFor(command: string, event: WatchEvent): Promise<number> {
+function runFor(command: string, event: WatchEvent, naming: KeyNaming): Promise<number> {
   const value = event.type === 'put' ? event.value : null;
   const child = spawn(command, {
     shell: true,
@@ -119,7 +131,7 @@ function runFor(command: string, event: WatchEvent): Promise<number> {
       ...foreignEnvironment(),
       KVRAFT_EVENT: event.type,
       KVRAFT_EVENT_VERSION: String(event.version),
-      ...(event.type !== 'flush' && variable('KVRAFT_EVENT_KEY', event.keyBytes)),
+      ...(event.type !== 'flush' && variable('KVRAFT_EVENT_KEY', naming.nameOf(event.keyBytes))),
       KVRAFT_EVENT_COLLECTION: event.type === 'put' ? event.collection : undefined,
       ...(value !== null && variable('KVRAFT_EVENT_VALUE', value)),
       ...(event.type !== 'flush' &&

@@ -18,8 +18,10 @@ import {
   type SlowAnswer,
   type SlowRequests,
 } from '../../server/cluster/slow-requests.ts';
+import { namedKey } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
 import { AdminLink } from '../admin/admin-link.ts';
+import { databaseOption, type DatabaseOptions } from '../client/key-naming.ts';
 import { jsonBytes } from '../client/output.ts';
 import { clientText, keyText } from './request-text.ts';
 import { tableOf } from '../terminal/table.ts';
@@ -33,7 +35,7 @@ const SHOWN = 5;
 
 const WIDTH = 40;
 
-interface ExplainOptions extends ServerOptions {
+interface ExplainOptions extends ServerOptions, DatabaseOptions {
   readonly limit: number;
   readonly json?: true;
 }
@@ -48,13 +50,14 @@ export function registerSlowRequests(program: Command): void {
     .summary('show slow requests')
     .description('show the slowest requests of the last ten minutes, with a breakdown of their latency')
     .option('-n, --limit <count>', 'number of requests to show', parseCount, SHOWN)
+    .addOption(databaseOption('show only the requests for keys of this Redis database'))
     .option('--json', 'print {"requests": […], "longRunning": […]} as JSON')
     .action(explain);
 }
 
 async function explain(options: ExplainOptions): Promise<void> {
   const { limit, json } = options;
-  const all = await collect(options);
+  const all = inDatabase(await collect(options), options);
   const requests = all.slice(0, limit);
   // The requests that waited for these can have taken longer in total, and fill the list.
   const longRunning = all
@@ -68,6 +71,21 @@ async function explain(options: ExplainOptions): Promise<void> {
   if (requests.length === 0) return console.log('no requests in the last ten minutes');
   if (longRunning.length > 0) console.log(longRunningTable(longRunning));
   console.log(requests.map(textOf).join('\n\n'));
+}
+
+/** Includes the requests of other protocols, which name a Redis key as the store does. */
+function inDatabase(
+  requests: readonly ExplainedRequest[],
+  { db }: DatabaseOptions,
+): readonly ExplainedRequest[] {
+  if (db === undefined) return requests;
+  return requests
+    .map((request) =>
+      request.key === undefined || request.database !== undefined
+        ? request
+        : { ...request, ...namedKey(request.key) },
+    )
+    .filter(({ database }) => database === db);
 }
 
 /**

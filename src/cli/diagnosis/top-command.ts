@@ -8,6 +8,7 @@ import { durationText } from '../../replication/replica/traces/slow-request.ts';
 import { mapKeys, TOP_ROWS_MAX } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
 import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
+import { databaseOption, type DatabaseOptions } from '../client/key-naming.ts';
 import { jsonBytes } from '../client/output.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
@@ -23,7 +24,7 @@ const BUSY_SHARE_MIN = 0.2;
 const BUSY_MS_PER_SECOND_MIN = 10;
 const CLEAR_SCREEN = '\x1b[H\x1b[J';
 
-interface TopOptions extends AdminOptions {
+interface TopOptions extends AdminOptions, DatabaseOptions {
   readonly limit: number;
   readonly since: number;
   readonly sort: string;
@@ -41,6 +42,7 @@ export function registerTop(program: Command): void {
     .addOption(
       new Option('--sort <order>', 'order of the rows').choices(['rate', 'time', 'bytes']).default('rate'),
     )
+    .addOption(databaseOption('list only the keys and prefixes of this Redis database'))
     .option('--once', 'print once, instead of refreshing on a terminal')
     .option('--json', 'print the result once, as JSON')
     .action(top);
@@ -74,7 +76,13 @@ async function read(options: TopOptions): Promise<Top> {
   const request = { limit: TOP_ROWS_MAX, sort, seconds: Math.max(1, Math.round(since / 1_000)) };
   const [result, link] = await AdminLink.ask<Top>(options, 'cluster-top', request);
   using _ = link;
-  return result;
+  return inDatabase(result, options);
+}
+
+function inDatabase(result: Top, { db }: DatabaseOptions): Top {
+  if (db === undefined) return result;
+  const isInside = ({ database }: NamedKey): boolean => database === db;
+  return { ...result, keys: result.keys.filter(isInside), prefixes: result.prefixes.filter(isInside) };
 }
 
 function limited(result: Top, limit: number): Top {

@@ -56,5 +56,5 @@ function faultOf(file: string, prefix: string, { resume }: RdbExportFlags): stri
   const canMatch = DATABASE_PREFIXES.some((own) => own.startsWith(prefix) || prefix.startsWith(own));
   return canMatch
     ? null
-    : 'an RDB file holds only Redis keys, so --prefix must start with a database, such as redis/0/';
+    : 'an RDB file holds only Redis keys, so --prefix needs --db, or must start with a database, such as redis/0/';
 }

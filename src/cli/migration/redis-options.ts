@@ -1,23 +1,30 @@
 /** The options of the import from Redis and the export to it. `kvraft export` loads this file even when it writes to a file. */
 import { Option } from 'commander';
 import { trimWord } from '../../common/input/words.ts';
-import { parseDatabase } from '../client/redis-command.ts';
+import { parseDatabase } from '../client/key-naming.ts';
 import type { RedisOptions } from '../../migration/redis/options.ts';
 
-export const redisOptions = (): Option[] => [
-  new Option('--db <number,…>', 'databases to copy (default: the one in the URL, or all)').argParser(
-    (text) => [...new Set(text.split(',').map(trimWord).map(parseDatabase))],
-  ),
+export const databasesOption = (description: string): Option =>
+  new Option('--db <number,…>', description).argParser((text) => [
+    ...new Set(text.split(',').map(trimWord).map(parseDatabase)),
+  ]);
+
+const tlsOptions = (): Option[] => [
   new Option('--redis-ca <file>', 'CA certificate for TLS connections to Redis'),
   new Option('--redis-cert <file>', 'client certificate for Redis'),
   new Option('--redis-key <file>', 'private key of the Redis client certificate'),
+];
+
+export const redisOptions = (): Option[] => [
+  databasesOption('databases to copy (default: the one in the URL, or all)'),
+  ...tlsOptions(),
 ];
 
 export const redisExportOptions = (): Option[] => [
   new Option('--follow', 'keep copying changes until Ctrl-C'),
   new Option('--force', 'export even if Redis seems to have newer or much more data, or another time'),
   new Option('--shared', 'allow other clients to write to Redis, in databases that are not exported'),
-  ...redisOptions(),
+  ...tlsOptions(),
 ];
 
 export const withPassword = (options: RedisOptions): RedisOptions => ({

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { connectBy } from '../client/one-shot-session.ts';
-import { parseDatabase } from '../client/redis-command.ts';
+import { parseDatabase } from '../client/key-naming.ts';
 import { createReporter } from '../client/reporter.ts';
 import type { CheckReport } from '../../migration/redis/check.ts';
 import { Switchover } from '../../migration/redis/follow/switchover.ts';

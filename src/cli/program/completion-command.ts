@@ -1,6 +1,7 @@
 import { Argument, Option, type Command } from 'commander';
 import { findCredentials, logIn } from '../client/credentials.ts';
-import { itemsOf } from '../client/folders.ts';
+import { itemsOf, SEPARATORS } from '../client/folders.ts';
+import { KeyNaming, parseDatabase } from '../client/key-naming.ts';
 import { oneShotSession } from '../client/one-shot-session.ts';
 import { findCluster } from '../client/servers.ts';
 import { shellWords } from '../client/shell-words.ts';
@@ -43,17 +44,18 @@ const findKeys: FindKeys = async (prefix, options) => {
   const signal = AbortSignal.timeout(KEYS_MS_MAX);
   const names: string[] = [];
   try {
+    const naming = new KeyNaming(options['db'] === undefined ? undefined : parseDatabase(options['db']));
     const location = findCluster(options, process.env);
     const credentials = await findCredentials(location.servers, process.env);
     const client = await logIn({ ...location, ...credentials, signal });
-    for await (const { name } of itemsOf(client, prefix, { signal })) {
-      const text = name.toString();
+    for await (const { name } of itemsOf(client, naming.stored(prefix), { signal }, SEPARATORS.store)) {
+      const text = Buffer.from(naming.nameOf(name)).toString();
       // oxlint-disable-next-line no-control-regex -- newlines and tabs delimit the output
       if (!/[\x00-\x1f\x7f]/.test(text)) names.push(text);
       if (names.length === KEYS_MAX) break;
     }
   } catch {
-    // The cluster is unreachable or slow. Return the keys found so far.
+    // The cluster is unreachable or slow, or an option is invalid. Return the keys found so far.
   }
   return names;
 };

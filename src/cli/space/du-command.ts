@@ -5,6 +5,7 @@ import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { USAGE_DEFAULTS } from '../../server/space/requests.ts';
 import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
+import { databaseOption, type DatabaseOptions } from '../client/key-naming.ts';
 import { keyText } from '../diagnosis/request-text.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
@@ -14,8 +15,7 @@ import { diskTable, missingText } from './disk-table.ts';
 /** Compacting is worth a hint if it would free this much, and more than the live data takes. */
 const HINT_BYTES_MIN = 64 * 1024 * 1024;
 
-interface DuOptions extends AdminOptions {
-  readonly db?: number;
+interface DuOptions extends AdminOptions, DatabaseOptions {
   readonly depth: number;
   readonly limit: number;
   readonly since: number;
@@ -28,11 +28,7 @@ export function registerDu(program: Command): void {
       'show the size, growth and history of the keys by prefix, the largest keys, and the live data, history, log and garbage of each server',
     )
     .argument('[prefix]', 'measure only the keys with this prefix')
-    .option(
-      '--db <number>',
-      'measure only this Redis database; the prefix then applies to the names in it',
-      parseCount,
-    )
+    .addOption(databaseOption('measure only this Redis database; the prefix then applies to the names in it'))
     .option(
       '-d, --depth <levels>',
       'number of levels, each of which ends at / or :',
