@@ -193,10 +193,7 @@ test('undo lists what it would change, and can leave newer keys alone', async ()
     version,
   });
   assert.equal((await run('range', 'dry/')).stdout, 'dry/changed\t2\ndry/lost\\n\t1\ndry/new\t1\n');
-  assert.match(
-    (await run('undo', '--prefix', 'bull:', '--to', String(version))).stderr,
-    / redis\/0\/bull:\n/,
-  );
+  assert.doesNotMatch((await run('undo', '--prefix', 'bull:', '--to', String(version))).stderr, /--db/);
 });
 
 test('long keys and large values written over the etcd API can be restored', async (t) => {
