@@ -66,6 +66,7 @@ type PlainChange =
       readonly ttlMs: number;
       /** Marks a token issued by a password login. It is revoked when the password changes. */
       readonly isLogin?: true;
+      readonly label?: string;
     }
   | { readonly action: 'remove-token'; readonly token: string }
   /** Enables or disables authentication. */
@@ -193,6 +194,11 @@ export const isBase64: Check = (value) =>
 
 export const isTokenId: Check = (value) => typeof value === 'string' && /^[0-9a-z]{1,32}$/.test(value);
 
+export const isTokenLabel = (value: unknown): value is string =>
+  typeof value === 'string' &&
+  value.length <= limits.nameCharsMax &&
+  /^[^\p{Cc}\p{Cs}\u2028\u2029]+$/u.test(value);
+
 const isUintBelow =
   (max: number): Check =>
   (value) =>
@@ -268,6 +274,7 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
     hash: isBase64,
     ttlMs: isUintBelow(Number.MAX_SAFE_INTEGER),
     isLogin: isOptional((value) => value === true),
+    label: isOptional(isTokenLabel),
     version,
   },
   'remove-token': { token: isTokenId, version },

@@ -367,6 +367,8 @@ function needOf(op: Op): { readonly name: string; readonly release: number } {
     return { name: 'the backup permission', release: releaseOf('backupPermission') };
   if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.deny !== undefined)
     return { name: 'denying commands', release: releaseOf('deniedCommands') };
+  if (op.op === 'access' && op.change?.action === 'add-token' && op.change.label !== undefined)
+    return { name: 'labeling a token', release: releaseOf('tokenDetails') };
   return 'clientName' in op
     ? { name: 'storing a client name', release: releaseOf('leaseClientNames') }
     : rowOf(op);

@@ -6,6 +6,7 @@ import { excessOf, tooNew, type UserChange, type AccessChange } from '../api/rpc
 import {
   accessFailure,
   checkedCommand,
+  checkedLabel,
   checkedName,
   checkedPassword,
   checkedRole,
@@ -15,7 +16,7 @@ import {
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
 import type { SettingInfo, Settings } from './settings.ts';
-import type { Grants, RangeGrant } from '../api/wire/access-page.ts';
+import { tokenDetails, type Grants, type RangeGrant } from '../api/wire/access-page.ts';
 import type {
   Access,
   AccessInfo,
@@ -109,7 +110,8 @@ export class AccessManager implements Access {
     options: TokenOptions = {},
   ): Promise<void> {
     const change = { user: checkedName(user, 'user'), token: id, hash, ttlMs: ttlMs(options.ttl) };
-    await this.#change({ action: 'add-token', ...change }, options);
+    const label = options.label === undefined ? {} : { label: checkedLabel(options.label) };
+    await this.#change({ action: 'add-token', ...change, ...label }, options);
   }
 
   async removeToken(id: string, options: CallOptions = {}): Promise<void> {
@@ -153,7 +155,11 @@ function grantsOf({ read = [], write = [], manage = [], backup = false, deny = [
 
 const userOf = ({ tokens, ...user }: AccessPage['users'][number]): UserInfo => ({
   ...user,
-  tokens: tokens.map(({ id, ttlMs }) => ({ id, ttl: ttlMs === 0 ? null : ttlMs })),
+  tokens: tokens.map((token) => ({
+    id: token.id,
+    ttl: token.ttlMs === 0 ? null : token.ttlMs,
+    ...tokenDetails(token),
+  })),
 });
 
 const roleOf = ({

@@ -40,6 +40,8 @@ export interface RoleOptions extends CallOptions, Grants {
 export interface TokenOptions extends CallOptions {
   /** The token's lifetime in milliseconds. By default, the token does not expire. */
   readonly ttl?: number;
+  /** Describes the token in `list`, in up to 128 characters. Requires cluster version 5. */
+  readonly label?: string;
 }
 
 export interface NewToken {
@@ -53,6 +55,15 @@ export interface TokenInfo {
   readonly id: string;
   /** The remaining lifetime in milliseconds, or `null` if the token does not expire. */
   readonly ttl: number | null;
+  /** The label that the token was created with, or `null`. */
+  readonly label: string | null;
+  /** The creation time as Unix time in milliseconds, or `null` if the token was created before cluster version 5. */
+  readonly createdAt: number | null;
+  /**
+   * The last recorded use as Unix time in milliseconds, which can be ten minutes before the last use. `null` if none has been recorded;
+   * if `createdAt` is `null` too, the token may have been used before cluster version 5.
+   */
+  readonly lastUsedAt: number | null;
 }
 
 export interface UserInfo {

@@ -11,7 +11,7 @@ export const RELEASE = 5;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 3;
+export const DRAFT: number = 4;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -146,6 +146,8 @@ const FEATURES = {
   localScripts: 5,
   /** An unfinished recovery in `identity.json` can list requests to skip. A finished one needs no particular release. */
   skippedRequests: 5,
+  /** A token has a label, a creation time and the time of its last use. */
+  tokenDetails: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

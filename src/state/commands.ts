@@ -89,6 +89,8 @@ export type Command =
   | ({ readonly command: 'clock' } & ClockReading)
   /** Records the memory that a member has for one request, or removes the member if `bytes` is 0. From release 5. */
   | { readonly command: 'note-memory'; readonly server: number; readonly bytes: number }
+  /** Records that the tokens with these ids are in use at the entry's timestamp. From release 5. */
+  | { readonly command: 'note-token-use'; readonly tokens: readonly string[] }
   /** Removes whatever has expired by the entry's timestamp. */
   | {
       readonly command: 'expire';
@@ -134,6 +136,7 @@ const CODE = {
   serverBatch: 32,
   /** Like `keepAlive`, with `lowest`. */
   acknowledge: 31,
+  noteTokenUse: 36,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -178,6 +181,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return packer.pack([CODE.clock, command.epochMsMin, command.epochMsMax, command.isAfterDowntime]);
     case 'note-memory':
       return packer.pack([CODE.noteMemory, command.server, command.bytes]);
+    case 'note-token-use':
+      return packer.pack([CODE.noteTokenUse, ...command.tokens.map(encodeKey)]);
     case 'restore-begin': {
       const { backup, attempt, version, logTimeMs, takenAtMs } = command;
       const fields = [idBytes(backup), attempt, version, logTimeMs];
@@ -282,6 +287,7 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
     return null;
   if (command?.command === 'note-archive' && !supports(clusterRelease, 'continuousBackups')) return null;
   if (command?.command === 'note-memory' && !supports(clusterRelease, 'requestMemory')) return null;
+  if (command?.command === 'note-token-use' && !supports(clusterRelease, 'tokenDetails')) return null;
   const needsClock =
     command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
   if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
@@ -330,6 +336,8 @@ function parseCommand(fields: readonly unknown[]): Command | null {
       return parseClock(fields);
     case CODE.noteMemory:
       return parseMemory(fields);
+    case CODE.noteTokenUse:
+      return parseTokenUse(fields);
     case CODE.restoreBegin:
     case CODE.restoreBeginAt:
     case CODE.restoreBlock:
@@ -370,6 +378,11 @@ const parseResume = ([, lastStampMs, durationMs, ...more]: readonly unknown[]): 
 
 const parseMemory = ([, server, bytes, ...more]: readonly unknown[]): Command | null =>
   isUint(server) && isUint(bytes) && more.length === 0 ? { command: 'note-memory', server, bytes } : null;
+
+function parseTokenUse([, ...ids]: readonly unknown[]): Command | null {
+  const tokens = ids.map(decodeKey);
+  return tokens.every((id) => id !== null) ? { command: 'note-token-use', tokens } : null;
+}
 
 function parseClock([
   ,

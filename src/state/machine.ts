@@ -564,6 +564,9 @@ export class KvStateMachine implements StateMachine<Reply> {
       case 'note-memory':
         this.#parts.settings.noteMemory(command.server, command.bytes);
         return { status: 'noted' };
+      case 'note-token-use':
+        this.#parts.access.noteUse(command.tokens, stampMs);
+        return { status: 'noted' };
       case 'clock':
         return this.#setClock(command, stampMs);
       default:

@@ -1,4 +1,5 @@
 /** Creates the parts of the key-value state machine and connects them. */
+import { supports } from '../common/releases.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import { Access } from './access/access.ts';
 import { AtomicRemoval } from './keys/atomic-removal.ts';
@@ -47,7 +48,9 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const clock = new ClusterClock(storage, hash, history);
   const leases = new Leases(storage, hash, history, options);
   const quotas = new Quotas(storage);
-  const access = new Access(storage, hash);
+  const access = new Access(storage, hash, (stampMs) =>
+    supports(host.release(), 'tokenDetails') && clock.epochMs !== null ? stampMs + clock.epochMs : null,
+  );
   const sessions = new Sessions(storage, hash, options, host.release);
   const migration = new Migration(storage, hash);
   const settings = new Settings(storage, hash, host.release, options.requestMemoryBytes);

@@ -235,6 +235,7 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await button('New token').click();
     await dialog().getByRole('combobox').selectOption('..');
     await fill('Expires after', '30d');
+    await fill('Label', 'nightly job');
     await button('Create token').click();
     token = await dialog()
       .getByText(/^kvraft_/)
@@ -276,6 +277,7 @@ describe('administration in the console', { skip: noBrowser }, () => {
       ['quotas', 'app/'],
       ['access?what=roles', MARKUP],
       ['access?what=tokens', 'This browser'],
+      ['access?what=tokens', 'nightly job'],
       ['access', 'You'],
     ] as const) {
       await show(route);

@@ -27,6 +27,15 @@ export interface Token {
   readonly ttl: number | null;
   /** True if a login to the console or through the etcd API has created the token. */
   readonly isLogin: boolean;
+  /** The label that the token was created with, or null. */
+  readonly label: string | null;
+  /** The creation time as Unix time in milliseconds, or null if the token was created before cluster version 5. */
+  readonly createdAt: number | null;
+  /**
+   * The last recorded use as Unix time in milliseconds, which can be ten minutes before the last use. Null if none has been recorded;
+   * if `createdAt` is null too, the token may have been used before cluster version 5.
+   */
+  readonly lastUsedAt: number | null;
 }
 
 export interface User {
@@ -104,7 +113,7 @@ export type AccessChange =
   | { readonly op: 'remove-user'; readonly user: string }
   | ({ readonly op: 'set-role'; readonly role: string } & Grants)
   | { readonly op: 'remove-role'; readonly role: string }
-  | { readonly op: 'create-token'; readonly user: string; readonly ttl?: string }
+  | { readonly op: 'create-token'; readonly user: string; readonly ttl?: string; readonly label?: string }
   | { readonly op: 'remove-token'; readonly id: string }
   | ({ readonly op: 'set-quota'; readonly prefix: string } & QuotaLimits)
   | { readonly op: 'remove-quota'; readonly prefix: string }

@@ -1,7 +1,13 @@
 /** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { capacityError, isAccessName, isCommandName, type AccessChange } from '../access-change.ts';
+import {
+  capacityError,
+  isAccessName,
+  isCommandName,
+  isTokenLabel,
+  type AccessChange,
+} from '../access-change.ts';
 import type { OpStatus } from '../replies.ts';
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
@@ -43,6 +49,11 @@ export function checkedTokenId(id: unknown): string {
   throw invalid('invalid token ID: expected the digits and lowercase letters from the list of tokens');
 }
 
+export function checkedLabel(label: unknown): string {
+  if (isTokenLabel(label)) return label;
+  throw invalid(`a label must have 1 to ${limits.nameCharsMax} characters, and no control characters`);
+}
+
 export const emptyQuota = (): KvraftError =>
   invalid('a quota must set at least one of keys, bytes and requests');
 
@@ -61,6 +72,11 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
     return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
   // An older server does not apply a change that it cannot decode.
   if (status === 'not-applied' && change.action === 'set-settings') return settingsUnsupported();
+  if (status === 'not-applied' && change.action === 'add-token')
+    return new KvraftError(
+      'UNSUPPORTED_VERSION',
+      'labeling a token requires version 0.5.0 or newer on the servers',
+    );
   if (status === 'not-applied')
     return invalid(
       'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',

@@ -8,7 +8,19 @@ export interface ShownToken {
   readonly ttlMs: number;
   /** Marks a token that a login has created. */
   readonly isLogin?: true;
+  readonly label?: string | undefined;
+  /** A Unix time in milliseconds. Absent if the token was created before cluster version 5. */
+  readonly createdAtMs?: number | undefined;
+  /** A Unix time in milliseconds. Absent if no use has been recorded. */
+  readonly usedAtMs?: number | undefined;
 }
+
+/** The fields that the typed client and HTTP show alike. */
+export const tokenDetails = ({ label, createdAtMs, usedAtMs }: ShownToken) => ({
+  label: label ?? null,
+  createdAt: createdAtMs ?? null,
+  lastUsedAt: usedAtMs ?? null,
+});
 
 export interface ShownUser {
   readonly name: string;

@@ -7,6 +7,7 @@ import { change } from './change.ts';
 
 interface CreateOptions {
   readonly ttl?: number;
+  readonly label?: string;
   readonly json?: true;
 }
 
@@ -23,10 +24,15 @@ export function registerToken(program: Command, session: ClientSession): void {
     .description('create a token for a user and print it; it cannot be shown again')
     .argument('<user>')
     .addOption(durationOption('--ttl <duration>', 'lifetime, such as 12h or 30d (default: never expires)'))
+    .option('--label <text>', 'what the token is for, shown by kvraft token list')
     .addOption(jsonOption())
-    .action((user: string, { ttl, json }: CreateOptions, command: Command) =>
+    .action((user: string, { ttl, label, json }: CreateOptions, command: Command) =>
       session.run(command, async (client, signal) => {
-        const made = await client.access.createToken(user, { signal, ...(ttl !== undefined && { ttl }) });
+        const made = await client.access.createToken(user, {
+          signal,
+          ...(ttl !== undefined && { ttl }),
+          ...(label !== undefined && { label }),
+        });
         await session.write(json ? `${JSON.stringify(made)}\n` : `${made.token}\n`);
       }),
     );
@@ -43,24 +49,30 @@ export function registerToken(program: Command, session: ClientSession): void {
 
   session
     .addOptions(token.command('list'))
-    .description('list the ID, user and expiry of every token')
+    .description('list every token with its user, expiry, creation time, last use and label')
     .addOption(jsonOption())
     .action(({ json }: { readonly json?: true }, command: Command) =>
       session.run(command, async (client, signal) => {
         const { users } = await client.access.list({ signal });
         const tokens = users.flatMap(({ name: user, tokens }) =>
-          tokens.map(({ id, ttl }) => ({ id, user, ttl })),
+          tokens.map(({ id, ...rest }) => ({ id, user, ...rest })),
         );
         if (json) return session.write(`${JSON.stringify({ tokens })}\n`);
-        const rows = tokens.map(({ id, user, ttl }) => [
+        const rows = tokens.map(({ id, user, ttl, label, createdAt, lastUsedAt }) => [
           id,
           user,
           ttl === null ? 'never' : `in ${span(ttl)}`,
+          createdAt === null ? 'unknown' : minuteText(createdAt),
+          lastUsedAt !== null ? minuteText(lastUsedAt) : createdAt === null ? 'unknown' : 'none recorded',
+          label ?? '',
         ]);
-        await session.write(tableOf([['token', 'user', 'expires'], ...rows]));
+        await session.write(tableOf([['token', 'user', 'expires', 'created', 'last use', 'label'], ...rows]));
       }),
     );
 }
+
+/** Formats a Unix time in milliseconds as an ISO 8601 time in UTC, to the minute. */
+const minuteText = (atMs: number): string => `${new Date(atMs).toISOString().slice(0, 16)}Z`;
 
 /** Formats a duration, rounded to a convenient unit. */
 function span(ms: number): string {

@@ -424,7 +424,10 @@ class Server implements OpenServer {
       tls,
     });
     this.#followAddresses(parts.known);
-    this.#selfChecks = startSelfChecks(nodeClock, logger, setup, () => parts.known?.save());
+    this.#selfChecks = startSelfChecks(nodeClock, logger, setup, () => {
+      parts.known?.save();
+      service.gate.tokenUses.tick();
+    });
   }
 
   #describeSurvivor(attempt: Attempt | null): Survivor {

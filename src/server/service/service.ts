@@ -30,6 +30,7 @@ import { Gate, type GateSetup } from './access/gate.ts';
 import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { RequestRates } from './access/request-rates.ts';
+import { TokenUses } from './access/token-uses.ts';
 import { archivePage, archiveSnapshot, type ArchiveSnapshot } from './archive-source.ts';
 import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
 import { PendingRenewals } from './pending-renewals.ts';
@@ -73,7 +74,10 @@ export interface ServiceSetup
 }
 
 /** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
-export type ClientCommand = Exclude<Command, { command: 'expire' | 'resume' | 'clock' | 'note-memory' }>;
+export type ClientCommand = Exclude<
+  Command,
+  { command: 'expire' | 'resume' | 'clock' | 'note-memory' | 'note-token-use' }
+>;
 
 export type CommandOutcome = ProposeOutcome<Reply> & {
   /**
@@ -127,8 +131,17 @@ export class Service {
     this.#replica = replica;
     this.#machine = machine;
     this.#clock = clock;
+    const tokenUses = new TokenUses({
+      machine,
+      clock,
+      logTimeMs: () => this.logTimeMs,
+      canWrite: () => this.leader.isKnown && replica.acceptsOnlyRemovals !== true,
+      write: (tokens, deadlineMs, done) =>
+        this.#propose({ command: 'note-token-use', tokens }, deadlineMs, ({ ok }) => done(ok)),
+    });
     const gate = new Gate({
       ...setup,
+      tokenUses,
       readBarrier: (deadlineMs, done) => replica.readBarrier(this.#extended(deadlineMs), done),
     });
     this.gate = gate;

@@ -16,6 +16,11 @@ export interface Token {
   readonly endsAtMs: number;
   /** Marks a login token, which is revoked when the user's password changes. */
   readonly isLogin?: true;
+  readonly label?: string;
+  /** The cluster's wall-clock time. Absent if the token was created before release 5, so that its earlier uses are unknown. */
+  readonly createdAtMs?: number;
+  /** The cluster's wall-clock time at the last use that a server has reported. */
+  readonly usedAtMs?: number;
 }
 
 export interface User {
@@ -46,6 +51,7 @@ const initial: AccessSettings = { on: false, version: 0, lastUser: FIRST_ID - 1 
 export class Access {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
+  readonly #tokenTimeMs: (stampMs: number) => number | null;
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Grants>();
   /** Maps each token id to its user's name. */
@@ -60,7 +66,9 @@ export class Access {
   /** The log time of the next token expiry, Infinity if there is none, or undefined if it must be recomputed. */
   #nextMs: number | undefined = undefined;
 
-  constructor(storage: StateStorage, hash: StateHash) {
+  /** `tokenTimeMs` converts a log time to the wall-clock time that tokens store, or returns null if they store none. */
+  constructor(storage: StateStorage, hash: StateHash, tokenTimeMs: (stampMs: number) => number | null) {
+    this.#tokenTimeMs = tokenTimeMs;
     this.#storage = storage;
     this.#hash = hash;
   }
@@ -154,6 +162,19 @@ export class Access {
     return status;
   }
 
+  /** Records the use of tokens, and ignores those that no longer exist. No permission changes, so the version stays. */
+  noteUse(ids: readonly string[], stampMs: number): void {
+    const usedAtMs = this.#tokenTimeMs(stampMs);
+    if (usedAtMs === null) return;
+    for (const id of ids) {
+      const name = this.#tokens.get(id);
+      if (name === undefined) continue;
+      const user = this.#users.get(name) as User;
+      const token = { ...(user.tokens[id] as Token), usedAtMs };
+      this.#putUser(name, { ...user, tokens: { ...user.tokens, [id]: token } });
+    }
+  }
+
   /** The log time at which the next token expires, or null. */
   nextMs(): number | null {
     this.#nextMs ??= Math.min(...[...this.#users.values()].map(nextEndMs));
@@ -224,7 +245,7 @@ export class Access {
   }
 
   #addToken(
-    { user: name, token, hash, ttlMs, isLogin }: Extract<UserChange, { action: 'add-token' }>,
+    { user: name, token, hash, ttlMs, isLogin, label }: Extract<UserChange, { action: 'add-token' }>,
     stampMs: number,
   ): OpStatus {
     const user = this.#users.get(name);
@@ -232,7 +253,16 @@ export class Access {
     if (this.#tokens.has(token)) return 'exists';
     if (Object.keys(user.tokens).length >= limits.userTokensMax) return 'too-large';
     const endsAtMs = ttlMs === 0 ? 0 : Math.min(stampMs + ttlMs, Number.MAX_SAFE_INTEGER);
-    const added = { hash, endsAtMs, ...(isLogin === true && { isLogin }) };
+    const createdAtMs = this.#tokenTimeMs(stampMs);
+    const added: Token = {
+      hash,
+      endsAtMs,
+      ...(isLogin === true && { isLogin }),
+      ...(label !== undefined && { label }),
+      ...(createdAtMs !== null && { createdAtMs }),
+      // The login that creates a token is its first use.
+      ...(createdAtMs !== null && isLogin === true && { usedAtMs: createdAtMs }),
+    };
     this.#putUser(name, { ...user, tokens: { ...user.tokens, [token]: added } });
     return 'ok';
   }

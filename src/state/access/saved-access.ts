@@ -13,15 +13,24 @@ import {
   isOptional,
   isPasswordHash,
   isTokenId,
+  isTokenLabel,
   type Grants,
 } from '../../api/access-change.ts';
-import { SETTINGS_KEY } from './access.ts';
+import { SETTINGS_KEY, type User } from './access.ts';
 
 const isToken = hasFields({
   hash: isBase64,
   endsAtMs: isUint,
   isLogin: isOptional((value) => value === true),
+  label: isOptional(isTokenLabel),
+  createdAtMs: isOptional(isUint),
+  usedAtMs: isOptional(isUint),
 });
+
+const hasTokenDetails = ({ tokens }: User): boolean =>
+  Object.values(tokens).some(
+    ({ label, createdAtMs, usedAtMs }) => (label ?? createdAtMs ?? usedAtMs) !== undefined,
+  );
 
 const isSettings = hasFields({
   on: (value) => typeof value === 'boolean',
@@ -52,7 +61,12 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEAS
   }
   if (key === SETTINGS_KEY) return isSettings(value);
   if (!isAccessName(decodeUtf8(key.slice(1)))) return false;
-  if (!key.startsWith(namespaces.role)) return key.startsWith(namespaces.user) && isUser(value);
+  if (!key.startsWith(namespaces.role))
+    return (
+      key.startsWith(namespaces.user) &&
+      isUser(value) &&
+      (supports(release, 'tokenDetails') || !hasTokenDetails(value as User))
+    );
   if (!isGrants(value)) return false;
   const { backup, deny } = value as Grants;
   return (

@@ -67,7 +67,10 @@ test('a token is returned once, works, and stops working when it is revoked', as
   const response = await send({ op: 'create-token', user: 'app', ttl: '1h' }, ADA);
   const { id, token } = (await response.json()) as { id: string; token: string };
   const page = await list(`Bearer ${token}`);
-  assert.deepEqual([page.token, page.users[0]?.tokens], [id, [{ id, ttl: 3_600, isLogin: false }]]);
+  assert.deepEqual(
+    [page.token, page.users[0]?.tokens],
+    [id, [{ id, ttl: 3_600, isLogin: false, label: null, createdAt: null, lastUsedAt: null }]],
+  );
   assert.ok(!JSON.stringify([await list(), store.audited]).includes(token.slice(-43)));
   assert.equal(await change({ op: 'remove-token', id }), '200');
   assert.match(await change({ op: 'disable' }, `Bearer ${token}`), /^401/);

@@ -4,18 +4,19 @@ import { limits } from '../../../common/limits.ts';
 import { makeToken } from '../../../common/token.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import { tokenOf, type Principal } from '../../service/access/principal.ts';
 import type { WriteOutcome } from '../../service/kv-service.ts';
 import {
   accessFailure,
   checkedCommand,
+  checkedLabel,
   checkedName,
   checkedPassword,
   checkedRole,
   checkedTokenId,
   emptyQuota,
 } from '../../../api/wire/access-changes.ts';
-import type { AccessPage } from '../../../api/wire/access-page.ts';
+import { tokenDetails, type AccessPage } from '../../../api/wire/access-page.ts';
 import { presentedBy } from './http-credentials.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { consistency } from './http-fields.ts';
@@ -78,7 +79,12 @@ const changeShape = operation({
     deny: commands,
   }),
   'remove-role': record({ op: oneOf('remove-role'), role }),
-  'create-token': record({ op: oneOf('create-token'), user, ttl: optional(duration) }),
+  'create-token': record({
+    op: oneOf('create-token'),
+    user,
+    ttl: optional(duration),
+    label: optional(made(text, checkedLabel)),
+  }),
   'remove-token': record({ op: oneOf('remove-token'), id: made(text, checkedTokenId) }),
   'set-quota': record({
     op: oneOf('set-quota'),
@@ -96,6 +102,10 @@ const seconds: Shape<number> = {
   ...whole(0),
   schema: { type: 'number', description: 'seconds until expiry' },
 };
+const unixMs: Shape<number> = {
+  ...whole(0),
+  schema: { type: 'integer', description: 'Unix time in milliseconds' },
+};
 const use = record({ used: whole(0), max: orNull(whole(0)) });
 
 const pageShape = record({
@@ -107,7 +117,17 @@ const pageShape = record({
       name: text,
       roles: roleNames,
       hasPassword: flag,
-      tokens: list(record({ id: text, ttl: orNull(seconds), isLogin: flag }), Infinity),
+      tokens: list(
+        record({
+          id: text,
+          ttl: orNull(seconds),
+          isLogin: flag,
+          label: orNull(text),
+          createdAt: orNull(unixMs),
+          lastUsedAt: orNull(unixMs),
+        }),
+        Infinity,
+      ),
     }),
     Infinity,
   ),
@@ -185,11 +205,12 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
   return {
     isOn: page.on,
     user: page.user,
-    token: typeof login?.by === 'object' && 'token' in login.by ? login.by.token : null,
+    token: tokenOf(login),
     users: page.users.map(({ tokens, ...user }) => ({
       ...user,
-      tokens: tokens.map(({ id, ttlMs, isLogin = false }) => {
-        return { id, ttl: ttlMs === 0 ? null : ttlMs / 1_000, isLogin };
+      tokens: tokens.map((token) => {
+        const { id, ttlMs, isLogin = false } = token;
+        return { id, ttl: ttlMs === 0 ? null : ttlMs / 1_000, isLogin, ...tokenDetails(token) };
       }),
     })),
     roles: page.roles.map(({ name, read, write, manage, ranges = [], backup, deny }) => ({
@@ -251,8 +272,9 @@ class Changing {
         return this.#apply({ action: request.op, role: request.role });
       case 'create-token': {
         const { id, hash, text: token } = makeToken();
-        const { user, ttl: ttlMs = 0 } = request;
-        return this.#apply({ action: 'add-token', user, token: id, hash, ttlMs }, { id, token });
+        const { user, ttl: ttlMs = 0, label } = request;
+        const change = { action: 'add-token', user, token: id, hash, ttlMs } as const;
+        return this.#apply(label === undefined ? change : { ...change, label }, { id, token });
       }
       case 'remove-token':
         return this.#apply({ action: request.op, token: request.id });

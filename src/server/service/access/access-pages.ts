@@ -88,9 +88,12 @@ const shown = (name: string, { roles, password, tokens }: User, logTimeMs: numbe
   name,
   roles,
   hasPassword: password !== null,
-  tokens: Object.entries(tokens).map(([id, { endsAtMs, isLogin }]) => ({
+  tokens: Object.entries(tokens).map(([id, { endsAtMs, isLogin, label, createdAtMs, usedAtMs }]) => ({
     id,
     ttlMs: endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - logTimeMs),
     ...(isLogin && { isLogin }),
+    label,
+    createdAtMs,
+    usedAtMs,
   })),
 });

@@ -208,7 +208,7 @@ function detailsOf(change: AccessChange): object | undefined {
       };
     }
     case 'add-token':
-      return { token: change.token, ttlMs: change.ttlMs };
+      return { token: change.token, ttlMs: change.ttlMs, label: change.label };
     case 'set-alarm':
       return { type: change.type, member: change.member, on: change.on };
     case 'set-settings':

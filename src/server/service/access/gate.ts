@@ -14,8 +14,9 @@ import { LeaseHolders } from './lease-holders.ts';
 import { isOrphan } from './login-tokens.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
-import { Principal, unauthenticated, type Login, type PrincipalHost } from './principal.ts';
+import { Principal, tokenOf, unauthenticated, type Login, type PrincipalHost } from './principal.ts';
 import { Auditor } from './auditor.ts';
+import type { TokenUses } from './token-uses.ts';
 
 export interface GateSetup {
   /** Receives the refusals for a limit. Default: none. */
@@ -26,6 +27,7 @@ export interface GateSetup {
   /** Absent if there is no audit log. */
   readonly audit?: Audit | null;
   readonly passwords: PasswordHasher;
+  readonly tokenUses: TokenUses;
   /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
   readonly whyClosed?: (() => string) | undefined;
 }
@@ -41,12 +43,14 @@ export class Gate implements PrincipalHost {
   /** Null without an audit log. */
   readonly auditor: Auditor | null;
   readonly leaseHolders: LeaseHolders;
+  readonly tokenUses: TokenUses;
   /** The number of anonymous connections made while authentication was disabled, by address. */
   readonly #unknown = new Map<string, number>();
 
   constructor(setup: GateSetup) {
     this.refusals = new Refusals(setup.clock, setup.logger ?? silentLogger);
     this.#setup = setup;
+    this.tokenUses = setup.tokenUses;
     this.#verifier = new PasswordVerifier(setup.clock, setup.passwords);
     this.auditor = setup.audit ? new Auditor(setup.audit, setup.clock) : null;
     this.leaseHolders = new LeaseHolders(setup.clock, (lease) => setup.machine.lease(lease) !== undefined);
@@ -80,12 +84,15 @@ export class Gate implements PrincipalHost {
   }
 
   /**
-   * Notes the credentials that a client presents while authentication is disabled. They are not verified:
-   * they only keep the client from being counted as anonymous.
+   * Notes the credentials that a client presents while authentication is disabled. They grant nothing:
+   * they only keep the client from being counted as anonymous, and a valid token from looking unused.
    */
   greet(principal: Principal, credentials: Credentials): void {
     const name = 'token' in credentials ? this.#ownerOf(credentials.token) : credentials.user;
     if (name !== undefined && this.access.users.has(name)) principal.hasName();
+    const text = 'token' in credentials ? credentials.token : credentials.password;
+    const id = parseToken(text)?.id;
+    if (id !== undefined && this.tokenUses.isDue(id) && this.#byToken(text) !== null) this.tokenUses.note(id);
   }
 
   /**
@@ -106,6 +113,11 @@ export class Gate implements PrincipalHost {
       if (login === null) this.#recordFailure(principal, credentials);
       done(login === null ? wrong(credentials, this.#setup.whyClosed?.() ?? '') : null);
     };
+    const accept = (login: Login): void => {
+      const token = tokenOf(login);
+      if (token === null) answer(login);
+      else this.tokenUses.note(token, () => answer(login));
+    };
     // The password can change while it is being verified. Logins by other users in the meantime do not matter.
     const basis = (): unknown =>
       'token' in credentials || parseToken(credentials.password) !== null
@@ -114,16 +126,16 @@ export class Gate implements PrincipalHost {
     const before = basis();
     this.#check(principal, credentials, (login) => {
       if (login instanceof KvraftError) return done(login);
-      if (login !== null && this.isValid(login)) return answer(login);
+      if (login !== null && this.isValid(login)) return accept(login);
       if (isStale) return answer(null);
       this.#setup.readBarrier(deadlineMs, (outcome) => {
         if (!outcome.ok) return done(outcome.error);
         if (basis() === before) return answer(null);
-        this.#check(principal, credentials, (login) =>
-          login instanceof KvraftError
-            ? done(login)
-            : answer(login !== null && this.isValid(login) ? login : null),
-        );
+        this.#check(principal, credentials, (login) => {
+          if (login instanceof KvraftError) done(login);
+          else if (login !== null && this.isValid(login)) accept(login);
+          else answer(null);
+        });
       });
     });
   }

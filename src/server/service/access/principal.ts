@@ -8,6 +8,7 @@ import type { PermissionLevel } from '../../../api/access-change.ts';
 import { SERVER } from '../../../state/commands.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
+import type { TokenUses } from './token-uses.ts';
 
 /** An authenticated user and the credential used. The login is valid as long as the credential is. */
 export interface Login {
@@ -19,10 +20,15 @@ export interface Login {
     | 'certificate';
 }
 
+/** The id of the token with which a client has logged in, or null. */
+export const tokenOf = (login: Login | null): string | null =>
+  typeof login?.by === 'object' && 'token' in login.by ? login.by.token : null;
+
 /** The services that a principal needs from the server. */
 export interface PrincipalHost {
   readonly refusals: Pick<Refusals, 'record' | 'recordDenial'>;
   readonly access: AccessView;
+  readonly tokenUses: Pick<TokenUses, 'period' | 'note'>;
   /** True while the server refuses clients, because it waits for authentication to be enabled. */
   readonly isClosed: boolean;
   /** Returns the login for the name in a certificate, or null if there is no such user. */
@@ -51,6 +57,7 @@ export class Principal {
   /** The permissions as of `#seenVersion` of the users and roles, or null if the client is not authenticated. */
   #permissions: Permissions | null = null;
   #seenVersion = -1;
+  #seenPeriod = -1;
   #isCounted = false;
 
   constructor(host: PrincipalHost, peer = UNKNOWN_PEER, protocol = 'rpc') {
@@ -154,13 +161,18 @@ export class Principal {
    * The permissions as of the last applied entry, or null if the client is not authenticated or its login was revoked.
    */
   #current(): Permissions | null {
-    const { access } = this.#host;
+    const { access, tokenUses } = this.#host;
     if (this.#seenVersion !== access.version) {
       this.#seenVersion = access.version;
       const { certificate } = this.peer;
       if (this.#goesByCertificate && certificate !== null)
         this.#login = this.#host.byCertificate(certificate);
       this.#permissions = this.#permissionsNow();
+    }
+    if (this.#seenPeriod !== tokenUses.period) {
+      this.#seenPeriod = tokenUses.period;
+      const token = this.#permissions === null ? null : tokenOf(this.#login);
+      if (token !== null) tokenUses.note(token);
     }
     return this.#permissions;
   }

@@ -12,6 +12,13 @@ interface Row extends Token {
   readonly user: string;
 }
 
+const dateTime = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'short' });
+
+function lastUseText({ createdAt, lastUsedAt }: Token): string {
+  if (lastUsedAt !== null) return dateTime.format(lastUsedAt);
+  return createdAt === null ? 'unknown' : 'none recorded';
+}
+
 export function Tokens({ state: { users, token: own } }: { readonly state: Access }) {
   const rows = users
     .flatMap(({ name, tokens }) => tokens.map((token) => ({ ...token, user: name })))
@@ -27,6 +34,12 @@ export function Tokens({ state: { users, token: own } }: { readonly state: Acces
       ),
     },
     titled({ title: 'User', cell: ({ user }) => <bdi>{user}</bdi> }),
+    titled({ title: 'Label', cell: ({ label }) => <bdi>{label}</bdi> }),
+    titled({
+      title: 'Created',
+      cell: ({ createdAt }) => (createdAt === null ? 'unknown' : dateTime.format(createdAt)),
+    }),
+    titled({ title: 'Last use', cell: lastUseText }),
     titled({ title: 'Expires', cell: ({ ttl }) => (ttl === null ? 'never' : `in ${spanText(ttl * 1_000)}`) }),
   ];
   if (manages())
@@ -56,6 +69,8 @@ export function Tokens({ state: { users, token: own } }: { readonly state: Acces
 function NewTokenDialog({ users }: { readonly users: readonly User[] }) {
   const [user, setUser] = useState('');
   const [typed, setTyped] = useState('');
+  const [typedLabel, setTypedLabel] = useState('');
+  const label = typedLabel.trim();
   const text = trimWord(typed);
   const ttlMs = text === '' ? undefined : parseDuration(text);
   return (
@@ -65,7 +80,12 @@ function NewTokenDialog({ users }: { readonly users: readonly User[] }) {
       change={
         ttlMs === null
           ? null
-          : { op: 'create-token', user, ...(ttlMs !== undefined && { ttl: `${ttlMs}ms` }) }
+          : {
+              op: 'create-token',
+              user,
+              ...(ttlMs !== undefined && { ttl: `${ttlMs}ms` }),
+              ...(label !== '' && { label }),
+            }
       }
       done={(token) => <TokenDialog user={user} token={token} />}
     >
@@ -95,6 +115,13 @@ function NewTokenDialog({ users }: { readonly users: readonly User[] }) {
         fault={ttlMs === null ? 'Enter a duration, such as 12h or 30d.' : undefined}
         value={typed}
         onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+      />
+      <Field
+        label="Label"
+        placeholder="none"
+        hint="What the token is for."
+        value={typedLabel}
+        onInput={({ currentTarget }) => setTypedLabel(currentTarget.value)}
       />
     </ChangeDialog>
   );

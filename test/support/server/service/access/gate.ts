@@ -4,12 +4,20 @@ import { KvStateMachine } from '#dist/state/machine.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';
 import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
 import { Gate } from '#dist/server/service/access/gate.js';
+import { TokenUses } from '#dist/server/service/access/token-uses.js';
 
 /** A gate for a server that never lags. By default, the server has no users. */
 export function gateTo(clock: Clock, machine = emptyMachine(), check?: PasswordHasher['check']): Gate {
   return new Gate({
     machine,
     clock,
+    tokenUses: new TokenUses({
+      machine,
+      clock,
+      logTimeMs: () => machine.stampMs,
+      canWrite: () => false,
+      write: () => undefined,
+    }),
     readBarrier: (_deadlineMs, done) => clock.defer(() => done({ ok: true, stampMs: machine.stampMs })),
     passwords: { ...plainPasswords(clock), ...(check && { check }) },
   });
