@@ -1,7 +1,7 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 
 /** The token format: `kvraft_<id>_<secret>`. Only a hash of the secret is stored. */
-const FORM = /^kvraft_([0-9a-z]{1,32})_([\w-]{43})$/;
+const FORM = /^kvraft_([0-9a-z]{1,32})_([\w-]{43})\s*$/;
 const SECRET_BYTES = 32;
 const ID_BYTES = 5;
 
@@ -19,7 +19,7 @@ export function makeToken(prefix = '', suffix = ''): NewToken {
   return { text: `kvraft_${id}_${secret}`, id, hash: digest(secret).toString('base64') };
 }
 
-/** Returns null if the text is not a token. */
+/** Returns null if the text is not a token. Ignores trailing white space, such as the newline of a token's file. */
 export function parseToken(text: string): { readonly id: string; readonly secret: string } | null {
   const [, id, secret] = FORM.exec(text) ?? [];
   return id === undefined || secret === undefined ? null : { id, secret };

@@ -55,7 +55,7 @@ export class HttpLogins {
       const { by } = login;
       // A login token cannot be exchanged for a newer one.
       if ('token' in by && gate.access.users.get(user)?.tokens[by.token]?.isLogin === true)
-        return answer(password);
+        return answer(password.trimEnd());
       this.#issue(principal, login, 'token' in by ? by.hash : by.password.hash, answer);
     };
     gate.enter(principal, { user, password }, this.#deadlineMs(), entered, leader.isLost);

@@ -157,7 +157,7 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
           const by = principal.login?.by;
           // A token in place of the password is returned as it is, so that revoking it revokes the login.
           if (typeof by !== 'object' || 'token' in by)
-            return call.answer({ header: header(), token: password });
+            return call.answer({ header: header(), token: password.trimEnd() });
           logins.tokenFor(principal, by.password.hash, (token) => {
             if (typeof token === 'string') call.answer({ header: header(), token });
             else call.fail(token);
