@@ -18,6 +18,7 @@ import { peerWireFormat } from '#dist/verification/sim/wire-format.js';
 import type { Vfs } from '#dist/replication/wal/vfs.js';
 import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
 import { textRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { countingVfs, type LogWork } from './counting-vfs.ts';
 import { GuardClient } from './guard-client.ts';
 
@@ -135,7 +136,7 @@ export class GuardCluster {
       admission: new Admission({ clock: process.clock }),
       dialect: textDialects.kvraft,
       redirects: null,
-      requestTimeoutMs: 30_000,
+      settings: requestSettings(),
       requestLimits: textRequestLimits,
       inFlightBytesMax: defaultInFlightBytesMax,
       unsentBytesMax: defaultUnsentBytesMax,

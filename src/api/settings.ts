@@ -2,10 +2,13 @@
  * The replicated settings: numbers that are part of the replicated state, and that an administrator can change while the cluster runs.
  * To add one, add a row here and to the table in docs/configuration.md. Defaults and bounds are replicated behavior.
  */
+import { parseBytes } from '../common/input/parse-bytes.ts';
+import { parseDuration } from '../common/input/parse-duration.ts';
 import { limits } from '../common/limits.ts';
 import { releaseOf, type Feature } from '../common/releases.ts';
 
 const MIB = 1024 * 1024;
+const HOUR_MS = 3_600_000;
 
 export interface SettingDefinition {
   readonly unit: 'ms' | 'bytes' | 'keys' | 'count';
@@ -22,7 +25,7 @@ export interface SettingDefinition {
 /** The default of a setting that the cluster derives by itself. Until it has done so, the setting limits nothing. */
 export const AUTOMATIC = Number.MAX_SAFE_INTEGER;
 
-export const SETTINGS = {
+const STATE_SETTINGS = {
   redisWorkMsBase: {
     unit: 'ms',
     default: 500,
@@ -125,12 +128,94 @@ export const SETTINGS = {
   },
 } as const satisfies Readonly<Record<string, SettingDefinition>>;
 
-export type SettingName = keyof typeof SETTINGS;
+/**
+ * The settings that each server takes from its configuration until the cluster has a value. They can differ between servers, so no
+ * result of the state machine may depend on them.
+ */
+export const FILE_SETTINGS = {
+  historyMsMax: {
+    unit: 'ms',
+    default: limits.historyMsMax,
+    min: 1_000,
+    max: 365 * 24 * HOUR_MS,
+    description: 'the age of the key history',
+    isLimit: false,
+    feature: 'fileSettings',
+  },
+  historyBytesMax: {
+    unit: 'bytes',
+    default: limits.historyBytesMax,
+    min: 16 * MIB,
+    max: 1_048_576 * MIB,
+    description: 'the disk space of the key history; a small disk lowers the default',
+    isLimit: false,
+    feature: 'fileSettings',
+  },
+  logBytesMax: {
+    unit: 'bytes',
+    default: limits.logBytesMax,
+    min: MIB,
+    max: 16_384 * MIB,
+    description: 'the log kept for a follower that is down; a small disk or memory lowers the default',
+    isLimit: false,
+    feature: 'fileSettings',
+  },
+  keyBytesMax: {
+    unit: 'bytes',
+    default: limits.keyBytesMax,
+    min: 1,
+    max: limits.keyBytesConfigurableMax,
+    description: 'a key in a request, except through Redis and etcd',
+    feature: 'fileSettings',
+  },
+  valueBytesMax: {
+    unit: 'bytes',
+    default: limits.valueBytesMax,
+    min: 1,
+    max: limits.valueBytesCeiling,
+    description: 'a value in a request; for Redis, the default is 16 MiB',
+    feature: 'fileSettings',
+  },
+  requestTimeoutMs: {
+    unit: 'ms',
+    default: 30_000,
+    // The request that corrects this setting must have time to succeed.
+    min: 1_000,
+    max: HOUR_MS,
+    description: 'the time that a request waits for a majority',
+    isLimit: false,
+    feature: 'fileSettings',
+  },
+  etcdCompacts: {
+    unit: 'count',
+    default: 1,
+    min: 0,
+    max: 1,
+    description: 'if 1, etcd clients can compact the key history',
+    isLimit: false,
+    feature: 'fileSettings',
+  },
+} as const satisfies Readonly<Record<string, SettingDefinition>>;
 
-export type SettingValues = Readonly<Record<SettingName, number>>;
+export const SETTINGS = /* @__PURE__ */ (() => ({ ...STATE_SETTINGS, ...FILE_SETTINGS }))();
+
+export type SettingName = keyof typeof SETTINGS;
+export type StateSettingName = keyof typeof STATE_SETTINGS;
+export type FileSettingName = keyof typeof FILE_SETTINGS;
+
+/** The values of the settings that are the same on all servers. */
+export type SettingValues = Readonly<Record<StateSettingName, number>>;
+
+/** The values that an administrator or a configuration has set. */
+export type ChosenSettings = Readonly<Partial<Record<SettingName, number>>>;
+
+/** Where the value of a setting comes from. `configuration` includes environment variables. */
+export type SettingSource = 'cluster' | 'configuration' | 'default';
 
 export const DEFAULT_SETTINGS = /* @__PURE__ */ (() =>
-  Object.fromEntries(Object.entries(SETTINGS).map(([name, row]) => [name, row.default])))() as SettingValues;
+  Object.fromEntries(
+    Object.entries(STATE_SETTINGS).map(([name, row]) => [name, row.default]),
+  ))() as SettingValues;
 
 /** New values for some settings. Null restores the default. */
 export type SettingChanges = Readonly<Partial<Record<SettingName, number | null>>>;
@@ -138,6 +223,15 @@ export type SettingChanges = Readonly<Partial<Record<SettingName, number | null>
 /** Finds a setting by its name in any case. */
 export const settingNamed = (name: string): SettingName | undefined =>
   (Object.keys(SETTINGS) as SettingName[]).find((each) => each.toLowerCase() === name.toLowerCase());
+
+/** Parses a value as users type it: a number, or a size, duration, `true` or `false` where that fits. Returns null if it is invalid. */
+export function parseSetting(name: SettingName, text: string): number | null {
+  const { unit, max }: SettingDefinition = SETTINGS[name];
+  if (unit === 'bytes') return parseBytes(text);
+  if (/^\d+$/.test(text)) return Number(text);
+  if (unit === 'ms' && /[a-z]/i.test(text)) return parseDuration(text);
+  return max === 1 && /^(true|false)$/.test(text) ? Number(text === 'true') : null;
+}
 
 /** Returns why a setting cannot have this value, or null if it can. Null is a valid value. */
 export function settingFault(name: string, value: unknown): string | null {

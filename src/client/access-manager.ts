@@ -269,11 +269,18 @@ export class SettingsManager implements Settings {
 
   async list(options: CallOptions = {}): Promise<SettingInfo[]> {
     checkOptions(options, optionNames.call);
-    const { settings } = await pageFrom(this.#sender, '', options);
+    const {
+      settings,
+      settingSources,
+      requestMemoryBytes: safeMax,
+    } = await pageFrom(this.#sender, '', options);
     if (settings === undefined) throw settingsUnsupported();
     return Object.entries(SETTINGS).flatMap(([name, { default: byDefault, unit, description }]) => {
       const value = settings[name];
-      return value === undefined ? [] : [{ name, value, default: byDefault, unit, description }];
+      if (value === undefined) return [];
+      const source = settingSources?.[name] ?? (value === byDefault ? 'default' : 'cluster');
+      const info = { name, value, source, default: byDefault, unit, description };
+      return name === 'redisRequestMemoryBytesMax' && safeMax !== undefined ? { ...info, safeMax } : info;
     });
   }
 

@@ -194,7 +194,7 @@ export interface ClusterStatus {
 export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
   /** The ID of the cluster that the client is connected to. */
   readonly clusterId: string;
-  /** The size limit of a key in bytes, as configured on the server that the client last connected to. */
+  /** The size limit of a key in bytes, as the server that the client last connected to reports it. */
   readonly keyBytesMax: number;
   /** Sets a key's value, replacing any previous TTL or lease. */
   put(key: Bytes, value: Bytes, options?: PutOptions): Promise<WriteResult>;

@@ -3,6 +3,7 @@ import { KvraftError } from '../common/errors.ts';
 import type { Prng } from '../base/prng.ts';
 import type { RpcWelcome } from '../api/rpc/rpc-handshake.ts';
 import type { ServerAddress } from './address.ts';
+import type { RpcNotice } from '../api/rpc/rpc-replies.ts';
 import type { CredentialsProvider } from './credentials.ts';
 import type { Dial } from './dial.ts';
 import type { EmitEvent } from './events.ts';
@@ -116,7 +117,8 @@ export class Connector implements LinkHandler {
     this.servers.leaderId = leaderId;
   }
 
-  serversChanged({ server, welcome }: Link, servers: RpcWelcome['servers']): void {
+  serversChanged({ server, welcome }: Link, { servers, sizes }: RpcNotice): void {
+    if (sizes !== null) ({ keyBytesMax: this.keyBytesMax, valueBytesMax: this.valueBytesMax } = sizes);
     const { leaderId } = this.servers;
     this.servers.learn(server, { serverId: welcome.serverId, leaderId, servers });
   }

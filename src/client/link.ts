@@ -12,11 +12,10 @@ import {
   feature,
   RPC_PREAMBLE,
   RPC_VERSION,
-  type RpcServerAddress,
   type RpcWelcome,
 } from '../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../api/rpc/rpc-limits.ts';
-import { decodeReply, parseReply, type RpcError } from '../api/rpc/rpc-replies.ts';
+import { decodeReply, parseReply, type RpcError, type RpcNotice } from '../api/rpc/rpc-replies.ts';
 import { encodeRequest, type RpcRequest } from '../api/rpc/rpc-requests.ts';
 import { addressText } from './address.ts';
 import type { CredentialsProvider } from './credentials.ts';
@@ -38,7 +37,7 @@ export interface LinkHandler {
   /** Called when a reply names the leader. */
   leaderHint(leaderId: number | null): void;
   /** Called when the server announces new addresses for the cluster's members. */
-  serversChanged(link: Link, servers: readonly RpcServerAddress[]): void;
+  serversChanged(link: Link, notice: RpcNotice): void;
 }
 
 export interface LinkOptions {
@@ -294,7 +293,7 @@ export class Link {
       return this.close(this.#errorOf(reply.error));
     }
     if (reply.id === 0 && reply.error === null)
-      return this.#options.handler.serversChanged(this, parseReply.servers(reply.fields));
+      return this.#options.handler.serversChanged(this, parseReply.notice(reply.fields));
     // Ignore the reply to a cancelled request.
     if (pending === undefined) return;
     if (reply.error === null) {

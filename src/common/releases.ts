@@ -148,6 +148,8 @@ const FEATURES = {
   skippedRequests: 5,
   /** A token has a label, a creation time and the time of its last use. */
   tokenDetails: 5,
+  /** Replicated settings can override some settings of the configuration files. */
+  fileSettings: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

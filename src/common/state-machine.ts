@@ -88,6 +88,8 @@ export interface StateMachine<Result = unknown> {
   readonly replayMs?: number;
   /** The last entry that a continuous backup has stored. Later entries stay in the log for as long as they fit into its limit. */
   readonly archived?: { readonly index: number } | null;
+  /** A replicated limit on the size of the log, which overrides that of the replica's options. */
+  readonly logBytesMax?: number | undefined;
   readonly space?: SpaceUser;
   readonly memory?: MemoryRecord;
   /** Loads the in-memory state from the storage, after opening it and after installing a snapshot. */

@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import { supports, type Feature } from '../common/releases.ts';
 import type { AccessView } from './access/access.ts';
 import type { Alarms } from './alarms.ts';
-import type { ClockReading, MemoryRecord, Outage, StateMachine } from '../common/state-machine.ts';
+import type { ClockReading, Outage, StateMachine } from '../common/state-machine.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import type { Archived, BackupSchedule } from './backup/restore.ts';
 import type { Change } from './change-event.ts';
@@ -18,6 +18,7 @@ import { noteUpgrade } from './redis/past-collections.ts';
 import { Revisions } from './history/revisions.ts';
 import { type HistoryScope, scopeOf, scopeOfKey } from './history/shares.ts';
 import type { FileSpace } from './file-space.ts';
+import type { MemberMemory } from './member-memory.ts';
 import { Listings } from './listings.ts';
 import type { KeyObserver } from './keys/key-observer.ts';
 import type { KeySpace } from './keys/key-space.ts';
@@ -35,7 +36,7 @@ import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from
 import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from './redis/executor.ts';
 import type { PubSubView } from './redis/pubsub.ts';
-import type { SettingName, SettingValues } from '../api/settings.ts';
+import type { ChosenSettings, SettingValues } from '../api/settings.ts';
 import { failed, type OpResult, type Reply } from '../api/replies.ts';
 import { runBatch, type OperationGate, type OperationTimer } from './txn/batch.ts';
 import type { SessionVerdict } from './sessions/sessions.ts';
@@ -59,6 +60,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   isWatched = false;
   /** Called in the middle of each change, with its version and its key (empty for a flush). */
   onKeyChange: (version: number, key: string) => void = () => undefined;
+  /** Called synchronously by `apply` or `load` when `chosenSettings` may have changed. */
+  onSettingsChange: () => void = () => undefined;
 
   /** Set only by a `RequestGuard`. */
   gate: OperationGate | null = null;
@@ -91,7 +94,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly revisions: Revisions;
   /** The disk space of the history and the value files. */
   readonly space: FileSpace;
-  readonly memory: MemoryRecord;
+  readonly memory: Omit<MemberMemory, 'load' | 'set'>;
   /** Null if the storage never waits for a disk. */
   readonly prefetch: StatePrefetch | null;
 
@@ -100,6 +103,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     const parts = createParts(storage, { ...defaultKvOptions, ...options }, limits, {
       release: () => this.#release,
       onChange: (version, key) => this.onKeyChange(version, key),
+      onSettingsChange: () => this.onSettingsChange(),
     });
     this.#parts = parts;
     this.access = parts.access;
@@ -182,8 +186,18 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.settings.values;
   }
 
-  isSet(setting: SettingName): boolean {
-    return this.#parts.settings.isSet(setting);
+  /** The replicated settings that an administrator has set. */
+  get chosenSettings(): ChosenSettings {
+    return this.#parts.settings.chosen;
+  }
+
+  get logBytesMax(): number | undefined {
+    return this.chosenSettings.logBytesMax;
+  }
+
+  /** The size limit of the history on this server's disk. */
+  get historyBytesMax(): number {
+    return this.#parts.history.bytesMax;
   }
 
   /** True while records from an earlier release are being migrated to the current format. */

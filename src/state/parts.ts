@@ -36,6 +36,7 @@ interface Host {
   /** Returns the cluster version. */
   readonly release: () => number;
   readonly onChange: (version: number, key: string) => void;
+  readonly onSettingsChange: () => void;
 }
 
 export type Parts = Readonly<ReturnType<typeof createParts>>;
@@ -54,6 +55,10 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const sessions = new Sessions(storage, hash, options, host.release);
   const migration = new Migration(storage, hash);
   const settings = new Settings(storage, hash, host.release, options.requestMemoryBytes);
+  settings.onChange = () => {
+    history.override(settings.chosen);
+    host.onSettingsChange();
+  };
   const redis = new RedisState(storage, hash, {
     release: host.release,
     workingSetBytes: () =>

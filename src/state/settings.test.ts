@@ -8,6 +8,7 @@ import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, open, run } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 import { StateBackup } from './backup/backup.ts';
+import { KvStateMachine } from './machine.ts';
 
 const MIB = 1024 * 1024;
 
@@ -63,6 +64,22 @@ test('a restore brings the settings of the backup, except those that the cluster
   run(machine, { command: 'restore-end', backup, blocks: 1 }, 1);
   assert.deepEqual(machine.settings, { ...DEFAULT_SETTINGS, redisWorkMsMax: 2_000, redisReplyBytesMax: MIB });
   checkSaved(target.opened);
+});
+
+test('a setting of the files needs release 5, and overrides the configured size of the history', () => {
+  assert.match(tooNew([opOf({ historyMsMax: 1_000 })], 4)?.message ?? '', /requires version 5/);
+  const redis = new Redis();
+  change(redis, { historyBytesMax: 32 * MIB });
+  checkSaved(redis.opened);
+  const machine = new KvStateMachine(
+    redis.opened.storage,
+    {},
+    { bytesMax: 64 * MIB, fitsDisk: true, msMax: 1_000 },
+  );
+  machine.space.fitTo(8 * MIB);
+  assert.equal(machine.historyBytesMax, MIB);
+  machine.load();
+  assert.equal(machine.historyBytesMax, 32 * MIB);
 });
 
 test('a change needs release 4, a known name and a value within its bounds', () => {

@@ -4,8 +4,8 @@ import {
   AUTOMATIC,
   DEFAULT_SETTINGS,
   isSettingChanges,
+  type ChosenSettings,
   type SettingChanges,
-  type SettingName,
   type SettingValues,
 } from '../api/settings.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
@@ -17,8 +17,10 @@ import type { StateHash } from './state-hash.ts';
 export const REPLICATED_SETTINGS_KEY: StateKey = metadataKey('settings');
 
 export class Settings {
+  /** Called when `chosen` may have changed. */
+  onChange: () => void = () => undefined;
   readonly memberMemory: MemberMemory;
-  readonly #stored: MetadataEntry<Partial<SettingValues>>;
+  readonly #stored: MetadataEntry<ChosenSettings>;
   readonly #release: () => number;
   #values = DEFAULT_SETTINGS;
 
@@ -28,7 +30,7 @@ export class Settings {
     this.#release = release;
   }
 
-  /** The values that are in effect. */
+  /** The values that are in effect, of the settings that are the same on all servers. */
   get values(): SettingValues {
     return supports(this.#release(), 'replicatedSettings') ? this.#values : RELEASE_3_LIMITS;
   }
@@ -37,11 +39,12 @@ export class Settings {
     this.#stored.load();
     this.memberMemory.load();
     this.#derive();
+    this.onChange();
   }
 
-  /** Whether an administrator has set this setting. */
-  isSet(name: SettingName): boolean {
-    return this.#stored.value?.[name] !== undefined;
+  /** The settings that an administrator has set. */
+  get chosen(): ChosenSettings {
+    return this.#stored.value ?? {};
   }
 
   /** See `MemberMemory.set`. */
@@ -56,6 +59,7 @@ export class Settings {
     );
     this.#stored.value = Object.fromEntries(entries.toSorted(([a], [b]) => (a < b ? -1 : 1)));
     this.#derive();
+    this.onChange();
   }
 
   /** Takes the settings of a backup, except those that have been set in this cluster. */

@@ -12,6 +12,7 @@ import { frameFlag, frameType, FrameWriter, PREFACE } from '#dist/server/protoco
 import { toJson } from '#dist/server/protocols/etcd/wire/json.js';
 import { PutRequest } from '#dist/server/protocols/etcd/wire/messages/kv.js';
 import { encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { FakeStream, ManualClock } from '../support/server/protocols/text/connection.ts';
 import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
@@ -76,13 +77,13 @@ function answersTo(input: Iterable<Buffer>): string {
   const stream = new FakeStream();
   const setup = {
     methods,
-    gateway: gatewayTo({ methods, clock, requestTimeoutMs: 30_000 }),
+    gateway: gatewayTo({ methods, clock, settings: requestSettings() }),
     counts: new GrpcCounts(),
     gate: gateTo(clock),
     leader: steadyLeader,
     clock,
     admission,
-    requestTimeoutMs: 30_000,
+    settings: requestSettings(),
   };
   const connection = new GrpcConnection(setup, stream);
   assert(admission.join(connection), 'the connection must be admitted');

@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { assert } from '#dist/base/assert.js';
-import { limits } from '#dist/common/limits.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import type { Prng } from '#dist/base/prng.js';
@@ -10,6 +9,7 @@ import { Admission } from '#dist/server/listeners/admission.js';
 import { HttpHosts } from '#dist/server/protocols/http/http-hosts.js';
 import { HttpListener } from '#dist/server/protocols/http/http-listener.js';
 import { LoginCookie } from '#dist/server/protocols/http/http-login-cookie.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { mutate, pick, pickWeighted, chunks, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 
@@ -155,8 +155,9 @@ class Bench {
       ...{ service: store.service, clock: nodeClock, logger: silentLogger },
       cookie: new LoginCookie(() => 'a1b2c3d4e5f60718'),
       admission: new Admission({ clock: nodeClock }),
-      ...{ port: 0, host: '127.0.0.1', requestTimeoutMs: patienceMs, routes: [] },
-      ...{ keyBytesMax: limits.keyBytesMax, valueBytesMax: 1_000, hosts: new HttpHosts(() => []) },
+      ...{ port: 0, host: '127.0.0.1', routes: [] },
+      settings: requestSettings({ valueBytesMax: 1_000, requestTimeoutMs: patienceMs }),
+      hosts: new HttpHosts(() => []),
     });
   }
 

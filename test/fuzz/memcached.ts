@@ -9,6 +9,7 @@ import {
 import { MemcachedStats } from '#dist/server/protocols/memcached/memcached-stats.js';
 import { FakeStream, ManualClock } from '../support/server/protocols/text/connection.ts';
 import { memcachedLimits } from '#dist/server/protocols/memcached/wire/memcached-requests.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { pickWeighted, chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { MachineService } from '../support/server/service/machine-service.ts';
@@ -43,7 +44,7 @@ class Stage {
       service: this.service,
       clock,
       admission: this.#admission,
-      requestTimeoutMs: 30_000,
+      settings: requestSettings(),
       requestLimits,
       stats: new MemcachedStats({ general: () => [], settings: () => [], items: () => 0 }),
       inFlightBytesMax: 1_500,

@@ -5,7 +5,7 @@ import { commandBytes, RespFault, RespParser } from '#dist/server/protocols/redi
 import { chunks, lineWords, mutate, pick, repeat } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 
-const LIMITS = { argumentBytesMax: 60, commandBytesMax: () => 400 };
+const LIMITS = { argumentBytesMax: () => 60, commandBytesMax: () => 400 };
 const WORDS = [...lineWords, '*', '$', '-', '"', "'", '\\', '\\x', '\xff', '*1\r\n$4\r\nEVIL\r\n', '$-1\r\n'];
 
 const argumentOf = (prng: Prng): string =>
@@ -66,7 +66,7 @@ export const redisProtocol: FuzzProtocol = {
     if (!isValid) return;
     const fits = (args: readonly string[]): boolean =>
       commandBytes(args) <= LIMITS.commandBytesMax() &&
-      args.every((arg) => arg.length <= LIMITS.argumentBytesMax);
+      args.every((arg) => arg.length <= LIMITS.argumentBytesMax());
     assert.deepEqual(
       whole.map((result) => (result instanceof RespFault ? result.isFatal : result)),
       commands.map((args) => fits(args) && args),

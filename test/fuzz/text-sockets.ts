@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { limits } from '#dist/common/limits.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import type { Prng } from '#dist/base/prng.js';
@@ -10,6 +9,7 @@ import { FakeService } from '../support/server/protocols/text/connection.ts';
 import { textListener } from '#dist/server/protocols/text/text-listener.js';
 import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
 import { textRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { expectSame } from './text.ts';
@@ -37,9 +37,7 @@ class Bench {
       redirects: null,
       port: 0,
       host: '127.0.0.1',
-      keyBytesMax: limits.keyBytesMax,
-      valueBytesMax: limits.valueBytesMax,
-      requestTimeoutMs: patienceMs,
+      settings: requestSettings({ requestTimeoutMs: patienceMs }),
       rpc: null,
     });
   }

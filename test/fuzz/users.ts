@@ -11,6 +11,7 @@ import { FakeStream, ManualClock } from '../support/server/protocols/text/connec
 import { TextConnection } from '#dist/server/protocols/text/text-connection.js';
 import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
 import { textRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { pick, chunks } from './choices.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { BinaryInput } from './memcached-binary-input.ts';
@@ -68,7 +69,9 @@ class Stage {
     const admission = new Admission({ clock });
     const setup = {
       ...{ service: store.service, clock, admission },
-      ...{ requestTimeoutMs: Infinity, inFlightBytesMax: 100_000, unsentBytesMax: 10_000 },
+      settings: requestSettings({ requestTimeoutMs: Infinity }),
+      inFlightBytesMax: 100_000,
+      unsentBytesMax: 10_000,
     };
     this.connection =
       language === 'text'

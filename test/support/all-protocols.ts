@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import type { TestContext } from 'node:test';
-import { limits } from '#dist/common/limits.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { RELEASE } from '#dist/common/releases.js';
@@ -14,6 +13,7 @@ import { RedisListener } from '#dist/server/protocols/redis/redis-listener.js';
 import { RpcService } from '#dist/server/protocols/rpc/rpc-service.js';
 import { textListener } from '#dist/server/protocols/text/text-listener.js';
 import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { RpcConnection } from './policy/rpc.ts';
 import { backendOf, serve, type EtcdClient } from './server/protocols/etcd/etcd.ts';
 import { RawClient, start } from './server/protocols/http/http.ts';
@@ -52,8 +52,8 @@ export async function allProtocols(t: TestContext, storage?: StateStorage): Prom
   store.change({ action: 'switch', on: false });
   const options = {
     ...{ service: store.service, clock: nodeClock, admission: new Admission({ clock: nodeClock }) },
-    ...{ logger: silentLogger, host: HOST, port: 0, tls: null, threads: null, requestTimeoutMs: 30_000 },
-    ...{ keyBytesMax: limits.keyBytesMax, valueBytesMax: limits.valueBytesMax },
+    ...{ logger: silentLogger, host: HOST, port: 0, tls: null, threads: null },
+    settings: requestSettings(),
   };
   const status = { clusterId: 'ab'.repeat(16), leaderId: 0, term: 1, commitIndex: 0, lastApplied: 0 };
   const engine = {

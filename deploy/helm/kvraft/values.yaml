@@ -59,7 +59,7 @@ service:
   # By the name of the port, such as redis: 30379.
   nodePorts: {}
 
-# Further settings of docs/configuration.md, such as historyMsMax: 24h.
+# Further settings of docs/configuration.md, such as historyMsMax: 24h. `kvraft settings set` overrides some of them.
 config: {}
 
 logLevel: info

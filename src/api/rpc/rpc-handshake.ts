@@ -55,6 +55,8 @@ export const clientFeature = {
   noSpace: 32,
   /** The remaining TTLs of the records that a read takes from the history. */
   pastTtls: 64,
+  /** The size limits in a notice. */
+  sizes: 128,
 } as const;
 
 const allOf = (bits: Readonly<Record<string, number>>): number =>

@@ -150,6 +150,13 @@ export interface RpcStatus {
   readonly servers: readonly RpcServerAddress[];
 }
 
+/** What a server sends unasked, when something from its welcome has changed. */
+export interface RpcNotice {
+  readonly servers: readonly RpcServerAddress[];
+  /** Sent only to clients with `clientFeature.sizes`. */
+  readonly sizes: { readonly keyBytesMax: number; readonly valueBytesMax: number } | null;
+}
+
 const ok = (id: number, ...fields: unknown[]): Buffer => packFrame([OK, id, ...fields]);
 
 const recordFields = ({ version, ttlMs, flags, value, collection }: RpcRecord): unknown[] =>
@@ -194,8 +201,8 @@ export const encodeReply = {
   describe: (id: number, description: string): Buffer => ok(id, description),
   admin: (id: number, response: unknown): Buffer => ok(id, JSON.stringify(response)),
   access: (id: number, page: AccessPage): Buffer => ok(id, JSON.stringify(page)),
-  /** A notification of the current server list. */
-  servers: (servers: readonly RpcServerAddress[]): Buffer => ok(0, serverFields(servers)),
+  notice: ({ servers, sizes }: RpcNotice): Buffer =>
+    ok(0, serverFields(servers), ...(sizes === null ? [] : [sizes.keyBytesMax, sizes.valueBytesMax])),
   backup: (id: number, { backup, version, keys, logTimeMs, wallTimeMs }: RpcBackup): Buffer =>
     ok(id, backup, version, keys, logTimeMs, ...(wallTimeMs === undefined ? [] : [wallTimeMs])),
   snapshot: (
@@ -324,7 +331,11 @@ export const parseReply = {
   admin: (fields: Fields): string => whole(fields, () => fields.text(rpcLimits.frameBytesMax)),
   access: (fields: Fields): AccessPage =>
     whole(fields, () => parseAccessPage(fields.text(rpcLimits.frameBytesMax))),
-  servers: (fields: Fields): RpcServerAddress[] => whole(fields, () => parseServers(fields.list())),
+  notice: (fields: Fields): RpcNotice =>
+    whole(fields, () => ({
+      servers: parseServers(fields.list()),
+      sizes: fields.hasMore ? { keyBytesMax: fields.uint(), valueBytesMax: fields.uint() } : null,
+    })),
   backup: (fields: Fields): RpcBackup =>
     whole(fields, () => ({
       backup: fields.uint(),

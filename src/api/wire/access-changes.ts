@@ -1,6 +1,7 @@
 /** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { versionFor } from '../../common/releases.ts';
 import {
   capacityError,
   isAccessName,
@@ -9,6 +10,7 @@ import {
   type AccessChange,
 } from '../access-change.ts';
 import type { OpStatus } from '../replies.ts';
+import { releaseOfChanges, type SettingChanges } from '../settings.ts';
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
@@ -57,10 +59,10 @@ export function checkedLabel(label: unknown): string {
 export const emptyQuota = (): KvraftError =>
   invalid('a quota must set at least one of keys, bytes and requests');
 
-export const settingsUnsupported = (): KvraftError =>
+export const settingsUnsupported = (changes: SettingChanges = {}): KvraftError =>
   new KvraftError(
     'UNSUPPORTED_VERSION',
-    'changing or listing replicated settings requires version 0.4.0 or newer on the servers',
+    `changing or listing these settings requires version ${versionFor(releaseOfChanges(changes))} or newer on the servers`,
   );
 
 /** Returns the error for a change that the state machine rejected, or null if it succeeded. */
@@ -71,7 +73,8 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
   if (status === 'exists' && change.action === 'set-user')
     return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
   // An older server does not apply a change that it cannot decode.
-  if (status === 'not-applied' && change.action === 'set-settings') return settingsUnsupported();
+  if (status === 'not-applied' && change.action === 'set-settings')
+    return settingsUnsupported(change.settings);
   if (status === 'not-applied' && change.action === 'add-token')
     return new KvraftError(
       'UNSUPPORTED_VERSION',

@@ -1,4 +1,5 @@
 import type { ShownQuota, Grants } from '../access-change.ts';
+import type { SettingSource } from '../settings.ts';
 
 export type { Grants, RangeGrant } from '../access-change.ts';
 
@@ -44,6 +45,10 @@ export interface AccessPage {
   readonly quotas: readonly ShownQuota[];
   /** The replicated settings by name. A server before release 4 omits them. */
   readonly settings?: Readonly<Record<string, number>>;
+  /** Where each of `settings` comes from. A server before release 5 omits this. */
+  readonly settingSources?: Readonly<Record<string, SettingSource>>;
+  /** The memory that the smallest member has for one Redis request. Absent until a member has reported it. */
+  readonly requestMemoryBytes?: number;
   /** The addresses of anonymous clients since this server started, with their connection counts. */
   readonly unnamed: readonly (readonly [address: string, connections: number])[];
   /** The cursor for the next page, or null if this page is the last. */

@@ -20,6 +20,9 @@ type State =
 /** What follows a line: another line, a value, or a value to discard. `close` means that this cannot be determined. */
 export type Follow = 'line' | 'value' | 'skip' | 'close';
 
+/** Called for a request whose key or value is too large. */
+export type OnExceeded = (limit: 'keyBytesMax' | 'valueBytesMax', key?: string) => void;
+
 export interface FramerLimits {
   /** The maximum line length, excluding the LF. */
   readonly lineBytesMax: number;

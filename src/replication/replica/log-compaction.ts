@@ -15,7 +15,7 @@ export type LogNode = Pick<CoreNode, 'id' | 'firstIndex' | 'evict' | 'termAt' | 
 interface CompactionParts {
   readonly node: LogNode;
   readonly store: Store;
-  readonly machine: Pick<StateMachine, 'replayMs' | 'archived'>;
+  readonly machine: Pick<StateMachine, 'replayMs' | 'archived' | 'logBytesMax'>;
   readonly wal: Wal;
   readonly snapshots: Pick<SnapshotTraffic, 'sentTo'>;
   readonly space: Pick<DiskSpace, 'refusal'>;
@@ -88,8 +88,8 @@ export class LogCompaction {
 
   /** Frees the memory of old entries, which stay on disk. */
   evict(): void {
-    const { node, options } = this.#parts;
-    node.evict(Math.min(CACHED_SHARE * options.logBytesMax, CACHED_BYTES_MAX));
+    const { node, machine, options } = this.#parts;
+    node.evict(Math.min(CACHED_SHARE * (machine.logBytesMax ?? options.logBytesMax), CACHED_BYTES_MAX));
   }
 
   /** Checkpoints and compacts as needed. */
@@ -101,7 +101,7 @@ export class LogCompaction {
     this.#compact(this.#discardedIndex);
     const { wantedCut } = wal;
     if (wantedCut !== null) this.#compact(Math.min(wantedCut, this.#neededAfter()));
-    if (this.logBytes > Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * this.#bytesMax)) this.#limitSize();
+    if (this.logBytes > Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * this.bytesMax)) this.#limitSize();
   }
 
   /** Compacts all that the durable state covers, except what a follower or a continuous backup needs. */
@@ -115,16 +115,16 @@ export class LogCompaction {
   }
 
   /** `logBytesMax`, or less if that is a default and the disk is small. */
-  get #bytesMax(): number {
-    const { options, reserve } = this.#parts;
+  get bytesMax(): number {
+    const { machine, options, reserve } = this.#parts;
     const diskBytes = options.logFitsDisk === true ? DISK_SHARE * reserve().usableBytes : Infinity;
-    return Math.min(options.logBytesMax, diskBytes);
+    return machine.logBytesMax ?? Math.min(options.logBytesMax, diskBytes);
   }
 
   /** Compacts to well below the limit, so that compactions and the checkpoints that they need are rare. */
   #limitSize(): void {
     const { node, store, wal, prng } = this.#parts;
-    const bytesMax = this.#bytesMax;
+    const bytesMax = this.bytesMax;
     const durableIndex = store.durablePosition.index;
     const replayBytes = wal.entries.bytesAfter(durableIndex);
     const isIdle = durableIndex === store.position.index || replayBytes <= IDLE_SHARE_MAX * bytesMax;
@@ -144,7 +144,7 @@ export class LogCompaction {
    */
   #neededAfter(): number {
     const { node, wal, machine, snapshots } = this.#parts;
-    const bytesMax = this.#bytesMax;
+    const bytesMax = this.bytesMax;
     const within = (index: number, allowedBytes: number, isCatchingUp = false): number =>
       index + 1 >= node.firstIndex &&
       wal.entries.bytesAfter(index) <= Math.min(allowedBytes, this.#affordableBytes(isCatchingUp))
@@ -195,7 +195,7 @@ export class LogCompaction {
     if (index !== this.#state.index) this.#state = { index, bytes: store.bytesOnDisk };
     return Math.min(
       Math.max(IDLE_STATE_SHARE * this.#state.bytes, IDLE_CUT_BYTES_MIN),
-      IDLE_CUT_SHARE * this.#bytesMax,
+      IDLE_CUT_SHARE * this.bytesMax,
     );
   }
 }

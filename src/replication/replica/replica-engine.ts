@@ -1,3 +1,4 @@
+import type { StateMachine } from '../../common/state-machine.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -26,6 +27,7 @@ export type CoreMessage = Message | ServerMessage;
 
 /** The dependencies of the replica loop and its engine. */
 export interface EngineParts {
+  readonly machine: Pick<StateMachine, 'logBytesMax'>;
   readonly wal: Wal;
   readonly store: Store;
   readonly identity: Identity;

@@ -345,6 +345,11 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#snapshots.receiver.onLackOfSpace = this.#reserve.onStuck = callback;
   }
 
+  /** See `LogCompaction.bytesMax`. */
+  get logBytesMax(): number {
+    return this.#compaction.bytesMax;
+  }
+
   /** See `LogCompaction.trim`. */
   trimLog(): void {
     this.#compaction.trim();

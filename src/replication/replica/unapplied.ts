@@ -1,3 +1,4 @@
+import type { StateMachine } from '../../common/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import type { CoreNode } from '../raft/core-node.ts';
 import type { Entry } from '../raft/types.ts';
@@ -61,14 +62,17 @@ export interface StoreParts {
   readonly node: Pick<CoreNode, 'logBytes' | 'commitIndex'>;
   readonly wal: Pick<Wal, 'entries'>;
   readonly store: Store;
+  readonly machine: Pick<StateMachine, 'logBytesMax'>;
   readonly options: ReplicaOptions;
 }
 
 /** Whether the store is so far behind that no proposals are accepted until it catches up. */
-export function isFull({ node, wal, store, options }: StoreParts): boolean {
+export function isFull({ node, wal, store, machine, options }: StoreParts): boolean {
   // A restart loads all entries after the durable state.
   const logBytes = Math.max(node.logBytes, wal.entries.bytesAfter(store.durablePosition.index));
-  return store.dirtyBytes > options.dirtyBytesMax || logBytes > 4 * options.logBytesMax;
+  return (
+    store.dirtyBytes > options.dirtyBytesMax || logBytes > 4 * (machine.logBytesMax ?? options.logBytesMax)
+  );
 }
 
 /**

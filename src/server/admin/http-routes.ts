@@ -16,7 +16,6 @@ import {
 import type { KvService } from '../service/kv-service.ts';
 import type { AdminCaller, MemberChange } from '../service/admin.ts';
 import { kindsOfHolding, type KindOfHolding } from '../cluster/holders.ts';
-import type { ClusterConfig } from '../config/config.ts';
 import { newEndpoints, movedEndpoints } from '../members/next-address.ts';
 import type { KnownAddress } from '../status/status.ts';
 import type { Admin } from './admin.ts';
@@ -82,16 +81,18 @@ const sort: QueryField<'rate' | 'time' | 'bytes' | undefined> = {
 interface AdminRoutesContext {
   readonly admin: Admin;
   readonly clock: Clock;
-  readonly service: Pick<KvService, 'gate'>;
-  readonly config: Pick<ClusterConfig, 'requestTimeoutMs'>;
+  readonly service: Pick<KvService, 'gate' | 'settings'>;
 }
 
 /** The HTTP routes of the administrative requests. */
-export function adminRoutes({ admin, clock, service, config }: AdminRoutesContext): readonly HttpRoute[] {
+export function adminRoutes({ admin, clock, service }: AdminRoutesContext): readonly HttpRoute[] {
   type Run = (caller: AdminCaller) => Promise<object>;
   const cache = new Shared<Promise<Buffer>>(clock, CACHE_MS);
   const encode = async ({ principal }: HttpExchange, run: Run): Promise<Buffer> => {
-    const response = await run({ principal, deadlineMs: clock.monotonicMs() + config.requestTimeoutMs });
+    const response = await run({
+      principal,
+      deadlineMs: clock.monotonicMs() + service.settings.requests.requestTimeoutMs,
+    });
     return Buffer.from(`${JSON.stringify(response)}\n`);
   };
   const send = (exchange: HttpExchange, json: Promise<Buffer>): void =>

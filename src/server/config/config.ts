@@ -4,6 +4,7 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import { limits } from '../../common/limits.ts';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
+import { FILE_SETTINGS, type ChosenSettings, type FileSettingName } from '../../api/settings.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
@@ -39,7 +40,7 @@ export interface ServerConfig extends HostConfig {
   readonly logPort: number;
 }
 
-/** A whole configuration, with all defaults filled in. */
+/** A whole configuration, with all defaults filled in. A running server reads `FILE_SETTINGS` from its `EffectiveSettings` instead. */
 export interface ClusterConfig extends EngineConfig {
   /** The absolute path of the data directory. Each server uses its own subdirectory. */
   readonly path: string;
@@ -81,6 +82,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly initialUsersFile: string | null;
   /** Null if the audit log is disabled. */
   readonly audit: AuditConfig | null;
+  /** The settings above that the cluster can override, if the file or a variable sets them. */
+  readonly fileSettings: ChosenSettings;
   /** The names of the environment variables that override settings in the file. */
   readonly variables: readonly string[];
   /** Messages about settings that earlier releases accept, but that probably do not do what the user meant. See `checkConfigWarnings`. */
@@ -92,7 +95,6 @@ export const ETCD_MEMBER_PREFIX = 'server-';
 export const REDIS_MASTER_NAME = 'kvraft';
 export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
 const DEFAULT_PATH = './data';
-const REQUEST_TIMEOUT_MS = 30_000;
 const HTTP_HOSTS_MAX = 100;
 const CLIENT_THREADS_MAX = 64;
 const MIB = 1024 * 1024;
@@ -154,7 +156,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
   const memory = memoryBudget(
     top.bytes('memoryBytesMax', 64 * MIB, Number.MAX_SAFE_INTEGER, memoryLimitBytes()),
   );
-  const config: ClusterConfig = {
+  const config: Omit<ClusterConfig, 'fileSettings'> = {
     path: resolve(dirname(file), path === '...' || path === '' ? DEFAULT_PATH : path),
     servers: servers.map((server) => ({
       ...server,
@@ -162,7 +164,12 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
       isOpenByDefault: server.hostname === '' && server.bind === '',
     })),
     monitors: monitors.map((monitor) => ({ ...monitor, ...resolveHost(monitor, entries) })),
-    requestTimeoutMs: top.milliseconds('requestTimeoutMs', 1, 3_600_000, REQUEST_TIMEOUT_MS),
+    requestTimeoutMs: top.milliseconds(
+      'requestTimeoutMs',
+      1,
+      3_600_000,
+      FILE_SETTINGS.requestTimeoutMs.default,
+    ),
     keyBytesMax: top.integer('keyBytesMax', 1, limits.keyBytesConfigurableMax, limits.keyBytesMax),
     valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
     redisValueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesCeiling),
@@ -195,7 +202,21 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
   };
   top.done();
   checkServers(top, config, serverPorts);
-  return config;
+  return { ...config, fileSettings: fileSettingsOf(top, config) };
+}
+
+function fileSettingsOf(top: TopFields, config: Omit<ClusterConfig, 'fileSettings'>): ChosenSettings {
+  const { history, replica, keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
+  const values: Record<FileSettingName, number> = {
+    historyMsMax: history.msMax,
+    historyBytesMax: history.bytesMax,
+    logBytesMax: replica.logBytesMax,
+    keyBytesMax,
+    valueBytesMax,
+    requestTimeoutMs,
+    etcdCompacts: Number(config.etcdCompacts),
+  };
+  return Object.fromEntries(Object.entries(values).filter(([name]) => top.isSet(name as FileSettingName)));
 }
 
 /** The ports of one server, each with the name of the setting that defines it. */
@@ -282,7 +303,7 @@ function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptio
 /** Checks that server ids are unique, and that no two listeners of servers or monitors share an address. */
 function checkServers(
   top: TopFields,
-  { engine, servers, monitors }: ClusterConfig,
+  { engine, servers, monitors }: Pick<ClusterConfig, 'engine' | 'servers' | 'monitors'>,
   serverPorts: readonly ServerAddresses[],
 ): void {
   const ids = new Map<number, number>();

@@ -14,6 +14,7 @@ import {
 import type { AfterAnswer, RequestHandler } from './request-handler.ts';
 import { OpGroup, type Planner, type RequestGroup, type RequestQueue } from './request-queue.ts';
 import type { TextRoute } from './redirects.ts';
+import type { RequestSettings } from '../service/kv-service.ts';
 
 const NO_OPS: readonly WriteOp[] = [];
 
@@ -21,8 +22,7 @@ export interface GroupExecutionSetup {
   readonly service: KvService;
   readonly clock: Clock;
   readonly admission: Admission;
-  /** A request fails after waiting this long. */
-  readonly requestTimeoutMs: number;
+  readonly settings: RequestSettings;
 }
 
 /** The connection's side of request execution. */
@@ -338,7 +338,7 @@ export class GroupExecution<Request> implements Planner<Request> {
 
   /** The deadline of requests received at `receivedMs`. */
   #deadlineMs(receivedMs: number): number {
-    return Math.max(receivedMs, this.#waitsSinceMs) + this.#setup.requestTimeoutMs;
+    return Math.max(receivedMs, this.#waitsSinceMs) + this.#setup.settings.requestTimeoutMs;
   }
 
   #current(): RequestGroup<Request> {

@@ -8,6 +8,7 @@ import { GroupExecution, type GroupExecutionHost, type GroupExecutionSetup } fro
 import type { RequestHandler } from './request-handler.ts';
 import { RequestQueue } from './request-queue.ts';
 import type { ListenerOptions } from './socket-listener.ts';
+import type { RequestSettings } from '../service/kv-service.ts';
 
 /** The settings that all connections of a listener share, for any protocol. */
 export interface RequestConnectionSetup extends GroupExecutionSetup, FlowLimits {}
@@ -16,10 +17,18 @@ export const defaultInFlightBytesMax: number = limits.connectionInFlightBytesMax
 export const defaultUnsentBytesMax = 1_024 * 1_024;
 
 /** The options of a listener for a protocol with ordered requests. */
-export interface RequestListenerOptions extends ListenerOptions, GroupExecutionSetup {
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-}
+export interface RequestListenerOptions extends ListenerOptions, GroupExecutionSetup {}
+
+/** Returns the limits of a parser, with sizes of keys and values that follow the settings. */
+export const withSizesOf = <Limits>(fixed: Limits, settings: RequestSettings): Limits => ({
+  ...fixed,
+  get keyBytesMax() {
+    return settings.keyBytesMax;
+  },
+  get valueBytesMax() {
+    return settings.valueBytesMax;
+  },
+});
 
 /** Turns the bytes of one connection into requests. */
 export interface RequestParser<Request> {

@@ -15,13 +15,14 @@ const ID_DIGITS = 13;
 
 /** Creates the backend that serves the etcd API. */
 export function etcdBackend(context: ListenerContext): EtcdBackend {
-  const { clock, machine, service, replicator, own, config } = context;
+  const { clock, machine, service, replicator, own } = context;
   const memberId = memberIdOf(own.id);
   /** 0 until the cluster is bootstrapped. */
   let clusterId = 0;
   return {
-    ...{ clock, service, requestTimeoutMs: config.requestTimeoutMs },
-    compacts: config.etcdCompacts,
+    clock,
+    service,
+    settings: service.settings.requests,
     cluster: etcdCluster(context),
     header(revision = revisionOf(machine.version)) {
       if (clusterId === 0)

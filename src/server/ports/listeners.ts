@@ -52,7 +52,6 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
     const { config, directory, replicator } = context;
     return new HttpListener({
       ...options,
-      redisValueBytesMax: config.redisValueBytesMax,
       isDraining: context.isDraining,
       cookie: new LoginCookie(() => replicator.status().clusterId),
       hosts: new HttpHosts(() => namesOf(config, directory)),
@@ -83,8 +82,7 @@ function redisListener(
 ): Listener {
   return new LazyListener(async () => {
     const { RedisListener } = await import('../protocols/redis/redis-listener.ts');
-    const valueBytesMax = context.config.redisValueBytesMax;
-    return new RedisListener({ ...options, valueBytesMax, cluster: redisCluster(listener, context) });
+    return new RedisListener({ ...options, cluster: redisCluster(listener, context) });
   });
 }
 
@@ -140,18 +138,15 @@ export class Listeners {
       leader: () => replicator.leaderServer(),
       isVain: () => replicator.isRefusing,
     });
-    const { keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
     const shared = {
-      ...{
-        service: context.service,
-        clock,
-        logger,
-        admission,
-        host: context.own.bind,
-        tls: acceptor,
-        threads,
-      },
-      ...{ keyBytesMax, valueBytesMax, requestTimeoutMs },
+      service: context.service,
+      settings: context.service.settings.requests,
+      clock,
+      logger,
+      admission,
+      host: context.own.bind,
+      tls: acceptor,
+      threads,
     };
     this.#listeners = context.own.listeners.map((config) => {
       const make = factories[config.protocol] as ListenerFactory<Protocol>;

@@ -3,7 +3,7 @@ import { memcachedVersion } from '../protocols/memcached/wire/memcached-requests
 import type { Clock } from '../../base/clock.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { Admission } from '../listeners/admission.ts';
-import type { ClusterConfig } from '../config/config.ts';
+import type { KvService } from '../service/kv-service.ts';
 
 const MS_PER_S = 1_000;
 const US_PER_S = 1_000_000;
@@ -12,7 +12,7 @@ const US_PER_S = 1_000_000;
 const seconds = (us: number): string => (us / US_PER_S).toFixed(6);
 
 interface FactsContext {
-  readonly config: ClusterConfig;
+  readonly service: Pick<KvService, 'settings'>;
   readonly clock: Clock;
   readonly admission: Admission;
   readonly machine: KvStateMachine;
@@ -20,7 +20,7 @@ interface FactsContext {
 
 /** The server statistics that the memcached `stats` command reports, under memcached's names. */
 export function memcachedFacts(port: number, context: FactsContext): MemcachedFacts {
-  const { config, clock, admission, machine } = context;
+  const { service, clock, admission, machine } = context;
   const startedMs = clock.monotonicMs();
   return {
     items: () => machine.keyCount,
@@ -51,7 +51,7 @@ export function memcachedFacts(port: number, context: FactsContext): MemcachedFa
       ['verbosity', 0],
       ['evictions', 'off'],
       ['cas_enabled', 'yes'],
-      ['item_size_max', config.valueBytesMax],
+      ['item_size_max', service.settings.requests.valueBytesMax],
       ['maxconns_fast', 'yes'],
       ['flush_enabled', 'yes'],
       ['dump_enabled', 'yes'],

@@ -12,6 +12,7 @@ import {
   type MonitorStatus,
   type ServerStatus,
 } from '../status/status.ts';
+import type { ConfiguredSettings } from '../status/configured-settings.ts';
 import { describeCurrentTolerance } from '../status/resilience.ts';
 import type { MemberRow, Observation } from './facts.ts';
 import { findProblems, RULES, type ProblemCode } from './problems.ts';
@@ -49,6 +50,11 @@ const integrity = (change: Partial<IntegrityStatus>): { integrity: IntegrityStat
     ...{ lastScrubAt: null, scrubbedBytes: 0, confirmedIndex: 0 },
     ...change,
   },
+});
+
+const configured = (configuredSettings: ConfiguredSettings, release = 5): Change => ({
+  configuredSettings,
+  release,
 });
 
 const stopped = {
@@ -434,6 +440,24 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^notice \[1\] server 1 is expected at new.*`kvraft member remove 1`/,
     ],
   ],
+  'settings-differ': [
+    [
+      cluster(
+        configured({ historyMsMax: 1_000 }),
+        configured({ historyMsMax: 2_000 }),
+        configured({ historyMsMax: 2_000 }),
+      ),
+      /^warning .* historyMsMax: 1000 on server 0; 2000 on servers 1, 2.*`kvraft settings set historyMsMax <value>`/,
+    ],
+    [
+      cluster({ release: 4 }, configured({ valueBytesMax: null }, 4), configured({ valueBytesMax: 9 }, 4)),
+      /^warning \[1,2\] .* not set on server 1; 9 on server 2.*restart/,
+    ],
+    [
+      cluster(configured({ redisVersion: '7.2.0' }), configured({ redisVersion: '7.4.0' })),
+      /redisVersion.*restart/,
+    ],
+  ],
   'config-outdated': [
     [cluster({ differences: ['moved'] }, { differences: ['moved'] }), /^notice \[0,1\] servers 0, 1: moved/],
     [cluster({ voters: [0, 1] }, {}, 'down'), /^notice \[2\] server 2 is in the configuration, but/],
@@ -472,6 +496,7 @@ test('a healthy cluster has no problems', () => {
     cluster(certificate(8 * HOUR, DAY)),
     cluster(integrity({ lastRepair: { at: NOW - DAY, damage: '' } })),
     // Only the leader knows the current state.
+    cluster(configured({}), configured({ historyMsMax: 1_000 }), configured({ historyMsMax: 2_000 })),
     cluster({}, { ...restoring, refusesNewData: true, backupLagMs: DAY, importedDatabases: [0] }),
     primaryBackup([{}], { inSync: false }),
     primaryBackup([{ voters: [0, 1] }, {}, { lastApplied: 0 }], {}),

@@ -10,6 +10,7 @@ import * as limits from './limits.ts';
 import * as maintenance from './maintenance.ts';
 import * as progress from './progress.ts';
 import { memoryTooSmall, requestMemoryShort, resourceLow } from './resources.ts';
+import { settingsDiffer } from './settings.ts';
 import { taskFailing } from './tasks.ts';
 
 /** The rules by problem code, causes before their effects. Programs depend on the codes, so never change one. */
@@ -58,6 +59,7 @@ export const RULES = {
   'backup-missing': data.backupMissing,
   'backup-old': data.backupOld,
   'clock-skew': maintenance.clockSkew,
+  'settings-differ': settingsDiffer,
   'tls-optional': maintenance.tlsOptional,
   'data-repaired': data.dataRepaired,
   'import-active': data.importActive,

@@ -60,6 +60,7 @@ import { prepareRebuild, replacedIn, startOver } from '../members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from '../status/status.ts';
+import { configuredSettings } from '../status/configured-settings.ts';
 import { ClockCheck } from '../status/clock-check.ts';
 import {
   lowResources,
@@ -359,6 +360,7 @@ class Server implements OpenServer {
       audit: this.#audit,
       passwords: this.#passwords,
       memory,
+      fileSettings: config.fileSettings,
       clock: nodeClock,
     });
     this.#redis = service.redis;
@@ -373,16 +375,14 @@ class Server implements OpenServer {
       admission: this.#admission,
       serverId,
       servers: () => directory.servers.map(rpcAddress),
-      keyBytesMax: config.keyBytesMax,
-      valueBytesMax: config.valueBytesMax,
-      redisValueBytesMax: config.redisValueBytesMax,
-      requestTimeoutMs: config.requestTimeoutMs,
+      settings: service.settings.requests,
       admin: (name, request, caller) => this.admin.requestByName(name, request, caller),
       describe: (principal): ServerDescription => ({
         status: visibleStatus(this.status(), principal),
         members: membersOf(config, directory.servers),
       }),
     });
+    service.settings.onSizesChange = () => this.#rpc.sendNotices();
     this.admin = new Admin({
       ...this.#open,
       clock: nodeClock,
@@ -492,7 +492,7 @@ class Server implements OpenServer {
     this.#directory.watch(() => {
       follow();
       this.#addressProbe?.check();
-      this.#rpc.serversChanged();
+      this.#rpc.sendNotices();
     });
   }
 
@@ -599,6 +599,7 @@ class Server implements OpenServer {
       places: this.#directory.addresses,
       arePlacesReplicated: this.#directory.isReplicated,
       differences: this.#directory.differences,
+      configuredSettings: configuredSettings(this.#setup.config, machine.chosenSettings),
       ...(tls && { tls: { mode: tls.mode, certificates: tls.validities, ...(clients && { clients }) } }),
       failures: this.#setup.logger.current,
       ...(this.#setup.isDraining?.() === true && { isDraining: true }),

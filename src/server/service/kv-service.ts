@@ -13,6 +13,7 @@ export type { LeaderView } from '../../replication/replica/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export type { DeniedRequest, LoggedDenial } from './redis/acl-log.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
+export type { RequestSettings } from './effective-settings.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
 export { describeRedis } from '../../state/describe.ts';

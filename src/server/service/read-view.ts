@@ -26,6 +26,7 @@ import type { AccessPage } from '../../api/wire/access-page.ts';
 import { accessPage } from './access/access-pages.ts';
 import type { Gate } from './access/gate.ts';
 import type { Policy } from './access/policy.ts';
+import type { EffectiveSettings } from './effective-settings.ts';
 import type { Principal } from './access/principal.ts';
 import { readableRange } from './access/readable-range.ts';
 import { versionOf } from './past-versions.ts';
@@ -34,6 +35,7 @@ import { AUTHENTICATED, type AccessOptions, type AccessRequest, type RangeOption
 
 /** The dependencies that all reads of a server share. */
 export interface ReadSource {
+  readonly settings: EffectiveSettings;
   readonly machine: KvStateMachine;
   readonly policy: Policy;
   readonly gate: Gate;
@@ -205,11 +207,17 @@ export class ReadView {
 
   /** The users, roles and quotas that the principal is allowed to see, starting after a cursor. */
   accessPage(after: string): AccessPage {
-    const { gate, policy } = this.#source;
+    const { gate, policy, machine, settings } = this.#source;
     // The page lists anonymous clients, and must not count its own reader among them.
     if (gate.access.isOn || policy.closedDenial(this.#principal) !== null) this.#admit(AUTHENTICATED);
     const page = accessPage(gate, this.#principal, after, Math.floor(this.stampMs));
-    return { ...page, settings: this.#source.machine.settings };
+    const { smallestBytes } = machine.memory;
+    return {
+      ...page,
+      settings: settings.values,
+      settingSources: settings.sources,
+      ...(smallestBytes !== Infinity && { requestMemoryBytes: smallestBytes }),
+    };
   }
 
   /** The log time at which a record from the history would end, or 0 for never. */

@@ -17,9 +17,10 @@ const REMEDIES = {
   redisRequestMemoryBytesMax:
     'request less at once, or give the smallest server more memory; an administrator may also have set this limit (kvraft settings list)',
   connectionBuffers: 'send smaller commands, or give this server more memory',
-  valueBytesMax: 'raise valueBytesMax in the configuration, up to 16 MiB',
+  valueBytesMax:
+    'raise it with kvraft settings set valueBytesMax <value>, up to 16 MiB (before cluster version 5, in the configuration)',
   keyBytesMax:
-    'use shorter keys, or raise keyBytesMax in the configuration unless the client uses Redis or etcd',
+    'use shorter keys; unless the client uses Redis or etcd, you can raise it with kvraft settings set keyBytesMax <value> (before cluster version 5, in the configuration)',
   storageQuota: 'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set',
   diskSpace: 'follow the advice for the disks or the etcd alarm in kvraft status',
   rateQuota: 'raise the quota with kvraft quota set <prefix> --requests <number>',

@@ -1,3 +1,4 @@
+import type { ChosenSettings } from '../../api/settings.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { MemoryAccount } from '../../common/memory-account.ts';
@@ -33,6 +34,7 @@ import { RequestRates } from './access/request-rates.ts';
 import { TokenUses } from './access/token-uses.ts';
 import { archivePage, archiveSnapshot, type ArchiveSnapshot } from './archive-source.ts';
 import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
+import { EffectiveSettings } from './effective-settings.ts';
 import { PendingRenewals } from './pending-renewals.ts';
 import { UsageScans } from './usage-scans.ts';
 import { RangeCounts } from './range-counts.ts';
@@ -64,6 +66,7 @@ export interface ServiceSetup
       readonly traces?: Pick<Traces, 'subjects' | 'ran'>;
       readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
       readonly acceptsOnlyRemovals?: boolean;
+      readonly logBytesMax?: number;
       readLog(after: EntryId | null): LogPage | KvraftError;
       runLong<T>(work: () => T, isLarge: boolean): T;
     };
@@ -71,6 +74,8 @@ export interface ServiceSetup
   /** This server's configured id. Default: 0. */
   readonly serverId?: number;
   readonly memory?: MemoryAccount;
+  /** The settings of this server's configuration that apply until the cluster sets them. Default: none. */
+  readonly fileSettings?: ChosenSettings;
 }
 
 /** A command that a client can submit. The service adds the user and the version of the permissions that it checked. */
@@ -112,6 +117,7 @@ export class Service {
   /** Measures the keys by prefix. */
   readonly usage: UsageScans;
   readonly memory: MemoryAccount;
+  readonly settings: EffectiveSettings;
   /** Lets a protocol end its streams when this server has had no leader for too long. */
   readonly leader: LeaderView;
   /** The server itself, for simulators and tests. The policy admits all its requests. Protocols do not see this field. */
@@ -131,6 +137,7 @@ export class Service {
     this.#replica = replica;
     this.#machine = machine;
     this.#clock = clock;
+    this.settings = new EffectiveSettings(machine, replica, setup.fileSettings);
     const tokenUses = new TokenUses({
       machine,
       clock,
@@ -176,6 +183,7 @@ export class Service {
     this.#policy = policy;
     this.#source = {
       machine,
+      settings: this.settings,
       policy,
       gate,
       activity,

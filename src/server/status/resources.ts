@@ -73,11 +73,11 @@ export const memoryShortage = ({ bytesMax }: MemoryBudget): { readonly memorySho
   bytesMax < MEMORY_BYTES_MIN ? { memoryShortage: { bytesMax, neededBytes: MEMORY_BYTES_MIN } } : {};
 
 export function requestMemoryShortage(
-  machine: Pick<KvStateMachine, 'settings' | 'isSet' | 'release'>,
+  machine: Pick<KvStateMachine, 'settings' | 'chosenSettings' | 'release'>,
   { requestBytes: ownBytes }: MemoryBudget,
 ): { readonly requestMemoryShortage?: RequestMemoryShortage } {
   const { settings, release } = machine;
-  const isSet = machine.isSet('redisRequestMemoryBytesMax');
+  const isSet = machine.chosenSettings.redisRequestMemoryBytesMax !== undefined;
   // The automatic limit follows this server as soon as it reaches the leader.
   if (!supports(release, 'replicatedSettings') || (supports(release, 'requestMemory') && !isSet)) return {};
   const allowedBytes = isSet

@@ -17,6 +17,7 @@ import type { BackupSchedule } from '../../state/backup/restore.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { SpaceRemedy } from '../../replication/replica/space-reserve.ts';
 import type { PinnedSpace } from '../../replication/store/store.ts';
+import type { ConfiguredSettings } from './configured-settings.ts';
 import type { LowResource, MemoryShortage, RequestMemoryShortage } from './resources.ts';
 
 /** The status of one client port. */
@@ -177,6 +178,8 @@ export interface ServerStatus {
   readonly arePlacesReplicated?: boolean;
   /** One message for each server whose address in this server's configuration differs from the cluster's record. */
   readonly differences?: readonly string[];
+  /** The cluster-wide settings that this server takes from its configuration. Absent before version 0.5.0. */
+  readonly configuredSettings?: ConfiguredSettings;
   /** True in a terminating Kubernetes pod that still serves. Otherwise absent. */
   readonly isDraining?: boolean;
   /** Absent without TLS, and before version 0.3.0. */

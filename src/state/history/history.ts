@@ -1,3 +1,4 @@
+import type { ChosenSettings } from '../../api/settings.ts';
 import type { Layer } from '../../base/merge-layers.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
@@ -69,7 +70,8 @@ export class History {
   readonly main: HistoryLog;
   readonly redis: HistoryLog;
   readonly #release: () => number;
-  readonly #limits: HistoryLimits;
+  readonly #configured: HistoryLimits;
+  #limits: HistoryLimits;
   readonly #watchedBytes: number;
   #usableBytes = Infinity;
   #hasSmallFiles = false;
@@ -93,7 +95,7 @@ export class History {
   /** Up to `watchedBytes` of the most recent changes are kept for watches, even after a compaction. */
   constructor({ storage, hash, release }: HistoryHost, limits: HistoryLimits, watchedBytes: number) {
     this.#release = release;
-    this.#limits = limits;
+    this.#limits = this.#configured = limits;
     this.#watchedBytes = watchedBytes;
     this.main = new HistoryLog(storage, 'main', this.#sizes);
     this.redis = new HistoryLog(storage, 'redis', this.#sizes);
@@ -173,6 +175,13 @@ export class History {
     this.#hasSmallFiles = hasSmallFiles;
     this.main.sizes = this.redis.sizes = this.#sizes;
     this.#isShrinking = isShrinking;
+  }
+
+  /** Replaces the configured limits with those that the cluster has set. */
+  override({ historyBytesMax, historyMsMax = this.#configured.msMax }: ChosenSettings): void {
+    const size = historyBytesMax === undefined ? this.#configured : { bytesMax: historyBytesMax };
+    this.#limits = { ...size, msMax: historyMsMax };
+    this.main.sizes = this.redis.sizes = this.#sizes;
   }
 
   /** See `SpaceUser.fitTo`. */
@@ -355,14 +364,15 @@ export class History {
     this.transaction = Math.max(this.main.now.transaction, this.redis.isOn ? this.redis.now.transaction : 0);
   }
 
-  get #bytesMax(): number {
+  /** The size limit on this server's disk. */
+  get bytesMax(): number {
     const { bytesMax, fitsDisk = false } = this.#limits;
     return fitsDisk ? Math.min(bytesMax, DISK_SHARE * this.#usableBytes) : bytesMax;
   }
 
   get #sizes(): LogSizes {
-    const segmentBytes = Math.min(SEGMENT_BYTES_MAX, this.#bytesMax / SEGMENTS);
-    const watchedBytes = Math.min(this.#watchedBytes, WATCHED_SHARE * this.#bytesMax);
+    const segmentBytes = Math.min(SEGMENT_BYTES_MAX, this.bytesMax / SEGMENTS);
+    const watchedBytes = Math.min(this.#watchedBytes, WATCHED_SHARE * this.bytesMax);
     if (!this.#hasSmallFiles) return { segmentBytes, watchedBytes };
     const small = Math.min(segmentBytes, SMALL_SEGMENT_BYTES, SMALL_SEGMENT_SHARE * this.#usableBytes);
     return { segmentBytes: small, watchedBytes: Math.min(watchedBytes, small / 2) };
@@ -393,7 +403,7 @@ export class History {
 
   /** If the history is near its size limit, the version to which the larger log must be compacted. */
   get #sizeCut(): number | null {
-    if (this.main.bytes + this.redis.bytes <= this.#bytesMax - this.main.sizes.segmentBytes) return null;
+    if (this.main.bytes + this.redis.bytes <= this.bytesMax - this.main.sizes.segmentBytes) return null;
     const version = this.#larger.nextCut;
     // The pages of a deleted collection take no versions, so the last change alone can exceed the limit.
     const last = this.#larger === this.redis ? this.#cutMax : this.version;

@@ -10,6 +10,7 @@ import type { WorkloadServer } from './workload-request.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { RpcServiceOptions } from '../../server/protocols/rpc/rpc-call.ts';
 import type { ServiceSetup } from '../../server/service/service.ts';
+import { requestSettings } from '../../server/service/effective-settings.ts';
 
 /** A server of either engine, with the parts that the specialized clients use. */
 export type ClientServer = WorkloadServer & {
@@ -81,9 +82,11 @@ export class SimRpcServer implements PipeServer {
       admission: new Admission({ clock }),
       serverId: id,
       servers: () => [],
-      keyBytesMax: limits.keyBytesCeiling,
-      valueBytesMax: limits.valueBytesCeiling,
-      requestTimeoutMs: this.#requestTimeoutMs,
+      settings: requestSettings({
+        keyBytesMax: limits.keyBytesCeiling,
+        valueBytesMax: limits.valueBytesCeiling,
+        requestTimeoutMs: this.#requestTimeoutMs,
+      }),
     });
     this.#served = { machine: open.machine, earlierMs: this.downtimeMs };
     this.#ports.set(process, port);

@@ -1,6 +1,5 @@
 import { plainPasswords } from './access/plain-passwords.ts';
 import type { Clock } from '../../base/clock.ts';
-import { limits } from '../../common/limits.ts';
 import { createPrng } from '../../base/prng.ts';
 import { checkValueFiles } from '../../state/check-state.ts';
 import { KvStateMachine } from '../../state/machine.ts';
@@ -17,6 +16,7 @@ import type { SimProcess } from './process.ts';
 import { simAddress, simEndpoints } from './sim-address.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { HISTORY_LIMITS, machineOptions } from './world-options.ts';
+import { requestSettings } from '../../server/service/effective-settings.ts';
 
 const DIRECTORY = 'data';
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -238,9 +238,9 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
       admission: new Admission({ clock }),
       serverId: this.serverId,
       servers: () => this.#options.serverIds.map((id) => ({ id, ...simAddress(id) })),
-      keyBytesMax: limits.keyBytesMax,
-      valueBytesMax: limits.valueBytesMax,
-      requestTimeoutMs: this.#options.world.requestTimeoutMs ?? REQUEST_TIMEOUT_MS,
+      settings: requestSettings({
+        requestTimeoutMs: this.#options.world.requestTimeoutMs ?? REQUEST_TIMEOUT_MS,
+      }),
     });
   }
 

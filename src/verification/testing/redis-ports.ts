@@ -1,4 +1,3 @@
-import { limits } from '../../common/limits.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
@@ -17,6 +16,7 @@ import { RedisConnection } from '../../server/protocols/redis/redis-connection.t
 import type { Service } from '../../server/service/service.ts';
 import type { SimProcess } from '../sim/process.ts';
 import type { SimServer } from '../sim/sim-server.ts';
+import { requestSettings } from '../../server/service/effective-settings.ts';
 
 const HOST = '127.0.0.1';
 
@@ -105,7 +105,7 @@ export class RedisPorts {
     const { clock } = process;
     const setup = withMonitor({
       ...{ service, clock, admission: new Admission({ clock }) },
-      ...{ requestTimeoutMs: this.#options.requestTimeoutMs, valueBytesMax: limits.valueBytesCeiling },
+      settings: requestSettings({ requestTimeoutMs: this.#options.requestTimeoutMs }),
       cluster: this.#clusterOf(server, mode, process),
     });
     this.#setups.set(service, { ...this.#setups.get(service), [mode]: setup });

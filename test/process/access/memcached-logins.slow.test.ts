@@ -9,6 +9,7 @@ import { nodeClock } from '#dist/base/node-clock.js';
 import { GuardedStore } from '../../support/server/service/access/guarded-store.ts';
 import { Admission } from '#dist/server/listeners/admission.js';
 import { memcachedListener } from '#dist/server/protocols/memcached/memcached-listener.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 
 const python = '/usr/bin/python3';
 const has = (command: string, ...args: readonly string[]): boolean => spawnSync(command, args).status === 0;
@@ -25,7 +26,11 @@ async function serve(t: TestContext): Promise<{ readonly store: GuardedStore; re
   const listener = memcachedListener({
     ...{ service: store.service },
     ...{ clock: nodeClock, logger: silentLogger, admission: new Admission({ clock: nodeClock }) },
-    ...{ port: 0, host: '127.0.0.1', keyBytesMax: 250, valueBytesMax: 1_000, requestTimeoutMs: 10_000 },
+    ...{
+      port: 0,
+      host: '127.0.0.1',
+      settings: requestSettings({ valueBytesMax: 1_000, requestTimeoutMs: 10_000 }),
+    },
     facts: { general: () => [['pid', 7]], settings: () => [], items: () => store.machine.keyCount },
   });
   await listener.start();

@@ -90,9 +90,8 @@ async function observeReads(client: Client, reads: readonly Read[]): Promise<unk
 /** The keys, settings, users, roles and imports, and the results of the probes. */
 export async function observeData(client: Client, ports: Ports, probes: Probes): Promise<object> {
   const copied = await observeCopied(client, ports);
-  // The limit on a request's memory follows the machine that runs the test.
   const settings = (await client.settings.list()).filter(
-    (each) => each.value !== each.default && each.name !== 'redisRequestMemoryBytesMax',
+    (each) => each.value !== each.default && each.source === 'cluster',
   );
   const { users, roles } = await client.access.list();
   const [imports] = await sendRedis(client, 0, [[IMPORT.status]]);

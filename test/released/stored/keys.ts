@@ -1,5 +1,5 @@
 import { DATABASES } from '#dist/api/redis/request.js';
-import { DEFAULT_SETTINGS, type SettingName } from '#dist/api/settings.js';
+import { DEFAULT_SETTINGS, type StateSettingName } from '#dist/api/settings.js';
 import { supports } from '#dist/common/releases.js';
 import { parseSortableNumber } from '#dist/state/binary.js';
 import { checkState, checkValueFiles } from '#dist/state/check-state.js';
@@ -93,7 +93,7 @@ export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: n
 function describeMetadata(machine: KvStateMachine, timeMs: number): object {
   const { epochMs, downtimeMs, backupSchedule, archived, importedDatabases, alarms, isNearlyFull } = machine;
   const settings = Object.entries(machine.settings).filter(
-    ([name, value]) => machine.isSet(name as SettingName) && value !== DEFAULT_SETTINGS[name as SettingName],
+    ([name, value]) => name in machine.chosenSettings && value !== DEFAULT_SETTINGS[name as StateSettingName],
   );
   const expiries = Array.from({ length: DATABASES }, (_, database) => {
     const { expiring, averageTtlMs } = machine.redis.expiriesOf(database, timeMs);

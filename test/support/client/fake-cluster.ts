@@ -21,6 +21,7 @@ import { Scheduler } from '#dist/verification/sim/scheduler.js';
 import type { ServerAddress } from '#dist/client/address.js';
 import { ClientCore, type CoreOptions } from '#dist/client/core.js';
 import type { ClientStream, Dial, StreamHandler } from '#dist/client/dial.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { FakePipe } from './fake-pipe.ts';
 
 export const CLUSTER_ID = '0123456789abcdef0123456789abcdef';
@@ -152,9 +153,7 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
       admission: this.#admission,
       serverId: id,
       servers: () => cluster.advertised,
-      keyBytesMax: 250,
-      valueBytesMax: 1_000_000,
-      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      settings: requestSettings({ valueBytesMax: 1_000_000, requestTimeoutMs: REQUEST_TIMEOUT_MS }),
     });
   }
 
@@ -184,7 +183,7 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
 
   /** Announces the servers' addresses to connected clients. */
   announceAddresses(): void {
-    this.#service.serversChanged();
+    this.#service.sendNotices();
   }
 
   /** Accepts a client connection. */

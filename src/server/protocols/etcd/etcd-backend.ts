@@ -1,7 +1,7 @@
 import type { Alarm } from '../../../api/access-change.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { AdminCaller, MemberChange, ServerEntry } from '../../service/admin.ts';
-import type { KvService } from '../../service/kv-service.ts';
+import type { KvService, RequestSettings } from '../../service/kv-service.ts';
 import type { ValueOf } from './wire/message.ts';
 import type { ResponseHeader } from './wire/messages/header.ts';
 
@@ -13,10 +13,7 @@ export interface EtcdBackend {
   readonly service: KvService;
   /** Cluster status and membership changes. */
   readonly cluster: EtcdCluster;
-  /** How long a request can take before it fails. */
-  readonly requestTimeoutMs: number;
-  /** True if `Compact` discards history, which affects the clients of all protocols. */
-  readonly compacts: boolean;
+  readonly settings: RequestSettings;
   /** Builds a response header. `revision` defaults to the store's current revision. */
   readonly header: (revision?: number) => Header;
 }

@@ -31,10 +31,10 @@ const WEB_SOCKET_BYTES_MAX = 2.5 * 1024 * 1024;
 /** Serves etcd's API on one port: gRPC over HTTP/2, and JSON over any HTTP version or a WebSocket. */
 export function etcdListener(options: EtcdListenerOptions): Listener {
   const { backend, counts, admission, pages, hosts } = options;
-  const { clock, service, requestTimeoutMs } = backend;
+  const { clock, service, settings } = backend;
   const { gate, leader } = service;
   const methods = grpcMethods(etcdAnswers(backend), counts, () => service.store.settings.etcdRequestBytesMax);
-  const gateway = new Gateway({ methods, leader, clock, requestTimeoutMs, pages, hosts });
+  const gateway = new Gateway({ methods, leader, clock, settings, pages, hosts });
   const setup: GrpcConnectionSetup = {
     methods,
     gateway,
@@ -43,7 +43,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
     leader,
     clock,
     admission,
-    requestTimeoutMs,
+    settings,
   };
   return new SocketListener({
     ...options,

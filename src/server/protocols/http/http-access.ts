@@ -188,7 +188,7 @@ export function accessRoutes(options: AccessRoutesOptions): readonly HttpRoute[]
       body: {
         shape: changeShape,
         example: { op: 'set-role', role: 'shop', read: ['config/'], write: ['sessions/'] },
-        bytesMax: 2 * limits.accessChangeBytesMax,
+        bytesMax: () => 2 * limits.accessChangeBytesMax,
       },
       answers: {
         200: {

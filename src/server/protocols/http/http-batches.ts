@@ -74,7 +74,8 @@ function opOf(step: Step, path: string): KeyOp {
 }
 
 /** Returns an error if the operation's key or value exceeds this server's limits, otherwise null. */
-function excessOf(op: KeyOp, index: number, { keyBytesMax, valueBytesMax }: HttpStore): KvraftError | null {
+function excessOf(op: KeyOp, index: number, { settings }: HttpStore): KvraftError | null {
+  const { keyBytesMax, valueBytesMax } = settings;
   const valueBytes = 'value' in op ? op.value.length : 0;
   if (op.key.length <= keyBytesMax && valueBytes <= valueBytesMax) return null;
   const message = `operation ${index} is too large: the limits are ${keyBytesMax} bytes for a key and ${valueBytesMax} bytes for a value`;
@@ -126,7 +127,7 @@ export function batchRoute(options: HttpStore): HttpRoute {
         ],
       },
       // Base64 adds a third, and a batch can contain several values.
-      bytesMax: 2 * options.valueBytesMax + 512 * KIB,
+      bytesMax: () => 2 * options.settings.valueBytesMax + 512 * KIB,
     },
     answers: {
       200: {

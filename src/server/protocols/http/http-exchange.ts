@@ -211,10 +211,7 @@ export class HttpExchange implements HttpSender {
     const refuse = (): void =>
       this.fail(
         rule === undefined
-          ? new Oversized(
-              'valueBytesMax',
-              `the value exceeds the limit of ${bytesMax} bytes (valueBytesMax in the configuration)`,
-            )
+          ? new Oversized('valueBytesMax', `the value exceeds the limit of ${bytesMax} bytes (valueBytesMax)`)
           : new Oversized('requestSize', rule),
       );
     const announced = Number(this.headers['content-length'] ?? bytesMax);

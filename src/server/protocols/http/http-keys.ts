@@ -30,8 +30,8 @@ export class HttpKeys {
 
   /** Executes the operation named by the `op` query parameter. */
   operate(key: string, exchange: HttpExchange): void {
-    checkKey(key, this.#options.keyBytesMax);
-    const { valueBytesMax } = this.#options;
+    checkKey(key, this.#options.settings.keyBytesMax);
+    const { valueBytesMax } = this.#options.settings;
     receiveOperation(key, exchange, valueBytesMax, (op) => this.#write([op], exchange));
   }
 
@@ -40,11 +40,11 @@ export class HttpKeys {
     expiry: { readonly ttlMs: number; readonly lease?: number },
     exchange: HttpExchange,
   ): void {
-    checkKey(key, this.#options.keyBytesMax);
+    checkKey(key, this.#options.settings.keyBytesMax);
     const put = { key, flags: 0, ...expiry };
     const conditions = HttpConditions.ofWrite(exchange.headers);
     if (!exchange.bringsWholeValue()) return;
-    exchange.receive(this.#options.valueBytesMax, (value) => {
+    exchange.receive(this.#options.settings.valueBytesMax, (value) => {
       const set = (when: When): WriteOp => ({ op: 'set', ...put, value, when });
       const check = { op: 'check', key, version: null } as const;
       if (conditions.isEmpty)

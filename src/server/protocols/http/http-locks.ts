@@ -56,7 +56,7 @@ export class HttpLocks {
   }
 
   acquire(query: LockQuery, exchange: HttpExchange): void {
-    const { keyBytesMax, valueBytesMax } = this.#options;
+    const { keyBytesMax, valueBytesMax } = this.#options.settings;
     if (query.value.length > valueBytesMax)
       throw new KvraftError(
         'TOO_LARGE',
@@ -153,11 +153,11 @@ class Acquiring {
   #take(lease: number): void {
     const { key, value, ttlMs } = this.#query;
     const op = { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease } as const;
-    const { service, clock, requestTimeoutMs } = this.#options;
+    const { service, clock, settings } = this.#options;
     const { principal } = this.#exchange;
     service.write(
       [op],
-      clock.monotonicMs() + requestTimeoutMs,
+      clock.monotonicMs() + settings.requestTimeoutMs,
       (outcome) => {
         const refusal = errorOf(outcome);
         const [result] = outcome.ok ? outcome.results : [];
@@ -166,7 +166,7 @@ class Acquiring {
           return this.#exchange.answerJson({ token: result.version, lease, ttl: seconds(ttlMs) });
         }
         // The client is gone or did not get the lock, so revoke the lease. If that fails, the lease expires.
-        const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+        const deadlineMs = clock.monotonicMs() + settings.requestTimeoutMs;
         service.write([{ op: 'lease-revoke', lease }], deadlineMs, () => undefined, principal);
         if (refusal !== undefined) this.#exchange.fail(refusal);
         else if (result?.status === 'exists') this.#wait();

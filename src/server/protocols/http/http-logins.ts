@@ -9,7 +9,7 @@ import { makeLoginToken, type LoginToken } from '../../service/access/login-toke
 import type { Peer } from '../../service/access/peer.ts';
 import { unauthenticated, type Login, type Principal } from '../../service/access/principal.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KvService } from '../../service/kv-service.ts';
+import type { KvService, RequestSettings } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
 import { LocalLogins, USER_LOGINS_MAX } from './local-logins.ts';
@@ -25,7 +25,7 @@ export interface HttpLoginsOptions {
   readonly cookie: LoginCookie;
   readonly service: KvService;
   readonly clock: Clock;
-  readonly requestTimeoutMs: number;
+  readonly settings: RequestSettings;
 }
 
 /** Browser logins. The cookie holds a replicated token, so every server accepts it. Without a leader, see `local-logins.ts`. */
@@ -207,8 +207,8 @@ export class HttpLogins {
   }
 
   #deadlineMs(): number {
-    const { clock, requestTimeoutMs } = this.#options;
-    return clock.monotonicMs() + requestTimeoutMs;
+    const { clock, settings } = this.#options;
+    return clock.monotonicMs() + settings.requestTimeoutMs;
   }
 }
 

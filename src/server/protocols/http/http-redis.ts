@@ -41,8 +41,6 @@ const argument: Shape<string> = {
       : fromJson(text.read(value, path)),
 };
 
-const argumentBytesMax = (store: HttpStore): number => store.redisValueBytesMax ?? store.valueBytesMax;
-
 export const redisRoute = (store: RedisStore): HttpRoute =>
   route({
     name: 'runRedis',
@@ -59,7 +57,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
         ifVersion: optional(version),
       }),
       example: { commands: [['HGETALL', 'user:1']] },
-      bytesMax: 2 * argumentBytesMax(store) + 1_024 * 1_024,
+      bytesMax: () => 2 * store.settings.redisValueBytesMax + 1_024 * 1_024,
     },
     answers: {
       200: {
@@ -70,7 +68,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
     },
     answer(exchange, { query, body: { db = 0, commands, ifVersion } }) {
       const request: RedisRequest = { database: db, resp: 2, commands, watched: [] };
-      const fault = blockFault(request, argumentBytesMax(store));
+      const fault = blockFault(request, store.settings.redisValueBytesMax);
       if (fault !== null) throw fault;
       if (ifVersion === undefined && isReadOnly(request, store.service))
         return read(

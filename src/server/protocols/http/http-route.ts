@@ -22,7 +22,7 @@ export interface JsonBody<T = unknown> {
   readonly shape: Shape<T>;
   readonly example: object;
   /** Defaults to 64 KiB. */
-  readonly bytesMax?: number;
+  readonly bytesMax?: () => number;
 }
 
 /** A body that the route receives itself. */

@@ -5,6 +5,7 @@ import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { queryTexts } from './http-key-requests.ts';
 import type { HttpRoute, QueryFields } from './http-route.ts';
+import type { RequestSettings } from '../../service/kv-service.ts';
 
 /** A route with its allowed query parameter names. `names` is null if the route ignores the query string. */
 interface Prepared {
@@ -27,7 +28,7 @@ interface Resource {
 /** Dispatches requests to routes, and rejects those that do not match the route table. */
 export class HttpRouter {
   readonly #clock: Clock;
-  readonly #requestTimeoutMs: number;
+  readonly #settings: RequestSettings;
   readonly #routes: readonly HttpRoute[];
   readonly #plain = new Map<string, Resource>();
   /** Paths that end with a parameter. */
@@ -35,10 +36,10 @@ export class HttpRouter {
 
   constructor(
     routes: readonly HttpRoute[],
-    { clock, requestTimeoutMs }: { readonly clock: Clock; readonly requestTimeoutMs: number },
+    { clock, settings }: { readonly clock: Clock; readonly settings: RequestSettings },
   ) {
     this.#clock = clock;
-    this.#requestTimeoutMs = requestTimeoutMs;
+    this.#settings = settings;
     this.#routes = routes;
     for (const route of routes) {
       const { routes, operations } = this.#resourceOf(route);
@@ -59,7 +60,7 @@ export class HttpRouter {
     const { route } = prepared;
     if (route.isForAnyHost !== true && !exchange.isForThisServer()) return;
     if (route.needsCapacity === true && !exchange.hasCapacity()) return;
-    const deadlineMs = this.#clock.monotonicMs() + this.#requestTimeoutMs;
+    const deadlineMs = this.#clock.monotonicMs() + this.#settings.requestTimeoutMs;
     const escaped = path.slice(resource.start.length);
     exchange.admit(
       route.needs,
@@ -75,7 +76,7 @@ export class HttpRouter {
     const { body } = route;
     if (body === undefined || !('shape' in body))
       return route.answer(exchange, { parameter, query, body: undefined });
-    exchange.receiveJson(body.bytesMax ?? limits.httpJsonBytesMax, (value) =>
+    exchange.receiveJson(body.bytesMax?.() ?? limits.httpJsonBytesMax, (value) =>
       route.answer(exchange, { parameter, query, body: body.shape.read(value, 'body') }),
     );
   }

@@ -10,22 +10,18 @@ import type {
   WriteOutcome,
   WriteResult,
   WriteTerms,
+  RequestSettings,
 } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
 export interface HttpStore {
   readonly service: KvService;
   readonly clock: Clock;
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  /** The limit for an argument of a Redis command, if it is not `valueBytesMax`. */
-  readonly redisValueBytesMax?: number;
-  /** How long a request may take once it has been received in full. */
-  readonly requestTimeoutMs: number;
+  readonly settings: RequestSettings;
 }
 
-export const deadlineOf = ({ clock, requestTimeoutMs }: HttpStore): number =>
-  clock.monotonicMs() + requestTimeoutMs;
+export const deadlineOf = ({ clock, settings }: HttpStore): number =>
+  clock.monotonicMs() + settings.requestTimeoutMs;
 
 /** Calls back with a view of the store. The request fails if the read fails, or with the error that `done` throws. */
 export function read(

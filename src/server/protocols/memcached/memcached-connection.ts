@@ -9,7 +9,6 @@ import { BinaryHandler } from './memcached-binary-handler.ts';
 import { MemcachedHandler, type MemcachedHandlerSetup } from './memcached-handler.ts';
 import { RequestConnection, type RequestConnectionSetup } from '../../listeners/request-connection.ts';
 import { FirstByteConnection } from '../first-byte-connection.ts';
-import type { Principal } from '../../service/access/principal.ts';
 
 /** The settings that all connections of a listener share. */
 export interface MemcachedConnectionSetup extends RequestConnectionSetup, MemcachedHandlerSetup {
@@ -25,15 +24,10 @@ export const connectMemcached = (
     firstByte === BINARY_REQUEST ? binaryConnection(setup, stream) : textConnection(setup, stream),
   );
 
-const limitsFor = ({ requestLimits }: MemcachedConnectionSetup, principal: Principal): MemcachedLimits => ({
-  ...requestLimits,
-  onExceeded: (limit, key) => principal.refused(limit, { key }),
-});
-
 function textConnection(setup: MemcachedConnectionSetup, stream: ConnectionStream): ClientConnection {
   const replies = new MemcachedReplies();
   const principal = setup.service.gate.principal(stream.peer, 'memcached');
-  const parser = new MemcachedParser(limitsFor(setup, principal));
+  const parser = new MemcachedParser(setup.requestLimits, (limit, key) => principal.refused(limit, { key }));
   const handler = new MemcachedHandler(setup, replies, principal);
   return new RequestConnection(setup, stream, { parser, replies, handler, principal });
 }
@@ -41,7 +35,7 @@ function textConnection(setup: MemcachedConnectionSetup, stream: ConnectionStrea
 function binaryConnection(setup: MemcachedConnectionSetup, stream: ConnectionStream): ClientConnection {
   const replies = new BinaryReplies();
   const principal = setup.service.gate.principal(stream.peer, 'memcached');
-  const parser = new BinaryParser(limitsFor(setup, principal));
+  const parser = new BinaryParser(setup.requestLimits, (limit, key) => principal.refused(limit, { key }));
   const handler = new BinaryHandler(setup, replies, principal);
   return new RequestConnection(setup, stream, { parser, replies, handler, principal });
 }

@@ -5,6 +5,7 @@ import { MemcachedStats, type MemcachedFacts } from './memcached-stats.ts';
 import {
   defaultInFlightBytesMax,
   defaultUnsentBytesMax,
+  withSizesOf,
   type RequestListenerOptions,
 } from '../../listeners/request-connection.ts';
 import { SocketListener } from '../../listeners/socket-listener.ts';
@@ -15,10 +16,9 @@ export interface MemcachedListenerOptions extends RequestListenerOptions {
 
 /** Serves memcached's protocols on one port. */
 export function memcachedListener(options: MemcachedListenerOptions): Listener {
-  const { keyBytesMax, valueBytesMax } = options;
   const setup: MemcachedConnectionSetup = {
     ...options,
-    requestLimits: { ...memcachedLimits, keyBytesMax, valueBytesMax },
+    requestLimits: withSizesOf(memcachedLimits, options.settings),
     stats: new MemcachedStats(options.facts),
     inFlightBytesMax: defaultInFlightBytesMax,
     unsentBytesMax: defaultUnsentBytesMax,

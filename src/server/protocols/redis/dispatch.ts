@@ -176,8 +176,8 @@ function refuseIfDenied(client: RedisClient, name: string): RedisError | null {
 
 /** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */
 function valueExcess({ setup }: RedisClient, command: Command, args: Args): RedisError | null {
-  if (setup.valueBytesMax >= limits.keyBytesCeiling) return null;
-  const bytesMax = Math.max(setup.valueBytesMax, limits.keyBytesConfigurableMax);
+  if (setup.settings.redisValueBytesMax >= limits.keyBytesCeiling) return null;
+  const bytesMax = Math.max(setup.settings.redisValueBytesMax, limits.keyBytesConfigurableMax);
   const bytes = oversizedValue(command, args, bytesMax);
   return bytes === undefined
     ? null

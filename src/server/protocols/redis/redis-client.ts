@@ -28,7 +28,7 @@ export const NO_LOGIN = error('NOAUTH Authentication required.');
 /** The settings that all connections of a listener share. */
 export interface RedisSetup extends Pick<
   RequestListenerOptions,
-  'service' | 'clock' | 'admission' | 'requestTimeoutMs' | 'valueBytesMax'
+  'service' | 'clock' | 'admission' | 'settings'
 > {
   readonly cluster: RedisCluster;
   readonly monitor: SentinelMonitor;
@@ -150,7 +150,7 @@ export class RedisClient {
 
   /** The deadline of a request that starts now. */
   get deadlineMs(): number {
-    return this.setup.clock.monotonicMs() + this.setup.requestTimeoutMs;
+    return this.setup.clock.monotonicMs() + this.setup.settings.requestTimeoutMs;
   }
 
   topicCount(...kinds: readonly TopicKind[]): number {

@@ -113,7 +113,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       this.#end();
     };
     this.#parser = new RespParser({
-      argumentBytesMax: Math.max(setup.valueBytesMax, limits.keyBytesCeiling),
+      argumentBytesMax: () => Math.max(setup.settings.redisValueBytesMax, limits.keyBytesCeiling),
       commandBytesMax: () => commandBytesMax(setup),
       commandLimitName: () => commandLimitName(setup),
       onExceeded: (limit, args) =>
@@ -507,7 +507,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   /** Submits the remaining data commands of the group. Blocked clients go before a blocking command or a read of their keys. */
   #submit(): void {
-    const { service, clock, requestTimeoutMs } = this.#setup;
+    const { service, clock, settings } = this.#setup;
     const { waiters, subscriptions } = service.redis;
     const { tracker } = this.#state;
     if (this.#prepare()) return;
@@ -536,7 +536,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       isHeld ||= subscriptions.wouldOvertake(step.request);
     }
     if (ops.length === 0) return this.#end();
-    const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+    const deadlineMs = clock.monotonicMs() + settings.requestTimeoutMs;
     this.#isBusy = true;
     this.#submittedAt = service.store.version;
     if (!writes) service.read(this.principal, deadlineMs, this.#onBarrier, false, this.#plannedReads);

@@ -2,7 +2,7 @@ import type { KvraftError } from '../../../common/errors.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Admission } from '../../listeners/admission.ts';
 import type { AdminCaller } from '../../service/admin.ts';
-import type { KvService } from '../../service/kv-service.ts';
+import type { KvService, RequestSettings } from '../../service/kv-service.ts';
 import type { RpcServerAddress } from '../../../api/rpc/rpc-handshake.ts';
 import type { Principal } from '../../service/access/principal.ts';
 
@@ -23,13 +23,9 @@ export interface RpcServiceOptions {
   /** Shared by all connections of the server, for any protocol. */
   readonly admission: Admission;
   readonly serverId: number;
-  /** Returns all servers and their RPC addresses. They can change: see `serversChanged`. */
+  /** Returns all servers and their RPC addresses. They can change: see `sendNotices`. */
   readonly servers: () => readonly RpcServerAddress[];
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  /** The limit for an argument of a Redis command, if it is not `valueBytesMax`. */
-  readonly redisValueBytesMax?: number;
-  readonly requestTimeoutMs: number;
+  readonly settings: RequestSettings;
   /** Builds the reply to `describe`, which the CLI uses. */
   readonly describe?: (principal: Principal) => object;
   /** Handles an `admin` request. Rejects only with a `KvraftError`. */

@@ -167,7 +167,8 @@ export class RpcConnection implements ClientConnection {
     this.#isWelcome = true;
     this.#clientFeatures = hello.features;
     this.#decoder.frameBytesMax = rpcLimits.frameBytesMax;
-    const { engine, serverId, keyBytesMax, valueBytesMax } = this.#setup;
+    const { engine, serverId, settings } = this.#setup;
+    const { keyBytesMax, valueBytesMax } = settings;
     const servers = this.#setup.servers();
     const { clusterId } = engine.status();
     const leaderId = engine.leaderServer();
@@ -176,9 +177,10 @@ export class RpcConnection implements ClientConnection {
     if ((hello.features & clientFeature.servers) !== 0) this.#setup.followers.add(this);
   }
 
-  /** Sends the client the current server list, after it has changed. */
-  sendServers(): void {
-    if (this.#isOpen) this.#write(encodeReply.servers(this.#setup.servers()));
+  /** Sends the client the current server list and size limits, after one of them has changed. */
+  sendNotice(): void {
+    const sizes = (this.#clientFeatures & clientFeature.sizes) === 0 ? null : this.#setup.settings;
+    if (this.#isOpen) this.#write(encodeReply.notice({ servers: this.#setup.servers(), sizes }));
   }
 
   #refusalOf({ version, clusterId }: RpcHello): RpcRefusal | null {

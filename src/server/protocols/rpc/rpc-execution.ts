@@ -20,6 +20,7 @@ import { RpcWatches } from './rpc-watches.ts';
 import { AUTHENTICATED, type ClientCommand, type CommandOutcome } from '../../service/kv-service.ts';
 import { blockFault } from '../redis-block.ts';
 import { Oversized } from '../../service/kv-service.ts';
+import type { RequestSettings } from '../../service/kv-service.ts';
 
 /**
  * After each use, a session cannot be evicted for this fraction of its time to live: 20 seconds of ten
@@ -235,7 +236,7 @@ export class RpcExecution {
   }
 
   #call(id: number, bytes: number): RpcCall {
-    const { clock, requestTimeoutMs, engine } = this.#setup;
+    const { clock, settings, engine } = this.#setup;
     this.#inProgress++;
     const answer = (frame: Buffer | null): void => {
       this.#inProgress--;
@@ -243,7 +244,7 @@ export class RpcExecution {
     };
     return {
       id,
-      deadlineMs: clock.monotonicMs() + requestTimeoutMs,
+      deadlineMs: clock.monotonicMs() + settings.requestTimeoutMs,
       answer,
       fail: ({ code, message, outcome, retryable, index }) => {
         const leaderId = code === 'NOT_LEADER' ? engine.leaderServer() : null;
@@ -302,8 +303,8 @@ export class RpcExecution {
     if (ops.length < 1 || ops.length > rpcLimits.opsMax) {
       return invalid(`a batch must have 1 to ${rpcLimits.opsMax} operations, not ${ops.length}`);
     }
-    const sizes: SizeLimits = bringsBack ? ceilings : this.#setup;
-    const { keyBytesMax, valueBytesMax, redisValueBytesMax = valueBytesMax } = sizes;
+    const sizes: SizeLimits = bringsBack ? ceilings : this.#setup.settings;
+    const { keyBytesMax, valueBytesMax, redisValueBytesMax } = sizes;
     let readBacks = 0;
     for (const op of ops) {
       if (!isKeyOp(op)) {
@@ -328,10 +329,14 @@ export class RpcExecution {
   }
 }
 
-type SizeLimits = Pick<RpcServiceOptions, 'keyBytesMax' | 'valueBytesMax' | 'redisValueBytesMax'>;
+type SizeLimits = Pick<RequestSettings, 'keyBytesMax' | 'valueBytesMax' | 'redisValueBytesMax'>;
 
 /** The largest key and value that any protocol can store. */
-const ceilings = { keyBytesMax: limits.keyBytesCeiling, valueBytesMax: limits.valueBytesCeiling } as const;
+const ceilings = {
+  keyBytesMax: limits.keyBytesCeiling,
+  valueBytesMax: limits.valueBytesCeiling,
+  redisValueBytesMax: limits.valueBytesCeiling,
+} as const;
 
 function* putsOf(
   transaction: TransactionRequest | null,

@@ -12,16 +12,16 @@ export interface AcceptedConnection {
 /** The RPC protocol of one server, independent of the transport. */
 export class RpcService {
   readonly #setup: RpcConnectionSetup;
-  /** The connections whose clients are notified when the server list changes. */
+  /** The connections whose clients are notified when the server list or the size limits change. */
   readonly #followers = new Set<RpcConnection>();
 
   constructor(options: RpcServiceOptions) {
     this.#setup = { ...options, followers: this.#followers };
   }
 
-  /** Notifies connected clients that servers were added, removed or moved. */
-  serversChanged(): void {
-    for (const connection of this.#followers) connection.sendServers();
+  /** Notifies connected clients that servers were added, removed or moved, or that the size limits have changed. */
+  sendNotices(): void {
+    for (const connection of this.#followers) connection.sendNotice();
   }
 
   /** Serves a connection that does not come from a listener. Returns null if the connection limit is reached. */

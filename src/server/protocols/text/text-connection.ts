@@ -39,10 +39,7 @@ export class TextConnection extends RequestConnection<TextRequest> {
     const replies = new TextReplies();
     const principal = setup.service.gate.principal(stream.peer, 'text');
     super(setup, stream, {
-      parser: new TextParser({
-        ...setup.requestLimits,
-        onExceeded: (limit, key) => principal.refused(limit, { key }),
-      }),
+      parser: new TextParser(setup.requestLimits, (limit, key) => principal.refused(limit, { key })),
       replies,
       handler: new TextHandler(setup, replies),
       principal,

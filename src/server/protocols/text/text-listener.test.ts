@@ -17,6 +17,7 @@ import type { Listener } from '../../listeners/listener.ts';
 import { textListener } from './text-listener.ts';
 import { bothWays, threadsOfTest } from '#test/support/server/listeners/threads/both-ways.js';
 import { TlsAcceptor } from '../../listeners/tls-acceptor.ts';
+import { requestSettings } from '../../service/effective-settings.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -69,9 +70,7 @@ async function start(
     redirects: null,
     port: 0,
     host: '127.0.0.1',
-    keyBytesMax: limits.keyBytesMax,
-    valueBytesMax: limits.valueBytesMax,
-    requestTimeoutMs: 30_000,
+    settings: requestSettings(),
     rpc: null,
     tls: acceptor,
   });
@@ -287,9 +286,7 @@ test('a port in use causes an error that names the port', async (t) => {
     redirects: null,
     port,
     host: '127.0.0.1',
-    keyBytesMax: limits.keyBytesMax,
-    valueBytesMax: limits.valueBytesMax,
-    requestTimeoutMs: 30_000,
+    settings: requestSettings(),
     rpc: null,
   });
   await assert.rejects(second.start(), {

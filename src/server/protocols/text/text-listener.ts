@@ -7,6 +7,7 @@ import type { Redirects } from '../../listeners/redirects.ts';
 import {
   defaultInFlightBytesMax,
   defaultUnsentBytesMax,
+  withSizesOf,
   type RequestListenerOptions,
 } from '../../listeners/request-connection.ts';
 import type { RpcService } from '../rpc/rpc-service.ts';
@@ -24,10 +25,10 @@ export interface TextListenerOptions extends RequestListenerOptions {
 
 /** Serves the text protocol, and optionally RPC, on one port. */
 export function textListener(options: TextListenerOptions): Listener {
-  const { admission, dialect, keyBytesMax, valueBytesMax, rpc } = options;
+  const { admission, dialect, settings, rpc } = options;
   const setup: TextConnectionSetup = {
     ...options,
-    requestLimits: { ...textRequestLimits, keyBytesMax, valueBytesMax },
+    requestLimits: withSizesOf(textRequestLimits, settings),
     inFlightBytesMax: defaultInFlightBytesMax,
     unsentBytesMax: defaultUnsentBytesMax,
   };

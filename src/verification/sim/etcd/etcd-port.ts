@@ -18,6 +18,7 @@ import type { SimProcess } from '../process.ts';
 import type { SimRpcServer } from '../rpc-server.ts';
 import type { Scheduler } from '../scheduler.ts';
 import type { WorldOptions } from '../world-options.ts';
+import { requestSettings } from '../../../server/service/effective-settings.ts';
 
 /** The etcd request handlers of one server process. */
 export interface EtcdEntrance {
@@ -47,7 +48,7 @@ export class SimEtcdPort {
     const { machine } = open;
     const backend: EtcdBackend = {
       ...{ clock: process.clock, service },
-      ...{ requestTimeoutMs: this.#requestTimeoutMs, compacts: true },
+      settings: requestSettings({ requestTimeoutMs: this.#requestTimeoutMs }),
       get cluster(): EtcdCluster {
         throw new SimFailure('simulated etcd clients do not use the cluster service');
       },

@@ -1,4 +1,3 @@
-import { limits } from '../../../common/limits.ts';
 import { REDIS_VERSION } from '../../../api/redis/request.ts';
 import { Admission } from '../../../server/listeners/admission.ts';
 import type { ConnectionStream } from '../../../server/listeners/client-connection.ts';
@@ -10,6 +9,7 @@ import { SimFailure } from '../failure.ts';
 import type { PipeServer } from '../pipe-server-end.ts';
 import type { SimProcess } from '../process.ts';
 import type { ClientServer } from '../rpc-server.ts';
+import { requestSettings } from '../../../server/service/effective-settings.ts';
 
 const setups = new WeakMap<SimProcess, RedisSetup>();
 
@@ -29,8 +29,7 @@ export function redisPortOf(server: ClientServer, requestTimeoutMs: number): Pip
       withMonitor({
         service,
         clock,
-        requestTimeoutMs,
-        valueBytesMax: limits.valueBytesCeiling,
+        settings: requestSettings({ requestTimeoutMs }),
         admission: new Admission({ clock }),
         cluster: {
           version: REDIS_VERSION,

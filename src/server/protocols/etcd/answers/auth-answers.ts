@@ -341,7 +341,7 @@ class Logins {
     // Run the callback in its own connection's guard, because clients on other connections may share the token's write.
     const done: Done = (token) => principal.guard.run(callback, token);
     const { user } = principal;
-    const { clock, service, requestTimeoutMs } = this.#backend;
+    const { clock, service, settings } = this.#backend;
     const nowMs = clock.monotonicMs();
     const known = this.#issued.get(user);
     if (known?.passwordHash === passwordHash && known.untilMs > nowMs) {
@@ -359,7 +359,7 @@ class Logins {
     service.write(
       [{ op: 'access', change }],
       // Several logins share this write, so it must not use the first caller's deadline.
-      nowMs + requestTimeoutMs,
+      nowMs + settings.requestTimeoutMs,
       (outcome) => {
         if (!outcome.ok) return finish(outcome.error);
         if (outcome.results[0]?.status === 'ok') return finish(text);

@@ -126,12 +126,12 @@ export const filled = <T>({ empty }: Message<T>, said: Partial<T>): T => ({ ...e
 
 /** Creates an internal call on behalf of another call, which fails if the internal one does. */
 export const within = <Response>(
-  { clock, requestTimeoutMs }: Pick<EtcdBackend, 'clock' | 'requestTimeoutMs'>,
+  { clock, settings }: Pick<EtcdBackend, 'clock' | 'settings'>,
   call: Pick<Asked, 'principal' | 'fail' | 'isStep'>,
   done: (response: Draft<Response>) => void,
 ): Call<Response> => ({
   principal: call.principal,
-  deadlineMs: clock.monotonicMs() + requestTimeoutMs,
+  deadlineMs: clock.monotonicMs() + settings.requestTimeoutMs,
   isStep: call.isStep ?? false,
   answer: done,
   *answerInSteps(response) {

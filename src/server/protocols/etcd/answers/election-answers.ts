@@ -15,7 +15,7 @@ const candidateKeyOf = ({ key, lease, rev }: ValueOf<typeof LeaderKey>): Candida
 });
 
 export function electionAnswers(
-  { header, service, clock, requestTimeoutMs }: EtcdBackend,
+  { header, service, clock, settings }: EtcdBackend,
   candidacy: Candidacy,
 ): Answers<'v3electionpb.Election'> {
   return {
@@ -55,7 +55,7 @@ export function electionAnswers(
       let looks = 0;
       const look = (): void => {
         if (isOver || name === null || !stream.hasCapacity) return;
-        const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+        const deadlineMs = clock.monotonicMs() + settings.requestTimeoutMs;
         const call = {
           principal: stream.principal,
           deadlineMs,

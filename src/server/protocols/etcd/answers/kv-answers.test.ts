@@ -13,6 +13,7 @@ import {
 import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../wire/messages/kv.ts';
+import { requestSettings } from '../../../service/effective-settings.ts';
 
 const KV = 'etcdserverpb.KV';
 
@@ -53,7 +54,8 @@ const shown = ({
 
 async function open(t: TestContext, compacts = true): Promise<Bench> {
   const store = openStore();
-  return new Bench(await serve(t, etcdAnswers({ ...backendOf(store), compacts }), store), store);
+  const settings = requestSettings({ etcdCompacts: Number(compacts) });
+  return new Bench(await serve(t, etcdAnswers({ ...backendOf(store), settings }), store), store);
 }
 
 const put = (key: string, value: string): Draft<RequestOp> => ({

@@ -284,7 +284,7 @@ export function kvAnswers(backend: EtcdBackend): Required<Answers<'etcdserverpb.
         if (oldest === 0 && (revision === 0 || revision === 1)) return call.answer({ header: header() });
         const version = stateAt(store, revision, []);
         if (versionOf(revision) === oldest) throw refusal('compacted');
-        if (!backend.compacts) return call.answer({ header: header() });
+        if (!backend.settings.etcdCompacts) return call.answer({ header: header() });
         service.submit(call.principal, { command: 'compact', version }, call.deadlineMs, (outcome) => {
           if (!outcome.ok) call.fail(outcome.error);
           else if (outcome.result.status === 'compacted') call.answer({ header: header() });

@@ -78,7 +78,7 @@ export function leaseAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Lease'
     LeaseKeepAlive(stream) {
       let inProgress = 0;
       let isEnding = false;
-      const deadlineMs = (): number => backend.clock.monotonicMs() + backend.requestTimeoutMs;
+      const deadlineMs = (): number => backend.clock.monotonicMs() + backend.settings.requestTimeoutMs;
       return {
         received({ ID }) {
           inProgress++;

@@ -1,6 +1,6 @@
 import { authenticationRequired, type Principal } from '../../../service/access/principal.ts';
 import type { HttpHead } from '../../../listeners/http1/http1-request.ts';
-import type { LeaderView } from '../../../service/kv-service.ts';
+import type { LeaderView, RequestSettings } from '../../../service/kv-service.ts';
 import { isFromOtherSite } from '../../http/http-credentials.ts';
 import type { HttpHosts } from '../../http/http-hosts.ts';
 import type { GrpcMethod } from '../grpc/grpc-method.ts';
@@ -22,7 +22,7 @@ export interface GatewayOptions {
   /** The methods by gRPC path. */
   readonly methods: ReadonlyMap<string, GrpcMethod>;
   readonly clock: { monotonicMs(): number };
-  readonly requestTimeoutMs: number;
+  readonly settings: RequestSettings;
   readonly leader: LeaderView;
   readonly pages: ReadonlyMap<string, GatewayPage>;
   /** The host names by which web pages can address the server. */
@@ -45,7 +45,7 @@ export class Gateway {
     reply: HttpReply,
     host: CallHost,
   ): StreamReceiver {
-    const { clock, requestTimeoutMs, pages, hosts } = this.#options;
+    const { clock, settings, pages, hosts } = this.#options;
     const { host: name = '' } = headers;
     const authorization = headers.authorization ?? (isWebSocket ? subprotocolToken(headers) : undefined);
     // Only browsers send Origin. A page that uses DNS rebinding still sends its own host name.
@@ -57,7 +57,7 @@ export class Gateway {
       return discardBody;
     }
     const [path = '', query = ''] = url.split('?', 2);
-    const deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+    const deadlineMs = clock.monotonicMs() + settings.requestTimeoutMs;
     const page = pages.get(path);
     if (page !== undefined) {
       if (method !== 'GET' && method !== 'HEAD')

@@ -7,7 +7,7 @@ import type { ClientConnection, ConnectionStream } from '../../../listeners/clie
 import { FlowControl, type FlowLimits } from '../../../listeners/flow-control.ts';
 import type { Gate } from '../../../service/access/gate.ts';
 import type { Principal } from '../../../service/access/principal.ts';
-import type { LeaderView } from '../../../service/kv-service.ts';
+import type { LeaderView, RequestSettings } from '../../../service/kv-service.ts';
 import { refusal, EtcdError } from '../etcd-error.ts';
 import { EtcdPrincipals } from '../etcd-principals.ts';
 import type { Gateway } from '../gateway/gateway.ts';
@@ -33,7 +33,7 @@ export interface GrpcConnectionSetup {
   readonly leader: LeaderView;
   readonly clock: Clock;
   readonly admission: Admission;
-  readonly requestTimeoutMs: number;
+  readonly settings: RequestSettings;
 }
 
 const flowLimits: FlowLimits = {
@@ -163,7 +163,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
   // The `Http2Host` interface.
 
   open(stream: Http2Stream, fields: RequestFields): StreamReceiver {
-    const { requestTimeoutMs, methods, gateway } = this.#setup;
+    const { settings, methods, gateway } = this.#setup;
     const url = fields.get(':path') ?? '';
     const type = fields.get('content-type') ?? '';
     if (type !== 'application/grpc' && !GRPC_CONTENT_TYPE.test(type)) {
@@ -179,7 +179,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     if (method === undefined) return refuse(stream, UNKNOWN_METHOD);
     const encoding = fields.get('grpc-encoding') ?? 'identity';
     if (encoding !== 'identity' && encoding !== 'gzip') return refuse(stream, UNKNOWN_ENCODING);
-    const deadlineMs = stream.openedMs + Math.min(timeoutMs, requestTimeoutMs);
+    const deadlineMs = stream.openedMs + Math.min(timeoutMs, settings.requestTimeoutMs);
     const call = new GrpcCall(method, stream, this, deadlineMs, encoding === 'gzip');
     this.#setup.counts.called(method.streams, fields.get('client-api-version'));
     if (fields.get('hasleader') === 'true') call.requireLeader(this.#setup.leader);

@@ -1,3 +1,4 @@
+import type { OnExceeded } from '../../../../api/wire/request-framer.ts';
 import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
 import { binaryForms, type BinaryForm } from './memcached-binary-forms.ts';
 import {
@@ -38,6 +39,7 @@ const noBody = Buffer.alloc(0);
  */
 export class BinaryParser {
   readonly #limits: MemcachedLimits;
+  readonly #onExceeded: OnExceeded | undefined;
   #state: State = 'header';
   readonly #header = Buffer.alloc(HEADER_BYTES);
   #headerLength = 0;
@@ -46,8 +48,9 @@ export class BinaryParser {
   readonly #chunks = new AnnouncedBytes();
   #skipLeft = 0;
 
-  constructor(limits: MemcachedLimits) {
+  constructor(limits: MemcachedLimits, onExceeded?: OnExceeded) {
     this.#limits = limits;
+    this.#onExceeded = onExceeded;
   }
 
   /** True if the parser will produce no more requests, so the connection must close. */
@@ -128,7 +131,7 @@ export class BinaryParser {
       (form.hasValue ? valueBytes >= 0 : valueBytes === 0);
     if (!hasItsParts) return [binaryStatus.invalid, 'Invalid arguments'];
     if (keyBytes > keyBytesMax || valueBytes > valueBytesMax)
-      this.#limits.onExceeded?.(keyBytes > keyBytesMax ? 'keyBytesMax' : 'valueBytesMax');
+      this.#onExceeded?.(keyBytes > keyBytesMax ? 'keyBytesMax' : 'valueBytesMax');
     if (keyBytes > keyBytesMax)
       return [binaryStatus.invalid, `Key too long: ${keyBytes} bytes exceeds the limit of ${keyBytesMax}`];
     if (valueBytes > valueBytesMax)

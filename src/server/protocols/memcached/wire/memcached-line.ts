@@ -9,7 +9,7 @@ import {
 import { memcachedVersion, type MemcachedLimits, type MemcachedRequest } from './memcached-requests.ts';
 import { TokenLine } from './memcached-tokens.ts';
 import { packWord } from '../../../../api/wire/packed-word.ts';
-import type { Follow } from '../../../../api/wire/request-framer.ts';
+import type { Follow, OnExceeded } from '../../../../api/wire/request-framer.ts';
 
 /** The parsed line of a command whose value follows. */
 export type StartedRequest =
@@ -75,10 +75,12 @@ export class MemcachedLine {
   started: StartedRequest | null = null;
   valueBytes = 0;
   readonly #limits: MemcachedLimits;
+  readonly #onExceeded: OnExceeded | undefined;
   readonly #line = new TokenLine();
 
-  constructor(limits: MemcachedLimits) {
+  constructor(limits: MemcachedLimits, onExceeded?: OnExceeded) {
     this.#limits = limits;
+    this.#onExceeded = onExceeded;
   }
 
   /** Appends the line's requests to `out`, except a request whose value is still to come. */
@@ -280,13 +282,13 @@ export class MemcachedLine {
 
   #keyFits(): boolean {
     const fits = this.#line.length(1) <= this.#limits.keyBytesMax;
-    if (!fits) this.#limits.onExceeded?.('keyBytesMax', this.#line.text(1));
+    if (!fits) this.#onExceeded?.('keyBytesMax', this.#line.text(1));
     return fits;
   }
 
   #isTooLarge(valueBytes: number): boolean {
     const isTooLarge = valueBytes > this.#limits.valueBytesMax;
-    if (isTooLarge) this.#limits.onExceeded?.('valueBytesMax', this.#line.text(1));
+    if (isTooLarge) this.#onExceeded?.('valueBytesMax', this.#line.text(1));
     return isTooLarge;
   }
 

@@ -2,7 +2,7 @@ import { assert } from '../../../../base/assert.ts';
 import { MemcachedLine } from './memcached-line.ts';
 import type { MemcachedLimits, MemcachedRequest } from './memcached-requests.ts';
 import { packWord } from '../../../../api/wire/packed-word.ts';
-import { RequestFramer, type Follow } from '../../../../api/wire/request-framer.ts';
+import { RequestFramer, type Follow, type OnExceeded } from '../../../../api/wire/request-framer.ts';
 
 const SPACE = 0x20;
 
@@ -16,10 +16,10 @@ export class MemcachedParser extends RequestFramer<MemcachedRequest> {
   readonly #limits: MemcachedLimits;
   readonly #line: MemcachedLine;
 
-  constructor(limits: MemcachedLimits) {
+  constructor(limits: MemcachedLimits, onExceeded?: OnExceeded) {
     super(limits);
     this.#limits = limits;
-    this.#line = new MemcachedLine(limits);
+    this.#line = new MemcachedLine(limits, onExceeded);
   }
 
   protected get valueBytes(): number {

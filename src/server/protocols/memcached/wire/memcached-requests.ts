@@ -124,8 +124,6 @@ export type MemcachedRequest =
 export interface MemcachedLimits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Called for a request whose key or value is too large. */
-  readonly onExceeded?: (limit: 'keyBytesMax' | 'valueBytesMax', key?: string) => void;
   /** The maximum line length, excluding the LF. */
   readonly lineBytesMax: number;
   /** The maximum length of a retrieval line. */

@@ -2,8 +2,7 @@
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
-import { settingFault, settingNamed, SETTINGS, type SettingName } from '../../../../api/settings.ts';
-import { parseBytes } from '../../../../common/input/parse-bytes.ts';
+import { parseSetting, settingFault, settingNamed, type SettingName } from '../../../../api/settings.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
 import { limits } from '../../../../common/limits.ts';
 import type { SlowLogSettings } from '../../../service/kv-service.ts';
@@ -31,7 +30,7 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...{
     maxmemory: 0,
     'maxmemory-policy': 'noeviction',
-    'proto-max-bulk-len': setup.valueBytesMax,
+    'proto-max-bulk-len': setup.settings.redisValueBytesMax,
     timeout: 0,
   },
   ...{ appendonly: 'yes', appendfsync: 'always', save: '', 'cluster-enabled': 'no' },
@@ -55,7 +54,7 @@ const TUNING =
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return client.read((view) => {
-    const settings = Object.entries(client.setup.service.store.settings).map(
+    const settings = Object.entries(client.setup.service.settings.values).map(
       ([name, value]) => [name.toLowerCase(), value] as const,
     );
     const all: Fields = {
@@ -84,8 +83,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
       error(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
     const setting = name === TRACKED_KEYS ? 'redisTrackedKeysMax' : settingNamed(name);
     if (setting !== undefined) {
-      const amount = SETTINGS[setting].unit === 'bytes' ? parseBytes(value) : parseInteger(value);
-      const fault = settingFault(setting, (settings[setting] = amount ?? NaN));
+      const fault = settingFault(setting, (settings[setting] = parseSetting(setting, value) ?? NaN));
       if (fault !== null) return failed(fault);
     } else if (name === EVENTS) {
       events = normalizeEvents(value);

@@ -13,7 +13,7 @@ test('arguments of any size survive any division into chunks', () => {
     const argument = (): string => String.fromCharCode(...Array.from({ length: size() }, () => below(256)));
     const commands = Array.from({ length: 6 }, () => Array.from({ length: 1 + below(5) }, argument));
     const input = bytesOf(commands.map((args) => encodeReply(args, 2)).join(''));
-    const parser = new RespParser({ argumentBytesMax: Infinity, commandBytesMax: () => Infinity });
+    const parser = new RespParser({ argumentBytesMax: () => Infinity, commandBytesMax: () => Infinity });
     const parsed: unknown[] = [];
     for (let at = 0; at < input.length;) {
       parser.push(input.subarray(at, (at += 1 + 3 * size())));

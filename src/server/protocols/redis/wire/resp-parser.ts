@@ -35,7 +35,7 @@ const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** A command that exceeds these limits is skipped, so that the client gets an error and keeps its connection. */
 export interface RespLimits {
-  readonly argumentBytesMax: number;
+  readonly argumentBytesMax: () => number;
   /** Returns the limit on `commandBytes`, which can change. */
   readonly commandBytesMax: () => number;
   /** Names that limit in errors. Default: `redisCommandBytesMax`. */
@@ -213,7 +213,7 @@ export class RespParser {
 
   #reserve(length: number): void {
     this.#argsBytes += length + ARGUMENT_OVERHEAD_BYTES;
-    const isExempt = length > this.#limits.argumentBytesMax && isPayload(this.#args, this.#args.length);
+    const isExempt = length > this.#limits.argumentBytesMax() && isPayload(this.#args, this.#args.length);
     this.#excess = this.#excessOf(isExempt ? 0 : length, this.#argsBytes, this.#args);
     if (this.#excess === null) return;
     this.#args = [];
@@ -221,7 +221,7 @@ export class RespParser {
   }
 
   #excessOf(argumentBytes: number, totalBytes: number, args: readonly string[]): string | null {
-    const { argumentBytesMax } = this.#limits;
+    const argumentBytesMax = this.#limits.argumentBytesMax();
     const commandBytesMax = this.#limits.commandBytesMax();
     if (argumentBytes <= argumentBytesMax && totalBytes <= commandBytesMax) return null;
     this.#limits.onExceeded?.(

@@ -1,3 +1,4 @@
+import type { OnExceeded } from '../../../../api/wire/request-framer.ts';
 import { packedBytesMax, packWord } from '../../../../api/wire/packed-word.ts';
 import { exptimeSMax, type TextRequestLimits } from './text-requests.ts';
 
@@ -119,9 +120,11 @@ export class TextLine {
   /** Also set for a refused or malformed line, if `noreply` was in the right position. */
   noreply = false;
   readonly #limits: TextRequestLimits;
+  readonly #onExceeded: OnExceeded | undefined;
 
-  constructor(limits: TextRequestLimits) {
+  constructor(limits: TextRequestLimits, onExceeded?: OnExceeded) {
     this.#limits = limits;
+    this.#onExceeded = onExceeded;
   }
 
   /** Parses the line in `bytes` from `start` to `end`, which excludes the line ending. */
@@ -153,8 +156,7 @@ export class TextLine {
     this.version = command.versionAt === 0 ? 0 : readNumber(bytes, command.versionAt);
     this.valueBytes = readNumber(bytes, command.numbytesAt);
     if (this.exptimeS < 0 || this.version < 0 || this.valueBytes < 0) return 'malformed';
-    if (keyOk && this.valueBytes > this.#limits.valueBytesMax)
-      this.#limits.onExceeded?.('valueBytesMax', this.key);
+    if (keyOk && this.valueBytes > this.#limits.valueBytesMax) this.#onExceeded?.('valueBytesMax', this.key);
     const within =
       this.exptimeS <= exptimeSMax &&
       this.version <= Number.MAX_SAFE_INTEGER &&
@@ -166,7 +168,7 @@ export class TextLine {
     const start = startOf(1);
     const end = endOf(1);
     const isTooLong = end - start > this.#limits.keyBytesMax;
-    if (isTooLong) this.#limits.onExceeded?.('keyBytesMax', bytes.toString('latin1', start, end));
+    if (isTooLong) this.#onExceeded?.('keyBytesMax', bytes.toString('latin1', start, end));
     if (isTooLong || hasControlByte(bytes, start, end)) return false;
     this.key = bytes.toString('latin1', start, end);
     return true;

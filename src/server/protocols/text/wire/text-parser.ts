@@ -1,6 +1,6 @@
 import { assert } from '../../../../base/assert.ts';
 import { isForeignLine } from '../../../../api/wire/foreign-line.ts';
-import { RequestFramer, type Follow } from '../../../../api/wire/request-framer.ts';
+import { RequestFramer, type Follow, type OnExceeded } from '../../../../api/wire/request-framer.ts';
 import { mayAnnounceValue, TextLine } from './text-line.ts';
 import { textRequestLimits, type TextRequest, type TextRequestLimits } from './text-requests.ts';
 
@@ -12,10 +12,10 @@ export class TextParser extends RequestFramer<TextRequest> {
   readonly #limits: TextRequestLimits;
   readonly #line: TextLine;
 
-  constructor(limits: TextRequestLimits = textRequestLimits) {
+  constructor(limits: TextRequestLimits = textRequestLimits, onExceeded?: OnExceeded) {
     super(limits);
     this.#limits = limits;
-    this.#line = new TextLine(limits);
+    this.#line = new TextLine(limits, onExceeded);
   }
 
   protected get valueBytes(): number {

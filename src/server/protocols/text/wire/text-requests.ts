@@ -58,8 +58,6 @@ export type TextRequest = TextReadRequest | TextWriteRequest | TextAuthRequest |
 export interface TextRequestLimits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Called for a request whose key or value is too large. */
-  readonly onExceeded?: (limit: 'keyBytesMax' | 'valueBytesMax', key?: string) => void;
   /** The maximum line length, excluding the LF. */
   readonly lineBytesMax: number;
   /** The maximum bytes discarded for one rejected value or overlong line. Beyond that, the connection closes. */

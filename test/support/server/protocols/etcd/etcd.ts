@@ -31,14 +31,14 @@ import {
 } from '#dist/server/protocols/etcd/wire/client-call.js';
 import type { Draft } from '#dist/server/protocols/etcd/wire/message.js';
 import type { Services } from '#dist/server/protocols/etcd/wire/services.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 
 /** A single-server backend over the given store. */
 export function backendOf(store: GuardedStore): EtcdBackend {
   return {
     clock: nodeClock,
     service: store.service,
-    requestTimeoutMs: 30_000,
-    compacts: true,
+    settings: requestSettings(),
     cluster: new LoneMember(),
     header: (revision = revisionOf(store.machine.version)) => ({
       ...{ cluster_id: 11, member_id: 1, revision, raft_term: 2 },
@@ -102,7 +102,7 @@ export async function serve(
   const admission = new Admission({ clock: nodeClock, connectionsMax: 100 });
   const methods = grpcMethods(answers, counts);
   const { gate, leader } = store.service;
-  const common = { methods, counts, gate, leader, clock: nodeClock, admission, requestTimeoutMs: 30_000 };
+  const common = { methods, counts, gate, leader, clock: nodeClock, admission, settings: requestSettings() };
   const setup = { ...common, gateway: gatewayTo(common) };
   const listener = new SocketListener({
     ...{ clock: nodeClock, logger: silentLogger, admission, port: 0, host: '127.0.0.1' },

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import type { Clock } from '#dist/base/clock.js';
-import { limits } from '#dist/common/limits.js';
 import { silentLogger } from '#dist/base/logger.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { Admission } from '#dist/server/listeners/admission.js';
@@ -12,6 +11,7 @@ import { HttpHosts } from '#dist/server/protocols/http/http-hosts.js';
 import { HttpListener } from '#dist/server/protocols/http/http-listener.js';
 import { LoginCookie } from '#dist/server/protocols/http/http-login-cookie.js';
 import { route } from '#dist/server/protocols/http/http-route.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { threadsOfTest } from '../../listeners/threads/both-ways.ts';
 import { MachineService } from '../../service/machine-service.ts';
 import { ManualClock } from '../text/connection.ts';
@@ -62,9 +62,7 @@ export async function start(t: TestContext, options: Options = {}): Promise<Runn
     threads: threadsOfTest(clock),
     port: 0,
     host: '127.0.0.1',
-    keyBytesMax: limits.keyBytesMax,
-    valueBytesMax: limits.valueBytesMax,
-    requestTimeoutMs: 30_000,
+    settings: requestSettings(),
     hosts: new HttpHosts(() => ['kv-0.example.org']),
     routes: [
       route({

@@ -6,6 +6,7 @@ import {
   type MemcachedConnectionSetup,
 } from '#dist/server/protocols/memcached/memcached-connection.js';
 import { MemcachedStats } from '#dist/server/protocols/memcached/memcached-stats.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { MachineService } from '../../service/machine-service.ts';
 import { FakeStream, ManualClock } from '../text/connection.ts';
 
@@ -26,7 +27,7 @@ export class MemcachedBench {
       service: this.service,
       clock: this.clock,
       admission: this.admission,
-      requestTimeoutMs: 30_000,
+      settings: requestSettings(),
       requestLimits: memcachedLimits,
       stats: new MemcachedStats({ general: () => [['pid', 7]], settings: () => [], items: () => 3 }),
       inFlightBytesMax: 100_000,

@@ -19,6 +19,7 @@ import { Admission } from '#dist/server/listeners/admission.js';
 import type { ConnectionStream } from '#dist/server/listeners/client-connection.js';
 import { RpcService } from '#dist/server/protocols/rpc/rpc-service.js';
 import type { EngineStatus } from '#dist/server/protocols/rpc/rpc-call.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { TestService } from '../../service/service.ts';
 import { ManualClock } from '../text/connection.ts';
 
@@ -144,9 +145,7 @@ export class RpcBench {
       admission: this.admission,
       serverId: 0,
       servers: () => [{ id: 0, host: 'h', port: 1 }],
-      keyBytesMax: 250,
-      valueBytesMax: MIB,
-      requestTimeoutMs: 30_000,
+      settings: requestSettings(),
     });
   }
 

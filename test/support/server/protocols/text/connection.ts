@@ -12,6 +12,7 @@ import { KvStateMachine } from '#dist/state/machine.js';
 import { MemoryStorage } from '#dist/state/memory-storage.js';
 import type { ReadOutcome } from '#dist/replication/replica/replicator.js';
 import type { Call } from '#dist/server/service/calls.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { TestService } from '../../service/service.ts';
 
 /** A clock that advances only when the test says so. */
@@ -246,7 +247,7 @@ export function makeServer(
     admission,
     dialect: textDialects.kvraft,
     redirects: null,
-    requestTimeoutMs,
+    settings: requestSettings({ requestTimeoutMs }),
     requestLimits: textRequestLimits,
     inFlightBytesMax: 100_000,
     unsentBytesMax: 10_000,

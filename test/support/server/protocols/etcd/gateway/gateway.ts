@@ -13,5 +13,5 @@ export const steadyLeader: LeaderView = {
 };
 
 /** A gateway without pages. */
-export const gatewayTo = (options: Pick<GatewayOptions, 'methods' | 'clock' | 'requestTimeoutMs'>): Gateway =>
+export const gatewayTo = (options: Pick<GatewayOptions, 'methods' | 'clock' | 'settings'>): Gateway =>
   new Gateway({ leader: steadyLeader, ...options, pages: new Map(), hosts: new HttpHosts(() => []) });

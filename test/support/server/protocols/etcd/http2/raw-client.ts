@@ -24,6 +24,7 @@ import type { Draft, ValueOf } from '#dist/server/protocols/etcd/wire/message.js
 import { PutRequest, type RangeResponse } from '#dist/server/protocols/etcd/wire/messages/kv.js';
 import type { WatchResponse } from '#dist/server/protocols/etcd/wire/messages/watch.js';
 import { encodeMessage } from '#dist/server/protocols/etcd/wire/protobuf.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 
 export const PUT = '/etcdserverpb.KV/Put';
 export const RANGE = '/etcdserverpb.KV/Range';
@@ -137,7 +138,12 @@ export class RawClient {
       ...answers,
     });
     const { clock, admission } = this;
-    const common = { methods, clock, requestTimeoutMs: 2 ** 40, leader: steadyLeader };
+    const common = {
+      methods,
+      clock,
+      settings: requestSettings({ requestTimeoutMs: 2 ** 40 }),
+      leader: steadyLeader,
+    };
     const setup = {
       ...common,
       gateway: gatewayTo(common),

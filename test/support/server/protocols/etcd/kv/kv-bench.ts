@@ -22,6 +22,7 @@ import {
   WatchResponse,
 } from '#dist/server/protocols/etcd/wire/messages/watch.js';
 import { MemoryAccount } from '#dist/common/memory-account.js';
+import { requestSettings } from '#dist/server/service/effective-settings.js';
 
 type Kv = Services['etcdserverpb.KV'];
 type RequestOf<M extends keyof Kv> = ValueOf<Kv[M]['request']>;
@@ -79,8 +80,7 @@ export class KvBench {
       ...{
         clock: hurried,
         service: this.service,
-        requestTimeoutMs: 1e12,
-        compacts: true,
+        settings: requestSettings({ requestTimeoutMs: 1e12 }),
         cluster: new LoneMember(),
       },
       header: (revision = this.revision) => ({ cluster_id: 1, member_id: 1, revision, raft_term: 1 }),
