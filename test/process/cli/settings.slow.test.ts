@@ -81,13 +81,14 @@ test('the limits of the history and the log change without a restart', async () 
     assert.equal(await isCompacted(version), false);
     return version;
   };
-  const large = await overwrite(48, MIB);
-  await done(cluster, 'settings set historyBytesMax 16MiB');
-  await until('the history has shrunk', () => isCompacted(large));
-
-  assert.ok((await cluster.status(0))!.logBytes > 4 * MIB);
+  await overwrite(3, MIB);
+  assert.ok((await cluster.status(0))!.logBytes > 2 * MIB);
   await done(cluster, 'settings set logBytesMax 1MiB');
   await until('the log has shrunk', async () => ((await cluster.status(0))?.logBytes ?? Infinity) <= MIB);
+
+  const large = await overwrite(32, MIB);
+  await done(cluster, 'settings set historyBytesMax 16MiB');
+  await until('the history has shrunk', () => isCompacted(large));
 
   const small = await overwrite(2, 1);
   await done(cluster, 'settings set historyMsMax 1s');
