@@ -98,3 +98,15 @@ test('each server has the lag that the leader measures', async () => {
     [9_000, null, 0],
   );
 });
+
+test('the leader lags only if it is late in applying its own entries', async () => {
+  const later = [status(0, { commitIndex: 103, lastApplied: 103 }), status(1, { lastApplied: 90 })];
+  const lags = async (leader: object): Promise<unknown[]> =>
+    (await overviewOf(status(2, leader), later)).servers.map(({ lag }) => lag);
+  assert.deepEqual(await lags({}), [0, 13, 0]);
+  assert.deepEqual(await lags({ lastApplied: 98, health: { followers: [], applyLagMs: 0 } }), [0, 13, 0]);
+  assert.deepEqual(
+    await lags({ lastApplied: 40, health: { followers: [], applyLagMs: 5_000 } }),
+    [0, 13, 60],
+  );
+});

@@ -7,7 +7,7 @@ import { unreachableLeader } from '../problems/availability.ts';
 import type { Observation } from '../problems/facts.ts';
 import { findProblems } from '../problems/problems.ts';
 import type { Principal } from '../service/access/principal.ts';
-import { describeLag, lagMsOf } from '../status/lag.ts';
+import { describeLag, lagEntriesOf, lagMsOf } from '../status/lag.ts';
 import {
   visibleMonitor,
   visibleStatus,
@@ -39,10 +39,7 @@ export interface OverviewParts {
 
 /** A server as shown on the console's cluster page. */
 export type ShownServer = StatusRow & {
-  /**
-   * The number of entries that are known to be committed but not yet applied on this server. Null if the
-   * server is down.
-   */
+  /** See `lagEntriesOf`. Null if the server is down. */
   readonly lag: number | null;
   /** See `lagMsOf`. */
   readonly lagMs?: number | null;
@@ -124,8 +121,7 @@ function expectedOf(
 function shown(server: StatusRow, all: readonly StatusRow[], leaderId: number | null): ShownServer {
   if (!server.up)
     return { ...server, lag: null, waiting: server.reason ?? 'its process is not running', isEmptied: false };
-  const committed = Math.max(...newestFirst(all).map(({ commitIndex }) => commitIndex));
-  const lag = Math.max(0, committed - server.lastApplied);
+  const lag = lagEntriesOf(server, newestFirst(all), leaderId);
   if (isEmptied(server, all)) {
     const waiting =
       'its data directory is empty or was replaced: restore the directory or rebuild the server';

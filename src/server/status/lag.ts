@@ -9,6 +9,20 @@ export function lagMsOf({ id, health }: ServerStatus, leader: ServerStatus | und
   return storeLagMs === undefined ? null : Math.max(storeLagMs, health?.applyLagMs ?? 0);
 }
 
+/**
+ * The number of committed entries that a server has yet to apply. The leader is not compared with the others, because they
+ * respond at other moments. The entries that it is about to apply count only once they are late.
+ */
+export function lagEntriesOf(
+  server: ServerStatus,
+  all: readonly ServerStatus[],
+  leaderId: number | null,
+): number {
+  if (server.id === leaderId && server.health?.applyLagMs === 0) return 0;
+  const sources = server.id === leaderId ? [server] : all;
+  return Math.max(0, ...sources.map(({ commitIndex }) => commitIndex - server.lastApplied));
+}
+
 /** Says how far a server is behind in storing or applying the log, such as `9.0 s behind`. Returns null if it keeps up. */
 export function describeLag(server: ServerStatus, leader: ServerStatus | undefined): string | null {
   const entries = (leader?.commitIndex ?? 0) - server.lastApplied;

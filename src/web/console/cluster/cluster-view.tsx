@@ -51,10 +51,13 @@ const columns = (leaderId: number | null): readonly Column<Server>[] => [
   {
     title: 'Server',
     cell: ({ id }) => (
-      <a class="plain-link" href={linkTo('cluster', { server: String(id) })}>
-        <ServerName id={id} />
-        <Icon name="next" size={12} />
-      </a>
+      <>
+        <a class="plain-link" href={linkTo('cluster', { server: String(id) })}>
+          <ServerName id={id} />
+          <Icon name="next" size={12} />
+        </a>
+        <span class="server-host">{endpointsOf(id)?.host}</span>
+      </>
     ),
   },
   {
