@@ -32,6 +32,12 @@ export interface ServerState {
   readonly upgrade?: string;
   /** When the last backup was taken, in milliseconds since the Unix epoch. */
   readonly lastBackupAt?: number | null;
+  /** How far the continuous backup is behind, or null if there is none. */
+  readonly backupLagMs?: number | null;
+  /** The time up to which the continuous backup can restore every write, or null if it has no complete snapshot. */
+  readonly backupRestorableAt?: number | null;
+  /** The last backup that `kvraft backup --every` has taken and its interval, or null. */
+  readonly backupSchedule?: { readonly takenAtMs: number; readonly everyMs: number } | null;
   readonly refusal: string;
   readonly places?: readonly { readonly id: number; readonly at: ServerEndpoints | null }[];
   readonly diskFreeBytes?: number | null;

@@ -595,6 +595,7 @@ class Server implements OpenServer {
       clockSkewMs: this.#clockCheck.skewMs,
       lastBackupAt: machine.lastBackupMs,
       backupLagMs: backupLagMs(machine, replica.logTimeMs),
+      backupRestorableAt: machine.archived?.timeMs || null,
       backupSchedule: machine.backupSchedule,
       places: this.#directory.addresses,
       arePlacesReplicated: this.#directory.isReplicated,

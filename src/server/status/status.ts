@@ -170,6 +170,11 @@ export interface ServerStatus {
   readonly lastBackupAt?: number | null;
   /** See `backupLagMs`. Absent before version 0.4.0. */
   readonly backupLagMs?: number | null;
+  /**
+   * The Unix time in milliseconds up to which the continuous backup has confirmed that every write can be restored. Null without
+   * one, and until its first snapshot is complete. Absent before version 0.5.0.
+   */
+  readonly backupRestorableAt?: number | null;
   /** The last backup that `kvraft backup --every` has taken, or null. Absent before version 0.4.0. */
   readonly backupSchedule?: BackupSchedule | null;
   /** The addresses of all servers, as known to this server. */

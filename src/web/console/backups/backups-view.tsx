@@ -4,7 +4,7 @@ import { Notice } from '../../ui/index.ts';
 import { UpgradeNotice } from '../access/access-page.tsx';
 import { needsUpgrade } from '../api/access.ts';
 import { account } from '../api/account.ts';
-import { cluster, problems } from '../api/cluster.ts';
+import { cluster, isHealthy, problems } from '../api/cluster.ts';
 import { Problems } from '../cluster/problems.tsx';
 import { Command } from '../shell/command.tsx';
 
@@ -14,14 +14,19 @@ const moment = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle
 
 const backupProblems = () => problems.value.filter(({ code }) => code.startsWith('backup-'));
 
-/** The age of the last backup, and the commands that take one. */
+const toneOf = (...codes: readonly string[]): 'warn' | 'good' =>
+  problems.value.some(({ code }) => codes.includes(code)) ? 'warn' : 'good';
+
+const ageText = (ms: number): string => (ms < MINUTE_MS ? 'less than a minute' : spanText(ms));
+
+/** The progress of the continuous backup, the age of the last other backup, and the commands that take them. */
 export function BackupsView() {
   const state = cluster.value;
   return (
     <div class="admin">
       <h1>Backups</h1>
       <UpgradeNotice what="Records of backups" />
-      {state === null ? <p class="quiet">Loading …</p> : !needsUpgrade.value && <LastBackup state={state} />}
+      {state === null ? <p class="quiet">Loading …</p> : !needsUpgrade.value && <Records state={state} />}
       <Problems problems={backupProblems()} />
       <div class="start-hint">
         <h2>Take a backup</h2>
@@ -33,6 +38,8 @@ export function BackupsView() {
         <Command text="kvraft backup monday.kvb" />
         <p>To take a backup every hour and delete old ones, keep this command running:</p>
         <Command text="kvraft backup --every 1h --keep 48 --keep-days 30 /var/backups/kvraft" />
+        <p>To be able to restore any moment, keep a continuous backup running:</p>
+        <Command text="kvraft backup --continuous /var/backups/kvraft" />
         <p class="quiet">
           The cluster records when a backup completes, but cannot check that its file still exists. Test a
           file with <code>kvraft backup --verify</code>.
@@ -42,17 +49,68 @@ export function BackupsView() {
   );
 }
 
-/** The time is replicated, but a server can lag, so this takes the newest. The age uses the server's clock, not the browser's. */
-function LastBackup({ state: { servers, at } }: { readonly state: ClusterState }) {
-  const takenAt = Math.max(0, ...servers.map((server) => (server.up ? (server.lastBackupAt ?? 0) : 0)));
-  if (takenAt === 0)
+/** The records are replicated, but a server can lag, so this takes the newest. Ages use the server's clock, not the browser's. */
+function Records({ state: { servers, at } }: { readonly state: ClusterState }) {
+  const [newest] = servers.filter(isHealthy).toSorted((a, b) => b.lastApplied - a.lastApplied);
+  const {
+    lastBackupAt,
+    backupLagMs: lagMs = null,
+    backupRestorableAt: restorableAt,
+    backupSchedule,
+  } = newest ?? {};
+  // `lastBackupAt` follows a continuous backup that can be restored, so only a schedule then tells of other backups.
+  const isRestorable = lagMs !== null && restorableAt !== null;
+  const takenAt = (isRestorable ? backupSchedule?.takenAtMs : lastBackupAt) ?? 0;
+  if (takenAt === 0 && lagMs === null)
     return (
       <Notice tone="warn">
         <strong>This cluster has no recorded backup.</strong> Replication does not protect against deleted
         keys or the loss of all servers.
       </Notice>
     );
-  const ageMs = at - takenAt;
+  return (
+    <>
+      {lagMs !== null && <ContinuousBackup lagMs={lagMs} restorableAt={restorableAt} />}
+      {takenAt !== 0 && (
+        <LastBackup
+          takenAt={takenAt}
+          ageMs={at - takenAt}
+          everyMs={backupSchedule?.everyMs}
+          isScheduled={isRestorable}
+        />
+      )}
+    </>
+  );
+}
+
+interface ContinuousBackupProps {
+  readonly lagMs: number;
+  /** Undefined if the server is too old to report it. */
+  readonly restorableAt: number | null | undefined;
+}
+
+/** The cluster knows what the backup has last confirmed, but not whether its process is still running. */
+const ContinuousBackup = ({ lagMs, restorableAt }: ContinuousBackupProps) =>
+  restorableAt === null ? (
+    <Notice tone="warn">
+      <strong>The continuous backup has no complete snapshot yet.</strong> It started {ageText(lagMs)} ago,
+      and nothing can be restored from it so far.
+    </Notice>
+  ) : (
+    <Notice tone={toneOf('backup-lagging')}>
+      <strong>The continuous backup is {ageText(lagMs)} behind.</strong>{' '}
+      {restorableAt !== undefined && `It has confirmed every write up to ${moment.format(restorableAt)}.`}
+    </Notice>
+  );
+
+interface LastBackupProps {
+  readonly takenAt: number;
+  readonly ageMs: number;
+  readonly everyMs: number | undefined;
+  readonly isScheduled: boolean;
+}
+
+function LastBackup({ takenAt, ageMs, everyMs, isScheduled }: LastBackupProps) {
   if (ageMs < -MINUTE_MS)
     return (
       <Notice tone="warn">
@@ -61,9 +119,12 @@ function LastBackup({ state: { servers, at } }: { readonly state: ClusterState }
       </Notice>
     );
   return (
-    <Notice tone={backupProblems().length > 0 ? 'warn' : 'good'}>
-      <strong>The last backup is {ageMs < MINUTE_MS ? 'less than a minute' : spanText(ageMs)} old.</strong> It
-      was taken on {moment.format(takenAt)}.
+    <Notice tone={toneOf('backup-old', 'backup-overdue')}>
+      <strong>
+        The last {isScheduled ? 'scheduled ' : ''}backup is {ageText(ageMs)} old.
+      </strong>{' '}
+      It was taken on {moment.format(takenAt)}.
+      {everyMs !== undefined && ` Backups are scheduled every ${spanText(everyMs)}.`}
     </Notice>
   );
 }
