@@ -9,6 +9,7 @@ import {
   type Lease,
   type Leases,
 } from './leases/leases.ts';
+import { expiryKey, parseExpiryKey, type Due } from './keys/expiry.ts';
 import { namespaces, prefixRange } from './namespaces.ts';
 import type { Sessions } from './sessions/sessions.ts';
 
@@ -20,8 +21,11 @@ export interface LeasedKey {
   readonly isLock?: boolean;
 }
 
+/** The expiry indexes, one for each time base. Keys that an import follows are left out, because the other Redis expires them. */
+export const expiryIndexes = [namespaces.expiry, namespaces.elapsedExpiry, namespaces.wallExpiry] as const;
+
 /**
- * Paginated lists of sessions, leases and leased keys. Leases and keys are read in storage order, so every
+ * Paginated lists of sessions, leases, leased keys and expiring keys. Leases and keys are read in storage order, so every
  * page costs the same.
  */
 export class Listings {
@@ -57,6 +61,13 @@ export class Listings {
       const lease = decodeLease(bytes);
       return lease === null ? [] : [{ id: parseSortableNumber(key, 1), ...lease }];
     });
+  }
+
+  /** Returns up to `limit` entries of an expiry index that follow `after`, ordered by time. Their keys may be gone already. */
+  expiringKeys(index: (typeof expiryIndexes)[number], after: Due, limit: number): Due[] {
+    const start = `${expiryKey(after.atMs, after.key, index)}\0`;
+    const entries = this.#storage.range({ start, end: prefixRange(index).end, limit });
+    return Array.from(entries, ([entry]) => parseExpiryKey(entry));
   }
 
   /** Returns up to `limit` leased keys that follow `after`, ordered by lease and then by key. */

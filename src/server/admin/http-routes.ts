@@ -65,7 +65,8 @@ const number = (about: string): QueryField<number | undefined> => ({
 });
 
 const what: QueryField<KindOfHolding> = {
-  about: 'the kind of item to list: locks, leases with their keys, sessions, or connected clients',
+  about:
+    'the kind of item to list: locks, leases with their keys, sessions, connected clients, or up to 100 Redis strings that expire and are named like a lock',
   schema: { enum: kindsOfHolding },
   isRequired: true,
   example: 'clients',
@@ -228,7 +229,7 @@ export function adminRoutes({ admin, clock, service }: AdminRoutesContext): read
       method: 'GET',
       path: '/v1/cluster/holders',
       about:
-        'List locks, leases, sessions or clients. Users other than administrators see only their own, and the locks that they can read',
+        'List locks, leases, sessions, clients, or Redis keys that look like locks. Users other than administrators see only their own, and the locks that they can read',
       needs: 'name',
       query: {
         what,

@@ -7,7 +7,7 @@ import type { Principal } from '../service/access/principal.ts';
 import { escapeBytes, unescapeBytes } from '../listeners/escaped-bytes.ts';
 import type { CounterTimes } from './counter-times.ts';
 import { askAll, type Silent } from '../peers/admin-client.ts';
-import { findLocks, scan } from './locks.ts';
+import { findLocks, guessRedisLocks, scan } from './locks.ts';
 import {
   NO_PRESENCE,
   type Client,
@@ -16,7 +16,7 @@ import {
   type PresenceQuestion,
 } from './presence.ts';
 
-export const kindsOfHolding = ['locks', 'leases', 'sessions', 'clients'] as const;
+export const kindsOfHolding = ['locks', 'leases', 'sessions', 'clients', 'redis-locks'] as const;
 export type KindOfHolding = (typeof kindsOfHolding)[number];
 
 /** The maximum number of rows per page. */
@@ -89,6 +89,8 @@ export class Holders {
     switch (kind) {
       case 'locks':
         return this.#locks(after, reader);
+      case 'redis-locks':
+        return this.#redisLocks(reader);
       case 'leases':
         return this.#leases(numberOf(after), reader);
       case 'sessions':
@@ -125,6 +127,21 @@ export class Holders {
       };
     });
     return { rows, next: nextOf(rows, ({ lease, name }) => `${lease}.${name}`), silent };
+  }
+
+  /** There is only one page, and no holder is known. */
+  async #redisLocks(reader: Principal): Promise<HoldingPage> {
+    const { machine, times, clock } = this.#parts;
+    const seen = await guessRedisLocks(machine, clock, ROWS_MAX, reader.enforcedPermissions);
+    const rows = seen.map(({ key, record }): HoldingRow => ({
+      name: escapeBytes(key),
+      holder: '',
+      address: null,
+      clientName: null,
+      since: this.#since(times.versions, record.history?.created ?? record.version),
+      ttl: this.#left(machine.endsAtMs(record)),
+    }));
+    return { rows, next: null, silent: [] };
   }
 
   async #leases(after: number, reader: Principal): Promise<HoldingPage> {

@@ -1,7 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Permissions } from '../../state/access/permissions.ts';
-import type { LeasedKey } from '../../state/listings.ts';
+import type { Due } from '../../state/keys/expiry.ts';
+import { expiryIndexes, type LeasedKey } from '../../state/listings.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
+import { redisKeyOf } from '../../api/collections/commands.ts';
 import { prefixEnd } from '../../api/transaction.ts';
 import type { RecordView } from '../../state/keys/records.ts';
 
@@ -9,6 +11,11 @@ import type { RecordView } from '../../state/keys/records.ts';
 const SCAN_CHUNK = 2_000;
 /** The maximum number of waiters listed per etcd lock. */
 const WAITING_MAX = 20;
+
+/** The number of readable keys of each expiry index in which to look for Redis locks. Locks expire soon, so they come early. */
+const EXPIRING_MAX = 10_000;
+/** Matches `locks:report`, `bull:mail:7:lock` and `jobLock`, but not `blocked:ada` or `clock`. */
+const LOCK_NAME = /(?<![bcBC])(?:lock|LOCK)|Lock/;
 
 export interface FoundLock extends LeasedKey {
   readonly record: RecordView;
@@ -28,7 +35,7 @@ export async function scan<Entry, Result>(
 ): Promise<Result[]> {
   const results: Result[] = [];
   let last: Entry | undefined;
-  for (let count = limit; ; count = SCAN_CHUNK) {
+  for (let count = Math.min(limit, SCAN_CHUNK); ; count = SCAN_CHUNK) {
     const entries = read(last, count);
     for (last of entries) {
       const result = select(last);
@@ -53,6 +60,37 @@ export const findLocks = (
     (last: LeasedKey = after, count) => machine.listings.leasedKeys(last, count),
     (key) => (permissions?.may('read', key.key) === false ? null : lockOf(machine, key, permissions)),
   );
+
+/**
+ * Guesses which readable keys are Redis locks: strings that expire and are named like a lock, the first to expire first. The state
+ * does not record that a key was set with NX, so a lock cannot be told from any other such string.
+ */
+export async function guessRedisLocks(
+  machine: KvStateMachine,
+  clock: Pick<Clock, 'nextTurn'>,
+  limit: number,
+  permissions: Permissions | null,
+): Promise<Pick<FoundLock, 'key' | 'record'>[]> {
+  const lockOfName = (key: string): Pick<FoundLock, 'key' | 'record'>[] => {
+    if (!LOCK_NAME.test(redisKeyOf(key)?.name ?? '')) return [];
+    const record = machine.get(key, { keysOnly: true, withHistory: true });
+    return record === undefined || record.collection !== undefined ? [] : [{ key, record }];
+  };
+  const found = await Promise.all(
+    expiryIndexes.map((index) =>
+      scan(
+        clock,
+        EXPIRING_MAX,
+        (last: Due = { atMs: 0, key: '' }, count) => machine.listings.expiringKeys(index, last, count),
+        ({ key }) => (permissions?.may('read', key) === false ? null : lockOfName(key)),
+      ),
+    ),
+  );
+  // A lock that is renewed during the scan is found twice.
+  return [...new Map(found.flat(2).map((lock) => [lock.key, lock])).values()]
+    .sort((a, b) => machine.endsAtMs(a.record) - machine.endsAtMs(b.record))
+    .slice(0, limit);
+}
 
 function lockOf(
   machine: KvStateMachine,

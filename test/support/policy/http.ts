@@ -110,6 +110,7 @@ const entries: Readonly<Record<string, Row>> = {
   'GET /v1/cluster/slow': page('login', '/v1/cluster/slow'),
   'GET /v1/cluster/top': page('login', '/v1/cluster/top'),
   'GET /v1/cluster/holders': holders('locks'),
+  'GET /v1/cluster/holders, Redis locks': holders('redis-locks'),
   'GET /v1/cluster/holders, leases': holders('leases'),
   'GET /v1/cluster/holders, sessions': page('login', '/v1/cluster/holders?what=sessions'),
   'GET /v1/cluster/holders, clients': page('login', '/v1/cluster/holders?what=clients'),
