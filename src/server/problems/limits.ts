@@ -1,4 +1,5 @@
 /** Rules about quotas and the other limits on requests. */
+import { redisKeyOf } from '../../api/collections/commands.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { groupBy, idsOf, listed, type Rule } from './facts.ts';
@@ -13,13 +14,16 @@ export const etcdAlarm: Rule = ({ newest }) =>
 
 export const quotaNearlyUsed: Rule = (facts) =>
   (facts.newest?.nearlyUsedQuotas ?? []).map(({ prefix, unit, used, limit }) => {
-    const scope = prefix === '' ? 'all keys' : `the prefix ${JSON.stringify(decodeUtf8(prefix))}`;
+    const { database, name = prefix } = redisKeyOf(prefix) ?? {};
+    const keys = name === '' ? 'all keys' : `the prefix ${JSON.stringify(decodeUtf8(name))}`;
+    const [scope, db] =
+      database === undefined ? [keys, ''] : [`${keys} in Redis database ${database}`, ` --db ${database}`];
     const usage = unit === 'keys' ? `${used} of ${limit} keys` : `${bytesText(used)} of ${bytesText(limit)}`;
     return {
       severity: 'warning',
       servers: [],
       summary: `the storage quota for ${scope} is ${used < limit ? 'nearly ' : ''}used up: ${usage}`,
-      nextStep: `${facts.command('du')} shows what uses it: delete keys, or raise it with ${facts.command(`quota set <prefix> --${unit} <limit>`)}, repeating its other limits`,
+      nextStep: `${facts.command(`du${db}`)} shows what uses it: delete keys, or raise it with ${facts.command(`quota set${db} <prefix> --${unit} <limit>`)}, repeating its other limits`,
     };
   });
 

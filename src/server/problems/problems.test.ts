@@ -365,6 +365,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       cluster({ nearlyUsedQuotas: [{ prefix: '', unit: 'bytes', used: 2_048, limit: 2_048 }] }),
       /for all keys is used up: 2 KiB of 2 KiB/,
     ],
+    [
+      cluster({ nearlyUsedQuotas: [{ prefix: 'redis/2/sess:', unit: 'keys', used: 9, limit: 9 }] }),
+      /prefix "sess:" in Redis database 2 is used up.*`kvraft du --db 2`.*`kvraft quota set --db 2 <prefix>/,
+    ],
   ],
   'requests-refused': [
     [
