@@ -162,6 +162,7 @@ export function build() {
     modified(join(import.meta.dirname, 'client-package.mjs')),
     modified(join(import.meta.dirname, 'commonjs.mjs')),
     modified(join(root, 'docs', 'client.md')),
+    modified(join(root, 'docs', 'bull-board.md')),
     modified(join(import.meta.dirname, 'lab-page.mjs')),
     modified(join(import.meta.dirname, 'pages.mjs')),
   );

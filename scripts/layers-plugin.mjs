@@ -67,7 +67,7 @@ const uses = {
   ],
   'verification/testing': ['api', 'client', 'state', ...serving, ...verification('sim', 'linearizability')],
   'web/ui': [],
-  'web/console': ['web/ui', '(api)', 'api/collections/', 'api/export/'],
+  'web/console': ['web/ui', '(api)', 'api/collections/', 'api/export/', 'api/session-keys.ts'],
   'web/lab': ['api', 'state', ...replication('raft', 'net', 'replica'), 'verification/sim'],
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual/'],
 };

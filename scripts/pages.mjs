@@ -30,7 +30,7 @@ export function bundlePages() {
       target: ['chrome123', 'firefox121', 'safari17.5'],
       jsx: 'automatic',
       jsxImportSource: 'preact',
-      loader: { '.html': 'copy', '.svg': 'file' },
+      loader: { '.html': 'copy', '.svg': 'file', '.md': 'file' },
       metafile: true,
       logLevel: 'warning',
     });

@@ -22,7 +22,7 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   const row = (text: string) => page.getByRole('row').filter({ has: page.getByText(text, { exact: true }) });
   const show = async (name: string): Promise<void> => {
     await page.goto(`${fixture.address(0)}#/keys?key=${encodeURIComponent(`redis/0/${name}`)}`);
-    await page.getByRole('heading', { name: `redis/0/${name}` }).waitFor();
+    await page.getByRole('heading', { name: `${name} db 0` }).waitFor();
   };
   const dialog = page.getByRole('dialog');
   const begin = (text: string, action: string) => row(text).getByRole('button', { name: action }).click();
@@ -51,7 +51,7 @@ test('the console shows, edits, exports and imports Redis collections', { skip: 
   await row('London').waitFor();
   assert.deepEqual(await redis.hmget('hash', 'name', 'city'), ['Zoë\\n', 'London']);
   await page.getByText('History', { exact: true }).click();
-  await seen(page, 'To read its elements, use kvraft get --at.');
+  await seen(page, 'To read its elements, use kvraft get --db 0 --at.');
   assert.equal(await button('Restore').count(), 0);
 
   await show('list');
@@ -144,7 +144,7 @@ test('the console pages through collections of large elements by size', { skip: 
     (await page.getByRole('region', { name: 'Elements' }).innerText()).match(/element-\d+\./g) ?? [];
   for (const type of ['hash', 'list', 'set', 'zset', 'stream']) {
     await page.goto(`${fixture.address(0)}#/keys?key=redis%2F0%2F${type}`);
-    await page.getByRole('heading', { name: `redis/0/${type}` }).waitFor();
+    await page.getByRole('heading', { name: `${type} db 0` }).waitFor();
     const pages: string[][] = [];
     do {
       if (pages.length > 0) await next.click();
@@ -180,15 +180,34 @@ test('the console finds Redis keys by the names that applications use', { skip: 
       return rows.join(' ') === expected.join(' ');
     });
   };
-  await search('bull:', ['mail:', 'mail: Redis db 0', 'sms: Redis db 0', 'mail: Redis db 12']);
-  await search('bull:mail:', ['logs: Redis db 0', 'native', 'id Redis db 0', 'id Redis db 12']);
+  await search('bull:', ['mail:', 'mail: db 0', 'sms: db 0', 'mail: db 12']);
+  await search('bull:mail:', ['logs: db 0', 'native', 'id db 0', 'id db 12']);
   assert.equal(await page.getByRole('button', { name: 'Delete all' }).count(), 0);
-  await search('bull:*:id', ['mail:id Redis db 0', 'sms:id Redis db 0', 'mail:id Redis db 12']);
-  await search('r', ['redis/', 'rate: Redis db 0']);
-  await search('sess:abc', ['abc Redis db 12']);
+  await search('bull:*:id', ['mail:id db 0', 'sms:id db 0', 'mail:id db 12']);
+  await search('r', ['Redis db 0', 'Redis db 12', 'rate: db 0']);
+  await search('sess:abc', ['abc db 12']);
   await page.getByRole('link', { name: /^abc/ }).click();
-  await page.getByRole('heading', { name: 'redis/12/sess:abc' }).waitFor();
-  await page.getByRole('link', { name: 'database 12' }).click();
+  await page.getByRole('heading', { name: 'sess:abc db 12' }).waitFor();
+  await page.getByRole('link', { name: 'Redis db 12' }).click();
   await page.getByRole('button', { name: 'Delete all' }).waitFor();
-  assert.equal(await page.getByRole('searchbox').inputValue(), 'redis/12/sess:abc');
+  assert.equal(await page.getByRole('searchbox').inputValue(), 'sess:abc');
+  const database = page.getByLabel('Redis database');
+  assert.equal(await database.inputValue(), '12');
+  await search('bull:mail:', ['id']);
+  assert.deepEqual(await page.locator('.crumbs a').allInnerTexts(), [
+    'All keys',
+    'Redis db 12',
+    'bull:',
+    'mail:',
+  ]);
+  await database.selectOption('');
+  await search('', ['bull:', 'Redis db 0', 'Redis db 12']);
+  await search('*:id', ['bull:mail:id db 0', 'bull:sms:id db 0', 'bull:mail:id db 12']);
+  // The name in the store selects its database.
+  await search('redis/0/bull:', ['mail:', 'sms:']);
+  assert.equal(await database.inputValue(), '0');
+  // Other keys below redis/ stay within reach.
+  await fixture.client.put('redis/notes', '1');
+  await database.selectOption('');
+  await search('red', ['Redis db 0', 'Redis db 12', 'redis/']);
 });

@@ -29,7 +29,7 @@ async function findFaults(page: Page): Promise<void> {
   // The login form of the console is not among them.
   assert.equal(await rowsOf(page, 'Refused clients').filter({ hasText: 'HTTP' }).count(), 0);
   await (await firstRow(page, 'Hot keys', /^product:42 db 0/)).getByRole('link').click();
-  await page.getByRole('heading', { name: 'redis/0/product:42' }).waitFor();
+  await page.getByRole('heading', { name: 'product:42 db 0' }).waitFor();
   await seen(page, 'x'.repeat(200));
 
   await show(page, 'Slow requests');
@@ -42,9 +42,9 @@ async function findFaults(page: Page): Promise<void> {
   await firstRow(page, 'Growing', /^events: db 0\+\d+ KiB|^events: db 0\+[\d.]+ MiB/);
   await (await firstRow(page, 'Largest prefixes', /^events: db 0/)).getByRole('link').click();
   await firstRow(page, 'Largest prefixes', /^events:click: db 0/);
-  await seen(page, 'kvraft du redis/0/events:');
+  await seen(page, 'kvraft du --db 0 events:');
   await (await firstRow(page, 'Largest keys', /^events:click:\d+ db 0/)).getByRole('link').click();
-  await page.getByRole('heading', { name: /^redis\/0\/events:click:\d+$/ }).waitFor();
+  await page.getByRole('heading', { name: /^events:click:\d+ db 0$/ }).waitFor();
 }
 
 test(

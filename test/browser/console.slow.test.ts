@@ -132,7 +132,7 @@ test('users log in, see only what their permissions allow, and log out', options
   await page.getByRole('link', { name: 'Readable keys' }).waitFor();
   await page.getByRole('link', { name: 'Live' }).click();
   await page.getByRole('tab', { name: 'Locks' }).click();
-  await seen(page, 'No locks that you have permission to see.');
+  await seen(page, 'No locks with a lease that you have permission to see.');
   await page.getByRole('link', { name: 'Cluster' }).click();
   await rowOf(page, 0).waitFor();
   assert.equal(await page.getByRole('button', { name: 'Add a server' }).count(), 0);
@@ -205,7 +205,7 @@ test('the console lists held locks and breaks down slow requests', options, asyn
   await client.lock('locks/report', { ttl: 30_000 }, async () => {
     await page.getByRole('row', { name: 'locks/report' }).waitFor();
   });
-  await seen(page, 'No locks or elections are held');
+  await seen(page, 'No client holds a lock');
   await page.getByRole('link', { name: 'Slow requests' }).click();
   // The slowest request can be a read, which has no such phase.
   const { requests } = (await (await fetch(`${fixture.address(0)}v1/cluster/slow`)).json()) as {

@@ -4,3 +4,7 @@ declare module '*.svg' {
   const address: string;
   export default address;
 }
+declare module '*.md' {
+  const address: string;
+  export default address;
+}

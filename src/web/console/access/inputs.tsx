@@ -1,5 +1,7 @@
 import type { ComponentChildren } from 'preact';
+import { DatabaseBadge, DatabaseSelect, RedisHint } from '../keys/key-name.tsx';
 import { keyOfText, textOfKey } from '../keys/key-text.ts';
+import { namedOf, prefixOfDatabase } from '../keys/redis-names.ts';
 
 interface CheckboxProps {
   readonly isChecked: boolean;
@@ -18,38 +20,63 @@ export const Checkbox = ({ isChecked, onChange, children }: CheckboxProps) => (
   </label>
 );
 
-/** A prefix as it is typed, or null for all keys. An empty field is invalid, so that it does not match all keys by accident. */
-export type TypedPrefix = string | null;
+export interface TypedPrefix {
+  /** The prefix as it is typed, or null for all keys. An empty field is invalid, so that it does not match all keys by accident. */
+  readonly text: string | null;
+  /** The Redis database in which the prefix applies. */
+  readonly database?: number | undefined;
+}
 
-export const typedOf = (prefix: string): TypedPrefix => (prefix === '' ? null : textOfKey(prefix));
+export function typedOf(prefix: string): TypedPrefix {
+  const { key, database } = namedOf(prefix);
+  return { text: key === '' ? null : textOfKey(key), database };
+}
 
-export const prefixOf = (typed: TypedPrefix): string => (typed === null ? '' : keyOfText(typed));
+export const prefixOf = ({ text, database }: TypedPrefix): string =>
+  prefixOfDatabase(database) + keyOfText(text ?? '');
 
 interface PrefixInputProps {
   readonly value: TypedPrefix;
   readonly onChange: (value: TypedPrefix) => void;
 }
 
-export const PrefixInput = ({ value, onChange }: PrefixInputProps) => (
-  <div class="prefix-input">
-    <input
-      class="input mono"
-      aria-label="Key prefix"
-      placeholder={value === null ? '' : 'Key prefix'}
-      autocomplete="off"
-      autocapitalize="none"
-      spellcheck={false}
-      required
-      disabled={value === null}
-      value={value ?? ''}
-      onInput={({ currentTarget }) => onChange(currentTarget.value)}
-    />
-    <Checkbox isChecked={value === null} onChange={(isAll) => onChange(isAll ? null : '')}>
-      All keys
-    </Checkbox>
-  </div>
-);
+export function PrefixInput({ value, onChange }: PrefixInputProps) {
+  const { text, database } = value;
+  const choose = (to: number | undefined): void => onChange({ text, database: to });
+  return (
+    <div class="prefix-input">
+      <DatabaseSelect database={database} onChange={choose} />
+      <input
+        class="input mono"
+        aria-label="Key prefix"
+        placeholder={text === null ? '' : 'Key prefix'}
+        autocomplete="off"
+        autocapitalize="none"
+        spellcheck={false}
+        required
+        disabled={text === null}
+        value={text ?? ''}
+        onInput={({ currentTarget }) => onChange({ text: currentTarget.value, database })}
+      />
+      <Checkbox
+        isChecked={text === null}
+        onChange={(isAll) => onChange({ text: isAll ? null : '', database })}
+      >
+        All keys
+      </Checkbox>
+      <RedisHint prefix={prefixOf(value)} onChoose={choose} />
+    </div>
+  );
+}
 
-/** Displays a percent-encoded prefix. */
-export const Prefix = ({ prefix }: { readonly prefix: string }) =>
-  prefix === '' ? <em>all keys</em> : <bdi class="mono prefix">{textOfKey(prefix)}</bdi>;
+/** Displays a percent-encoded prefix of the store. */
+export function Prefix({ prefix }: { readonly prefix: string }) {
+  const { key, database } = namedOf(prefix);
+  return (
+    <span class="key-name">
+      {key === '' ? <em>all keys</em> : <bdi class="mono prefix">{textOfKey(key)}</bdi>}
+      {database !== undefined && ' '}
+      <DatabaseBadge database={database} />
+    </span>
+  );
+}

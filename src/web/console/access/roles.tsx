@@ -111,7 +111,7 @@ interface Line {
   readonly prefix: TypedPrefix;
 }
 
-const NEW_LINE: Line = { right: 'read', prefix: '' };
+const NEW_LINE: Line = { right: 'read', prefix: { text: '' } };
 
 const linesOf = (grants: Grants): Line[] =>
   permissions.flatMap(([right]) => grants[right].map((prefix) => ({ right, prefix: typedOf(prefix) })));
@@ -129,7 +129,7 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
   const prefixes = (wanted: Permission): string[] => [
     ...new Set(
       lines
-        .filter(({ right, prefix }) => right === wanted && prefix !== '')
+        .filter(({ right, prefix }) => right === wanted && prefix.text !== '')
         .map(({ prefix }) => prefixOf(prefix)),
     ),
   ];

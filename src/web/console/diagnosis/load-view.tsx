@@ -5,7 +5,9 @@ import { Button, Choice, Table, type Column } from '../../ui/index.ts';
 import { account } from '../api/account.ts';
 import { useReport } from '../api/use-report.ts';
 import { Chart } from '../cluster/chart.tsx';
+import { KeyName } from '../keys/key-name.tsx';
 import { textOfKey } from '../keys/key-text.ts';
+import { storeKeyOf } from '../keys/redis-names.ts';
 import { Advice, InTerminal } from '../shell/command.tsx';
 import { goTo, linkTo, route } from '../shell/route.ts';
 import { SilentServers } from '../shell/silent-servers.tsx';
@@ -15,13 +17,11 @@ import {
   clientText,
   Fault,
   keyColumn,
-  KeyLink,
   limits,
   numberColumn,
   Operation,
   protocolText,
   Section,
-  storeKeyOf,
 } from './parts.tsx';
 
 const POLL_INTERVAL_MS = 2_000;
@@ -186,7 +186,7 @@ const idOfClient = ({ name, user, address, protocol }: Omit<ClientLoad, keyof Lo
 const prefixColumn: Column<KeyLoad> = {
   title: 'Prefix',
   sortBy: ({ key }) => textOfKey(key),
-  cell: (row) => <KeyLink named={row} href={linkTo('keys', { in: storeKeyOf(row) })} />,
+  cell: (row) => <KeyName name={storeKeyOf(row)} href={linkTo('keys', { in: storeKeyOf(row) })} />,
 };
 
 const commandColumn: Column<CommandLoad> = {

@@ -1,11 +1,11 @@
 /** What the views of load, slow requests and storage have in common. */
 import type { ComponentChildren } from 'preact';
 import type { ClientIdentity, NamedKey } from '../../../api/http/top.ts';
-import { Badge, Notice, type Column } from '../../ui/index.ts';
+import { Notice, type Column } from '../../ui/index.ts';
 import { isReached, textOfError } from '../api/request.ts';
-import { escapedOf, rawOf, textOfKey } from '../keys/key-text.ts';
-import { prefixOfDatabase } from '../keys/redis-names.ts';
-import { linkTo } from '../shell/route.ts';
+import { KeyName, linkToKey } from '../keys/key-name.tsx';
+import { textOfKey } from '../keys/key-text.ts';
+import { storeKeyOf } from '../keys/redis-names.ts';
 import './diagnosis.css';
 
 interface SectionProps {
@@ -30,34 +30,14 @@ export const Section = ({ title, about, actions, children }: SectionProps) => (
 export const Fault = ({ fault }: { readonly fault: unknown }) =>
   fault === null || !isReached.value ? null : <Notice tone="bad">{textOfError(fault)}</Notice>;
 
-/** The percent-encoded name in the store. */
-export const storeKeyOf = ({ key, database }: NamedKey): string =>
-  (database === undefined ? '' : prefixOfDatabase(database)) + escapedOf(rawOf(key));
-
-/** The server ends a key with an ellipsis if it has cut it, for its length or to hide a session ID. The link then leads to the keys with that prefix. */
-export function linkToKey(key: string): string {
-  const prefix = key.replace(/\.{3}$/, '');
-  return linkTo('keys', { in: prefix, key: prefix === key ? key : undefined });
-}
-
-/** A key or a prefix under the name that applications use, with its Redis database. */
-export const KeyLink = ({ named, href }: { readonly named: NamedKey; readonly href: string }) => (
-  <span class="named-key">
-    <a class="mono" href={href}>
-      {named.key === '' ? 'All keys' : textOfKey(named.key)}
-    </a>{' '}
-    {named.database !== undefined && <Badge>db {named.database}</Badge>}
-  </span>
-);
-
 /** The column for the key of a request, which may have none. */
 export const keyColumn: Column<Partial<NamedKey>> = {
   title: 'Key',
   sortBy: ({ key = '' }) => textOfKey(key),
   cell: (row) => {
     if (row.key === undefined || row.key === '') return '–';
-    const named = { ...row, key: row.key };
-    return <KeyLink named={named} href={linkToKey(storeKeyOf(named))} />;
+    const name = storeKeyOf({ ...row, key: row.key });
+    return <KeyName name={name} href={linkToKey(name)} />;
   },
 };
 

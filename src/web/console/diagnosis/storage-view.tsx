@@ -1,17 +1,17 @@
 import { useState } from 'preact/hooks';
 import type { KeyUsage, LargeKey, PrefixUsage, UsageName } from '../../../api/http/usage.ts';
-import type { NamedKey } from '../../../api/http/top.ts';
-import { redisKeyOf } from '../../../api/collections/commands.ts';
 import { bytesText, clockText, counted, countText, spanText } from '../../ui/figures.ts';
 import { Button, Choice, Icon, Notice, Table, type Column } from '../../ui/index.ts';
 import { useReport } from '../api/use-report.ts';
 import { Crumbs } from '../keys/crumbs.tsx';
-import { escapedOf, escapedOfBytes, rawOf, textOfKey } from '../keys/key-text.ts';
+import { KeyName, linkToKey, RedisHint } from '../keys/key-name.tsx';
+import { escapedOf, escapedOfBytes } from '../keys/key-text.ts';
+import { databaseOption, nameOfKey, prefixOfDatabase } from '../keys/redis-names.ts';
 import { InTerminal } from '../shell/command.tsx';
 import { goTo, linkTo, route } from '../shell/route.ts';
 import { kinds } from '../value/elements.ts';
 import { Disks } from './disks.tsx';
-import { barColumn, Fault, KeyLink, limits, linkToKey, numberColumn, Section } from './parts.tsx';
+import { barColumn, Fault, limits, numberColumn, Section } from './parts.tsx';
 
 /** The periods of the growth, in minutes. The first is the default. */
 const periods = [
@@ -23,6 +23,7 @@ const periods = [
 export function StorageView() {
   const { fields } = route.value;
   const { in: prefix = '' } = fields;
+  const name = nameOfKey(prefix);
   const minutes = periods.find(({ value }) => value === fields['minutes'])?.value ?? periods[0].value;
   const limit = limits.find(({ value }) => value === fields['limit'])?.value ?? limits[0].value;
   // A scan reads all keys, so it is repeated only on request.
@@ -63,6 +64,10 @@ export function StorageView() {
           </>
         }
       >
+        <RedisHint
+          prefix={prefix}
+          onChoose={(database) => goTo('storage', { ...fields, in: prefixOfDatabase(database) + prefix })}
+        />
         {!isLoading && <Fault fault={fault} />}
         {isLoading ? (
           <p class="quiet" role="status">
@@ -74,7 +79,7 @@ export function StorageView() {
       </Section>
       {usage !== null && <Rankings usage={usage} isOld={isLoading} />}
       <InTerminal
-        command={`kvraft du${minutes === '60' ? '' : ` --since ${minutes}m`}${prefix === '' ? '' : ` ${quoted(textOfKey(prefix))}`}`}
+        command={`kvraft du${databaseOption(prefix)}${minutes === '60' ? '' : ` --since ${minutes}m`}${name === '' ? '' : ` ${quoted(name)}`}`}
       />
     </div>
   );
@@ -113,12 +118,6 @@ function Summary({ usage }: { readonly usage: KeyUsage }) {
 const keyOf = ({ key, keyBase64 }: UsageName): string =>
   keyBase64 === undefined ? escapedOfBytes(new TextEncoder().encode(key)) : escapedOf(atob(keyBase64));
 
-function namedOf(row: UsageName): NamedKey {
-  const key = keyOf(row);
-  const redis = redisKeyOf(rawOf(key));
-  return redis === null ? { key } : { key: escapedOf(redis.name), database: redis.database };
-}
-
 /** A prefix leads to its own breakdown, and a key to its value. */
 const nameColumn = <Row extends UsageName & { readonly isKey?: boolean }>(title: string): Column<Row> => ({
   title,
@@ -129,7 +128,7 @@ const nameColumn = <Row extends UsageName & { readonly isKey?: boolean }>(title:
     return (
       <span class="with-icon">
         <Icon name={isKey ? 'key' : 'folder'} />
-        <KeyLink named={namedOf(row)} href={href} />
+        <KeyName name={keyOf(row)} href={href} />
       </span>
     );
   },

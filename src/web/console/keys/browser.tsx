@@ -1,7 +1,7 @@
 import type { FunctionComponent } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { bytesText, counted, countText, spanText } from '../../ui/figures.ts';
-import { Badge, Button, Choice, Icon, Notice } from '../../ui/index.ts';
+import { Button, Choice, Icon, Notice } from '../../ui/index.ts';
 import { isLeaderless, ownState } from '../api/cluster.ts';
 import { can, canAny } from '../api/permissions.ts';
 import { reconnects, textOfError } from '../api/request.ts';
@@ -14,10 +14,12 @@ import { FolderCount } from './folder-count.tsx';
 import { ImportDialog } from './import-dialog.tsx';
 import { partsOf } from './key-filter.ts';
 import { KeyList, type FolderRow, type KeyRow, type Listing, type ListQuery } from './key-list.ts';
+import { DatabaseBadge } from './key-name.tsx';
 import { textOfKey } from './key-text.ts';
 import { NewKeyDialog, type KeysDialogProps } from './new-key-dialog.tsx';
 import { ownChanges } from './own-changes.ts';
-import { prefixOfDatabase } from './redis-names.ts';
+import { QueueSummary } from './queue-summary.tsx';
+import { namedOf, prefixOfDatabase, titleOfDatabase } from './redis-names.ts';
 import { RowList } from './row-list.tsx';
 
 /** Loads the key list. The old list stays visible until the new one has loaded, to avoid flicker while typing. */
@@ -53,14 +55,15 @@ export function Browser() {
   const show = (Dialog: DialogType) => () => setOpen({ Dialog, prefix });
   const databases = list === null ? [] : databasesIn(list.listing.value);
   // A new key among Redis keys is meant for Redis clients too.
-  const newKeyPrefix = (databases[0] === undefined ? '' : prefixOfDatabase(databases[0])) + prefix;
+  const newKeyPrefix = prefixOfDatabase(databases[0]) + prefix;
   return (
     <section class="browser" aria-label="Keys">
-      <div class="browser-tools">
+      <div class="browser-tools is-search">
         <PrefixField
           label="Filter keys by prefix"
           prefix={prefix}
           pattern={pattern}
+          noDatabase="All keys"
           onChange={(to, match) => replaceWith('keys', { ...route.value.fields, in: to, match })}
         />
         <Button
@@ -88,6 +91,10 @@ export function Browser() {
           }
         />
       </div>
+      {!isSearch &&
+        [prefix, ...databases.map((database) => prefixOfDatabase(database) + prefix)].map((each) => (
+          <QueueSummary key={each} prefix={each} />
+        ))}
       {list !== null && <Rows list={list} parent={folderOf(list.query.prefix, separators)} />}
       {databases.length > 0 && <DatabaseLinks databases={databases} prefix={prefix} />}
       {/* These act on one prefix of the store, which is not what such a list shows. */}
@@ -143,7 +150,7 @@ const DatabaseLinks = ({
             match: undefined,
           })}
         >
-          database {database}
+          {titleOfDatabase(database)}
         </a>
       </>
     ))}
@@ -182,7 +189,7 @@ function Nothing({ list }: { readonly list: KeyList }) {
 }
 
 function Rows({ list, parent }: { readonly list: KeyList; readonly parent: string }) {
-  const { folders, keys, foldersNext, keysNext, showsKeys, scanned } = list.listing.value;
+  const { folders, keys, foldersNext, keysNext, showsKeys, scanned, hasUnsortedNumbers } = list.listing.value;
   const fault = list.fault.value;
   const failure = fault !== null && (
     <div class="browser-fault">
@@ -220,6 +227,7 @@ function Rows({ list, parent }: { readonly list: KeyList; readonly parent: strin
         <span role="status">
           {totals.join(' and ')}
           {keysNext === null ? '' : more}
+          {hasUnsortedNumbers && ' (too many numbers to sort by value)'}
           {list.isStale.value ? ' (may be stale)' : ''}
           {list.isOutdated.value && (
             <>
@@ -242,20 +250,23 @@ interface RowProps {
   readonly link: object;
 }
 
-function RowName({
-  name,
-  database,
-  parent,
-}: {
+interface RowNameProps extends Pick<RowProps, 'parent'> {
+  /** The percent-encoded name in the store. */
   readonly name: string;
-  readonly database: number | undefined;
-  readonly parent: string;
-}) {
-  const own = database === undefined ? name : name.slice(prefixOfDatabase(database).length);
+  /** True if `parent` is a prefix of the row's Redis name, rather than of its name in the store. */
+  readonly isRedisName: boolean;
+}
+
+function RowName({ name, isRedisName, parent }: RowNameProps) {
+  const { key, database } = namedOf(name);
+  const folder = namedOf(parent);
+  const isInOtherDatabase = database !== undefined && database !== folder.database;
+  if (isInOtherDatabase && key === '') return <span class="row-name">{titleOfDatabase(database)}</span>;
+  const start = isInOtherDatabase && !isRedisName ? '' : folder.key;
   return (
     <>
-      <span class="row-name mono">{textOfKey(own === parent ? own : own.slice(parent.length))}</span>
-      {database !== undefined && <Badge>Redis db {database}</Badge>}
+      <span class="row-name mono">{textOfKey(key === start ? key : key.slice(start.length))}</span>
+      {isInOtherDatabase && <DatabaseBadge database={database} />}
     </>
   );
 }
@@ -272,7 +283,7 @@ const FolderLink = ({
     href={linkTo('keys', { ...route.value.fields, in: folder.prefix, key: undefined })}
   >
     <Icon name="folder" />
-    <RowName name={folder.prefix} database={folder.database} parent={parent} />
+    <RowName name={folder.prefix} isRedisName={folder.database !== undefined} parent={parent} />
     <FolderCount key={folder.prefix} list={list} folder={folder} />
   </a>
 );
@@ -306,7 +317,7 @@ function KeyLink({
       aria-current={key === fields['key'] ? 'true' : undefined}
     >
       <Icon name="key" />
-      <RowName name={key} database={database} parent={parent} />
+      <RowName name={key} isRedisName={database !== undefined} parent={parent} />
       {ttl !== null && (
         <span class="row-more" title="Time to live">
           <Icon name="clock" size={12} /> {spanText(ttl * 1_000)}
@@ -324,6 +335,8 @@ const choices = [
   { value: 'none', title: 'Flat' },
 ] as const;
 
-/** The folder part of a prefix. In `app/us`, that is `app/`. */
-const folderOf = (prefix: string, separators: string): string =>
-  partsOf(prefix, separators).slice(0, -1).join('');
+/** The folder part of a prefix. In `app/us`, that is `app/`. A Redis database is always a folder. */
+function folderOf(prefix: string, separators: string): string {
+  const { key, database } = namedOf(prefix);
+  return prefixOfDatabase(database) + partsOf(key, separators).slice(0, -1).join('');
+}

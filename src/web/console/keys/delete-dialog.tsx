@@ -4,8 +4,9 @@ import { counted } from '../../ui/figures.ts';
 import { callJson, textOfError } from '../api/request.ts';
 import { goTo, route } from '../shell/route.ts';
 import { ownChanges } from './own-changes.ts';
-import { textOfKey } from './key-text.ts';
+import { KeyName } from './key-name.tsx';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
+import { databaseOption } from './redis-names.ts';
 
 /** To delete more keys than this, the user must confirm by typing their number. */
 const UNCONFIRMED_MAX = 100;
@@ -57,13 +58,17 @@ export function DeleteDialog({ prefix, onClose }: KeysDialogProps) {
         </>
       }
     >
-      {prefix !== '' && <p class="mono">{textOfKey(prefix)}</p>}
+      {prefix !== '' && (
+        <p>
+          <KeyName name={prefix} />
+        </p>
+      )}
       {count === null && fault === null && <p class="quiet">Counting …</p>}
       {count !== null && (
         <p>
           {count === 0
             ? 'There are no keys to delete.'
-            : `${counted(count, 'key')} will be deleted. You can restore them with kvraft undo --prefix while they are in the history (one hour by default).`}
+            : `${counted(count, 'key')} will be deleted. You can restore them with kvraft undo${databaseOption(prefix)} --prefix while they are in the history (one hour by default).`}
         </p>
       )}
       {count !== null && count > UNCONFIRMED_MAX && (

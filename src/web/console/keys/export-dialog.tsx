@@ -9,8 +9,10 @@ import { read, readEntry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
 import { readRedis } from '../api/redis.ts';
 import { lineOf, type Exported } from './json-lines.ts';
-import { rawOf, textOfKey } from './key-text.ts';
+import { rawOf } from './key-text.ts';
+import { KeyName } from './key-name.tsx';
 import type { KeysDialogProps } from './new-key-dialog.tsx';
+import { labelOfKey, nameOfKey } from './redis-names.ts';
 
 interface Page {
   readonly keys: readonly Exported[];
@@ -60,7 +62,7 @@ async function collectionBlob(
   for await (const line of collectionLines(readRedis(signal), rawOf(key), type, last))
     parts.push(new Blob([line]));
   if (parts.length > 0 && (await readEntry(key, 0, signal))?.version !== version)
-    throw new Error(`${textOfKey(key)} changed during the export. Stop its writers, or use kvraft backup.`);
+    throw new Error(`${labelOfKey(key)} changed during the export. Stop its writers, or use kvraft backup.`);
   return new Blob(parts);
 }
 
@@ -83,7 +85,7 @@ export function ExportDialog({ prefix, onClose }: KeysDialogProps) {
     setCount(0);
     try {
       const file = await collect(prefix, end.current.signal, setCount);
-      const name = textOfKey(prefix)
+      const name = labelOfKey(prefix)
         .replaceAll(/[^\w.-]+/g, '-')
         .replaceAll(/^-|-$/g, '');
       save(file, `${name === '' ? 'kvraft' : name}.jsonl`);
@@ -111,9 +113,11 @@ export function ExportDialog({ prefix, onClose }: KeysDialogProps) {
       <p>
         {prefix === '' ? (
           'Exports all keys'
+        ) : nameOfKey(prefix) === '' ? (
+          `Exports all keys in ${labelOfKey(prefix)}`
         ) : (
           <>
-            Exports all keys with the prefix <span class="mono">{textOfKey(prefix)}</span>
+            Exports all keys with the prefix <KeyName name={prefix} />
           </>
         )}
         {can('read', prefix) ? '' : ' that you have permission to read'}, one per line. To load the file, use

@@ -1,7 +1,8 @@
 import { signal, type Signal } from '@preact/signals';
 import { read } from '../api/keys.ts';
 import { matcherOf } from './key-filter.ts';
-import { databasesFor, prefixOfDatabase } from './redis-names.ts';
+import { takePage, withNumbersLast, type NumberScan } from './numbers-last.ts';
+import { databasesFor, namedOf, prefixOfDatabase, REDIS } from './redis-names.ts';
 
 interface Row {
   /** Present if the row matches by its name in this Redis database, rather than by its name in the store. */
@@ -34,9 +35,7 @@ interface Page {
 }
 
 /** A list scans its prefix in the store, and then in each Redis database. */
-interface Cursor extends Row {
-  readonly start: string;
-}
+interface Cursor extends Row, NumberScan<KeyRow> {}
 
 const FIRST: Cursor = { start: '' };
 
@@ -51,6 +50,8 @@ export interface Listing {
   showsKeys: boolean;
   /** The number of keys that a search has scanned. */
   scanned: number;
+  /** True if the keys that are numbers are in the store's order, because there are too many to sort. */
+  hasUnsortedNumbers: boolean;
   /** The Redis databases to scan, once they are known. */
   databases?: readonly number[];
 }
@@ -65,6 +66,7 @@ export interface ListQuery {
 
 /** Pages count each folder up to this number. Larger folders are counted when they come into view. */
 export const LISTED_COUNT_MAX = 100;
+const COUNTED = `countMax=${LISTED_COUNT_MAX + 1}`;
 
 /** One load adds at least this many rows, if that many exist. */
 const ROWS_AT_ONCE = 100;
@@ -182,6 +184,7 @@ export class KeyList {
       keysNext: FIRST,
       showsKeys: isFlat,
       scanned: 0,
+      hasUnsortedNumbers: false,
     };
   }
 
@@ -200,42 +203,66 @@ export class KeyList {
   /** Reads the page that follows the last row. It can be empty even though more rows follow. */
   async #readPage(listing: Listing): Promise<void> {
     if (!listing.showsKeys) return this.#readFolders(listing);
+    const cursor = listing.keysNext ?? FIRST;
+    const { database } = cursor;
     const only = this.query.separators === '' ? [] : ['only=keys'];
-    const { keys, prefix, database, next } = await this.#read(
-      listing,
-      listing.keysNext,
-      'details=true',
-      ...only,
-    );
-    for (const row of keys)
-      if (this.#matches(row.key.slice(prefix.length))) listing.keys.push({ ...row, database });
+    const { keys, prefix, next } = await this.#read(listing, cursor, 'details=true', ...only);
+    const page =
+      this.query.pattern === ''
+        ? takePage(prefix, cursor, keys, next)
+        : {
+            rows: keys.filter(({ key }) => this.#matches(key.slice(prefix.length))),
+            next: next === null ? null : ({ start: next } as Cursor),
+          };
+    for (const row of page.rows) listing.keys.push({ ...row, database });
     listing.scanned += keys.length;
-    listing.keysNext = next;
+    listing.hasUnsortedNumbers ||= page.next?.resume !== undefined;
+    listing.keysNext = page.next === null ? laterDatabase(listing, database) : { ...page.next, database };
   }
 
   async #readFolders(listing: Listing): Promise<void> {
-    const fields = ['only=folders', `countMax=${LISTED_COUNT_MAX + 1}`];
-    const { folders = [], database, next } = await this.#read(listing, listing.foldersNext, ...fields);
-    for (const row of folders) listing.folders.push({ ...row, database });
-    listing.foldersNext = next;
-    listing.showsKeys ||= next === null || (next.start !== '' && folders.length < ROWS_AT_ONCE);
+    const cursor = listing.foldersNext ?? FIRST;
+    const { database } = cursor;
+    const { folders = [], prefix, next } = await this.#read(listing, cursor, 'only=folders', COUNTED);
+    const isComplete = cursor.start === '' && next === null;
+    const sorted = isComplete ? withNumbersLast(folders, (row) => row.prefix.slice(prefix.length)) : folders;
+    const rows = await Promise.all(
+      sorted.map(async (row) => (row.prefix === REDIS ? this.#databases(row) : row)),
+    );
+    for (const row of rows.flat()) listing.folders.push({ ...row, database });
+    listing.foldersNext = next === null ? laterDatabase(listing, database) : { database, start: next };
+    listing.showsKeys ||= listing.foldersNext === null || (next !== null && folders.length < ROWS_AT_ONCE);
+  }
+
+  /** The rows that replace the store's folder of all Redis databases. It remains if it also contains other keys. */
+  async #databases(all: FolderRow): Promise<readonly FolderRow[]> {
+    const { response } = await read('v1/keys', [`prefix=${REDIS}`, 'separators=%2F', COUNTED], this.signal);
+    const { keys, folders = [] } = (await response.json()) as Page;
+    const databases = folders.filter(({ prefix }) => namedOf(prefix).database !== undefined);
+    const hasOthers = keys.length + folders.length > databases.length;
+    return [
+      ...withNumbersLast(databases, ({ prefix }) => prefix.slice(REDIS.length)),
+      ...(hasOthers ? [all] : []),
+    ];
   }
 
   async #read(
     listing: Listing,
-    cursor: Cursor | null,
+    { database, start }: Cursor,
     ...more: readonly string[]
-  ): Promise<Row & Omit<Page, 'next'> & { readonly prefix: string; readonly next: Cursor | null }> {
-    const { database, start } = cursor ?? FIRST;
+  ): Promise<Page & { readonly prefix: string }> {
     const { separators } = this.query;
     listing.databases ??= await databasesFor(this.query.prefix, separators === '', this.signal);
-    const prefix = (database === undefined ? '' : prefixOfDatabase(database)) + this.query.prefix;
+    const prefix = prefixOfDatabase(database) + this.query.prefix;
     const fields = [`prefix=${prefix}`, `separators=${separators}`, `start=${start}`, ...more];
     const { response, isStale } = await read('v1/keys', fields, this.signal);
     this.isStale.value = isStale;
-    const page = (await response.json()) as Page;
-    if (page.next !== null) return { ...page, prefix, database, next: { database, start: page.next } };
-    const later = listing.databases.find((other) => other > (database ?? -1));
-    return { ...page, prefix, database, next: later === undefined ? null : { database: later, start: '' } };
+    return { ...((await response.json()) as Page), prefix };
   }
+}
+
+/** The start of the next Redis database to scan, or null after the last. */
+function laterDatabase({ databases = [] }: Listing, database = -1): Cursor | null {
+  const later = databases.find((other) => other > database);
+  return later === undefined ? null : { database: later, start: '' };
 }

@@ -7,7 +7,9 @@ import { goTo, route } from '../shell/route.ts';
 import { useUnsaved } from '../shell/unsaved.ts';
 import { TextArea, useJsonCheck } from '../value/value-input.tsx';
 import { ownChanges } from './own-changes.ts';
-import { keyOfText, textOfKey } from './key-text.ts';
+import { DatabaseSelect } from './key-name.tsx';
+import { keyOfText } from './key-text.ts';
+import { labelOfKey, namedOf, nameOfKey, prefixOfDatabase } from './redis-names.ts';
 
 export interface KeysDialogProps {
   /** The prefix of the keys currently listed. */
@@ -16,7 +18,8 @@ export interface KeysDialogProps {
 }
 
 export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
-  const [name, setName] = useState(textOfKey(prefix));
+  const [name, setName] = useState(nameOfKey(prefix));
+  const [database, setDatabase] = useState(namedOf(prefix).database);
   const [ttl, setTtl] = useState('');
   const [value, setValue] = useState('');
   const [fault, setFault] = useState<unknown>(null);
@@ -24,13 +27,13 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
   const confirmClose = useUnsaved(value !== '');
   const json = useJsonCheck('', value);
   const close = (): void => confirmClose(onClose);
-  const isAllowed = name === '' || can('write', keyOfText(name));
+  const key = prefixOfDatabase(database) + keyOfText(name);
+  const isAllowed = name === '' || can('write', key);
   const create = async (): Promise<void> => {
-    const key = keyOfText(name);
     setBusy(true);
     try {
       await writeValue(key, value, { version: null, ttl: ttl === '' ? null : ttl });
-      toast(`Created ${name}.`);
+      toast(`Created ${labelOfKey(key)}.`);
       ownChanges.value++;
       goTo('keys', { ...route.value.fields, key });
       onClose();
@@ -55,6 +58,7 @@ export function NewKeyDialog({ prefix, onClose }: KeysDialogProps) {
           </>
         }
       >
+        <DatabaseSelect database={database} onChange={setDatabase} />
         <Field
           label="Key"
           required

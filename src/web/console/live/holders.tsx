@@ -6,12 +6,11 @@ import { spanText } from '../../ui/figures.ts';
 import { account } from '../api/account.ts';
 import { callJson, ApiError, textOfError } from '../api/request.ts';
 import { ServerName } from '../cluster/server-name.tsx';
-import { textOfKey } from '../keys/key-text.ts';
-import { linkTo } from '../shell/route.ts';
+import { ObservedKey } from '../keys/key-name.tsx';
 import { SilentServers, type Silent } from '../shell/silent-servers.tsx';
 import { now, whileVisible } from '../shell/visible.ts';
 
-export type HolderKind = 'locks' | 'leases' | 'sessions' | 'clients';
+export type HolderKind = 'locks' | 'redis-locks' | 'leases' | 'sessions' | 'clients';
 
 /** A client that holds or waits for something. Details are limited by the current user's permissions. */
 interface Holder {
@@ -60,11 +59,7 @@ function whoOf({ holder, address, clientName }: Holder): ComponentChild {
   );
 }
 
-const keyLink = (key: string): ComponentChild => (
-  <a key={key} class="mono change-key" href={linkTo('keys', { key })}>
-    {textOfKey(key)}
-  </a>
-);
+const keyLink = (key: string): ComponentChild => <ObservedKey key={key} name={key} />;
 
 const who: Column<Holding> = { title: 'Held by', cell: whoOf };
 const since: Column<Holding> = {
@@ -92,6 +87,11 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
     since,
     left,
   ],
+  'redis-locks': [
+    { title: 'Key', cell: ({ name = '' }) => keyLink(name) },
+    { ...since, title: 'Age' },
+    { ...left, isMinor: false },
+  ],
   leases: [
     id,
     who,
@@ -113,7 +113,8 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
 };
 
 const nothing: Readonly<Record<HolderKind, string>> = {
-  locks: 'No locks or elections are held.',
+  locks: 'No client holds a lock or leads an election through a lease.',
+  'redis-locks': 'No key looks like a lock. A lock with another name may still be held.',
   leases: 'No leases.',
   sessions: 'No sessions.',
   clients: 'No clients are connected.',
@@ -121,7 +122,8 @@ const nothing: Readonly<Record<HolderKind, string>> = {
 
 /** The empty states for users who cannot see everything. */
 const nothingOfOwn: Readonly<Record<HolderKind, string>> = {
-  locks: 'No locks that you have permission to see.',
+  locks: 'No locks with a lease that you have permission to see.',
+  'redis-locks': 'No key that you can read looks like a lock. A lock with another name may still be held.',
   leases: 'You have no leases.',
   sessions: 'You have no sessions.',
   clients: 'You have no connected clients.',
@@ -180,7 +182,7 @@ export function Holders({ what }: { readonly what: HolderKind }) {
       <SilentServers silent={list.silent.value} what="Its clients are" />
       {rows !== null && (
         <Table
-          label={what}
+          label={what === 'redis-locks' ? 'Possible Redis locks' : what}
           columns={columns[what]}
           rows={rows}
           keyOf={({ name, id, server }) => `${server} ${id} ${name}`}
@@ -191,3 +193,20 @@ export function Holders({ what }: { readonly what: HolderKind }) {
     </div>
   );
 }
+
+/** The locks that the cluster knows as such, and the Redis keys that may be locks. */
+export const Locks = () => (
+  <div class="locks">
+    <h2>Locks and elections</h2>
+    <p class="quiet">
+      Those of the typed client, the command line, HTTP and etcd, which hold them through a lease.
+    </p>
+    <Holders what="locks" />
+    <h2>Possible Redis locks</h2>
+    <p class="quiet">
+      A Redis lock is an ordinary string with a TTL, so the cluster cannot identify it or its holder. This is
+      a guess: up to 100 Redis strings that expire and have “lock” in their name.
+    </p>
+    <Holders what="redis-locks" />
+  </div>
+);

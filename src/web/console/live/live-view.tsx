@@ -1,15 +1,17 @@
 import type { ComponentChild } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
+import { withoutSessionId } from '../../../api/session-keys.ts';
 import { clockText, counted, countText } from '../../ui/figures.ts';
 import { Tabs, Badge, Button, Notice, Table, type Column, type Tone } from '../../ui/index.ts';
 import { can } from '../api/permissions.ts';
 import type { Change } from '../changes/stream.ts';
-import { textOfKey } from '../keys/key-text.ts';
+import { ObservedKey, RedisHint } from '../keys/key-name.tsx';
+import { namedOf, prefixOfDatabase } from '../keys/redis-names.ts';
 import { PrefixField } from '../shell/prefix-field.tsx';
-import { goTo, route, linkTo, replaceWith } from '../shell/route.ts';
+import { goTo, route, replaceWith } from '../shell/route.ts';
 import { now } from '../shell/visible.ts';
 import { Feed, isGap, LINES_MAX, type Line } from './feed.ts';
-import { Holders } from './holders.tsx';
+import { Holders, Locks } from './holders.tsx';
 import './live.css';
 
 const tabs = [
@@ -33,7 +35,13 @@ export function LiveView() {
         current={what}
         onSelect={(id) => goTo('live', { ...fields, what: id === 'changes' ? undefined : id })}
       >
-        {what === 'changes' ? <Changes prefix={fields['in'] ?? ''} /> : <Holders key={what} what={what} />}
+        {what === 'changes' ? (
+          <Changes prefix={fields['in'] ?? ''} />
+        ) : what === 'locks' ? (
+          <Locks />
+        ) : (
+          <Holders key={what} what={what} />
+        )}
       </Tabs>
     </div>
   );
@@ -61,9 +69,7 @@ const columns: readonly Column<Line>[] = [
       ) : line.key === '' ? (
         <span class="quiet">all keys</span>
       ) : (
-        <a class="mono change-key" href={linkTo('keys', { key: line.key })}>
-          {textOfKey(line.key)}
-        </a>
+        <ObservedKey name={line.key} />
       ),
   },
   {
@@ -77,7 +83,7 @@ const columns: readonly Column<Line>[] = [
     title: 'Value',
     isMinor: true,
     cell: ofChange(({ value }) =>
-      value === undefined ? '' : <span class="mono change-value">{value}</span>,
+      value === undefined ? '' : <span class="mono change-value">{withoutSessionId(value)}</span>,
     ),
   },
   {
@@ -113,13 +119,15 @@ function Changes({ prefix }: { readonly prefix: string }) {
   useEffect(() => feed.watch(prefix), [feed, prefix]);
   const lines = feed.linesOf(prefix);
   const isPaused = feed.isPaused.value;
+  const watch = (to: string): void => replaceWith('live', { ...route.value.fields, in: to });
   return (
     <div class="changes is-feed">
       <div class="changes-tools">
         <PrefixField
           label="Filter changes by key prefix"
           prefix={prefix}
-          onChange={(to) => replaceWith('live', { ...route.value.fields, in: to })}
+          noDatabase={namedOf(prefix).key === '' ? 'All keys' : 'No database'}
+          onChange={watch}
         />
         <Button icon={isPaused ? 'play' : 'pause'} onClick={() => (isPaused ? feed.resume() : feed.pause())}>
           {isPaused
@@ -128,6 +136,7 @@ function Changes({ prefix }: { readonly prefix: string }) {
         </Button>
         <Excerpt feed={feed} />
       </div>
+      <RedisHint prefix={prefix} onChoose={(database) => watch(prefixOfDatabase(database) + prefix)} />
       {feed.state.value === 'lost' && (
         <Notice tone="warn">Some changes were missed because the connection was down for too long.</Notice>
       )}

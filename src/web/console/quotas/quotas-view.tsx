@@ -8,6 +8,7 @@ import { AccessPage, actionsColumn, manages, Open, titled } from '../access/acce
 import { ChangeDialog } from '../access/change-dialog.tsx';
 import { Prefix, PrefixInput, prefixOf, type TypedPrefix } from '../access/inputs.tsx';
 import { access } from '../api/access.ts';
+import { RedisHint } from '../keys/key-name.tsx';
 import './quotas.css';
 
 /** The share of a limit above which usage is highlighted. */
@@ -91,6 +92,13 @@ export const QuotasView = () => (
           keyOf={({ prefix }) => prefix}
           empty="No quotas."
         />
+        {quotas
+          .filter(({ keys }) => keys.used === 0)
+          .map(({ prefix }) => (
+            <RedisHint key={prefix} prefix={prefix}>
+              To limit them, create this quota again with their database.
+            </RedisHint>
+          ))}
       </>
     )}
   </AccessPage>
@@ -133,7 +141,7 @@ function exactSize(bytes: number): string {
 
 /** Creates a quota if `quota` is null, and edits it otherwise. */
 function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
-  const [typedPrefix, setPrefix] = useState<TypedPrefix>('');
+  const [typedPrefix, setPrefix] = useState<TypedPrefix>({ text: '' });
   const [typed, setTyped] = useState({
     keys: String(quota?.keys.max ?? ''),
     bytes: quota?.bytes.max == null ? '' : exactSize(quota.bytes.max),
@@ -142,7 +150,7 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
   const prefix = quota?.prefix ?? prefixOf(typedPrefix);
   const isTaken =
     quota === null &&
-    typedPrefix !== '' &&
+    typedPrefix.text !== '' &&
     access.value?.quotas.some((other) => other.prefix === prefix) === true;
   const parsed = limitFields.flatMap(({ name, parse }) => {
     const text = trimWord(typed[name]);

@@ -19,6 +19,7 @@ import { rawOf } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { useUnsaved } from '../shell/unsaved.ts';
 import { cellsOf, editableText, kinds, shownText, type Element } from './elements.ts';
+import { JsonTokens } from './json-tokens.tsx';
 import type { OpenKey } from './open-key.ts';
 import { TextArea, useJsonCheck } from './value-input.tsx';
 
@@ -77,7 +78,11 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
       : []),
     ...kind.columns.map((title, at) => ({
       title,
-      cell: ({ row }: Element) => <span class="element mono">{cellsOf(type, row)[at]}</span>,
+      cell: ({ row }: Element) => (
+        <span class="element mono">
+          <JsonTokens tokens={cellsOf(type, row)[at] ?? []} />
+        </span>
+      ),
     })),
     {
       title: 'Actions',

@@ -2,6 +2,7 @@
 import { toJson, type CollectionType, type Commands } from '../../../api/collections/commands.ts';
 import { pairsOf, type Row } from '../../../api/collections/read.ts';
 import { escapedOf, textOfKey } from '../keys/key-text.ts';
+import { isJson, layOut, type JsonToken } from './kinds.ts';
 
 /** An element on a page. `index` is meaningful only in a list or a sorted set. */
 export interface Element {
@@ -96,9 +97,31 @@ export function shownText(item: string): string {
   return text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text;
 }
 
-export function cellsOf(type: CollectionType, row: Row): readonly string[] {
-  const texts = row.map(shownText);
-  if (type !== 'stream') return texts;
-  const fields = pairsOf(texts.slice(1)).map(([field, value]) => `${field}: ${value}`);
-  return [texts[0] as string, fields.join('\n')];
+/** Larger JSON is not formatted, because a page has many elements. */
+const FORMATTED_BYTES_MAX = 64 * 1_024;
+const SHOWN_JSON_CHARACTERS = 600;
+
+const plain = (text: string): JsonToken => ({ text, kind: 'sign' });
+
+/** The start of an item, pretty-printed if it is a JSON object or array. */
+function tokensOf(item: string): JsonToken[] {
+  const text = item.length <= FORMATTED_BYTES_MAX && /^\s*[[{]/.test(item) ? editableText(item) : null;
+  if (text === null || !isJson(text)) return [plain(shownText(item))];
+  const shown: JsonToken[] = [];
+  let left = SHOWN_JSON_CHARACTERS;
+  for (const token of layOut(text)) {
+    if (token.text.length > left) return [...shown, { ...token, text: `${token.text.slice(0, left)}…` }];
+    shown.push(token);
+    left -= token.text.length;
+  }
+  return shown;
+}
+
+export function cellsOf(type: CollectionType, row: Row): readonly (readonly JsonToken[])[] {
+  if (type !== 'stream') return row.map(tokensOf);
+  const fields = pairsOf(row.slice(1)).flatMap(([field, value], at) => [
+    plain(`${at === 0 ? '' : '\n'}${shownText(field)}: `),
+    ...tokensOf(value),
+  ]);
+  return [[plain(row[0] as string)], fields];
 }

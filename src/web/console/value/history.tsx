@@ -8,6 +8,7 @@ import type { Entry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { textOf } from './kinds.ts';
+import { databaseOption } from '../keys/redis-names.ts';
 import type { OpenKey } from './open-key.ts';
 
 /** Earlier values are truncated to this many characters. */
@@ -105,7 +106,9 @@ function RevisionRow({
         )}
       </div>
       {collection !== undefined && !isNow && (
-        <p class="quiet">A Redis {collection}. To read its elements, use kvraft get --at.</p>
+        <p class="quiet">
+          A Redis {collection}. To read its elements, use kvraft get{databaseOption(open.key)} --at.
+        </p>
       )}
       {bytes !== null && collection === undefined && !isNow && (
         <pre class="value-text">

@@ -6,8 +6,9 @@ import { urlOfKey, type Entry } from '../api/keys.ts';
 import { can } from '../api/permissions.ts';
 import { reconnects, textOfError } from '../api/request.ts';
 import { watchChanges } from '../changes/watch-changes.ts';
-import { textOfKey } from '../keys/key-text.ts';
+import { KeyName } from '../keys/key-name.tsx';
 import { ownChanges } from '../keys/own-changes.ts';
+import { databaseOption, labelOfKey, nameOfKey } from '../keys/redis-names.ts';
 import { linkTo } from '../shell/route.ts';
 import { now } from '../shell/visible.ts';
 import { CollectionPane, ElementDialog, type ElementEdit } from './collection-pane.tsx';
@@ -15,6 +16,7 @@ import { copyText } from './copy-text.ts';
 import { Editor } from './editor.tsx';
 import { kinds } from './elements.ts';
 import { History } from './history.tsx';
+import { JsonTokens } from './json-tokens.tsx';
 import { textOf, hexLines, isJson, layOut, pictureType } from './kinds.ts';
 import { MergePane } from './merge-pane.tsx';
 import { OpenKey, type Snapshot } from './open-key.ts';
@@ -55,17 +57,19 @@ export function ValuePane({ name, back }: ValuePaneProps) {
   const fault = open.fault.value ?? open.readFault.value;
   const conflict = open.conflict.value;
   return (
-    <article class="value" aria-label={textOfKey(name)}>
+    <article class="value" aria-label={labelOfKey(name)}>
       <header class="value-head">
         <a class="value-back button is-quiet" href={back}>
           <Icon name="back" /> Keys
         </a>
-        <h1 class="mono">{textOfKey(name)}</h1>
+        <h1>
+          <KeyName name={name} />
+        </h1>
         <Button
           kind="quiet"
           icon="copy"
           aria-label="Copy key"
-          onClick={() => void copyText(textOfKey(name))}
+          onClick={() => void copyText(nameOfKey(name))}
         />
       </header>
       {entry != null && <FactList entry={entry} />}
@@ -164,7 +168,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
   const isOff = isLeaderless.value || !isAllowed;
   const remove = async (): Promise<void> => {
     if (!(await open.remove())) return setDeleting(false);
-    toast(`Deleted ${textOfKey(open.key)}.`);
+    toast(`Deleted ${labelOfKey(open.key)}.`);
     ownChanges.value++;
   };
   return (
@@ -197,7 +201,7 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
           <a
             class="button"
             href={urlOfKey(open.key)}
-            download={textOfKey(open.key).replaceAll(/[^\w.-]+/g, '-')}
+            download={nameOfKey(open.key).replaceAll(/[^\w.-]+/g, '-')}
           >
             Download
           </a>
@@ -221,11 +225,13 @@ function Actions({ open, entry }: { readonly open: OpenKey; readonly entry: Entr
             </>
           }
         >
-          <p class="mono">{textOfKey(open.key)}</p>
+          <p>
+            <KeyName name={open.key} />
+          </p>
           <p class="quiet">
             {isValue
               ? 'You can restore the key while it is in the history.'
-              : 'You can restore the key with kvraft undo while it is in the history.'}
+              : `You can restore the key with kvraft undo${databaseOption(open.key)} while it is in the history.`}
           </p>
         </Dialog>
       )}
@@ -275,7 +281,11 @@ function ValueTabs({ open, entry }: { readonly open: OpenKey; readonly entry: En
       )}
       {form === 'picture' &&
         (isWhole ? <Picture bytes={bytes} /> : <p class="quiet">Load the whole value to view the image.</p>)}
-      {form === 'json' && <Json text={text ?? ''} />}
+      {form === 'json' && (
+        <pre class="value-text">
+          <JsonTokens tokens={layOut(text ?? '')} />
+        </pre>
+      )}
       {form === 'text' && (
         <pre class="value-text">{text === '' ? <span class="quiet">empty</span> : text}</pre>
       )}
@@ -283,20 +293,6 @@ function ValueTabs({ open, entry }: { readonly open: OpenKey; readonly entry: En
     </Tabs>
   );
 }
-
-const Json = ({ text }: { readonly text: string }) => (
-  <pre class="value-text">
-    {layOut(text).map(({ text, kind }, at) =>
-      kind === 'sign' ? (
-        text
-      ) : (
-        <span key={at} class={`json-${kind}`}>
-          {text}
-        </span>
-      ),
-    )}
-  </pre>
-);
 
 function Hex({ bytes }: { readonly bytes: Uint8Array }) {
   const perLine = innerWidth < 640 ? 8 : 16;
