@@ -1,6 +1,8 @@
+import type { Credentials } from '../../../api/wire/credentials.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { HttpLogins } from './http-logins.ts';
 import { route, type HttpRoute } from './http-route.ts';
-import { flag, list, oneOf, optional, orNull, record, text } from './http-shapes.ts';
+import { flag, list, oneOf, optional, orNull, record, text, type ShapeOf } from './http-shapes.ts';
 
 const me = record({
   user: orNull(text),
@@ -17,6 +19,14 @@ const me = record({
   ),
 }).schema;
 
+const loginBody = record({ user: optional(text), password: optional(text), token: optional(text) });
+
+function credentialsOf({ user, password, token }: ShapeOf<typeof loginBody>): Credentials {
+  if (token === undefined && user !== undefined && password !== undefined) return { user, password };
+  if (token !== undefined && user === undefined && password === undefined) return { token };
+  throw new KvraftError('INVALID_ARGUMENT', 'the body must have either "user" and "password", or "token"');
+}
+
 /** The routes for browser logins. */
 export function loginRoutes(logins: HttpLogins): readonly HttpRoute[] {
   return [
@@ -24,10 +34,10 @@ export function loginRoutes(logins: HttpLogins): readonly HttpRoute[] {
       name: 'logIn',
       method: 'POST',
       path: '/v1/login',
-      about: 'Exchanges a user name and password for a login cookie',
+      about: 'Exchanges a token, or a user name and password, for a login cookie',
       needs: 'anybody',
       body: {
-        shape: record({ user: text, password: text }),
+        shape: loginBody,
         example: { user: 'ada', password: 'secret' },
       },
       answers: {
@@ -37,7 +47,7 @@ export function loginRoutes(logins: HttpLogins): readonly HttpRoute[] {
           headers: { 'Set-Cookie': 'the login cookie' },
         },
       },
-      answer: (exchange, { body }) => logins.login(body.user, body.password, exchange),
+      answer: (exchange, { body }) => logins.login(credentialsOf(body), exchange),
     }),
     route({
       name: 'logOut',

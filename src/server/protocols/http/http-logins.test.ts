@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '../../../base/node-clock.ts';
+import { makeToken } from '../../../common/token.ts';
 import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
 import { start } from '#test/support/server/protocols/http/http.js';
 
@@ -287,4 +288,20 @@ test('without a leader, Redis reads and the history can be stale, but Redis writ
     ).status;
   assert.deepEqual([await run('HLEN', 'a'), await run('HSET', 'a', 'b', 'c')], [200, 400]);
   assert.equal((await ask('GET', '/v1/history/a?consistency=stale', { headers })).status, 200);
+});
+
+test('a token logs in without a user name, and a login token is not extended', async (t) => {
+  const { store, ask, cookieOf, me } = await open(t);
+  const send = (body: object): Promise<Response> =>
+    ask('POST', '/v1/login', { headers: json, body: JSON.stringify(body) });
+  const { text: token, id, hash } = makeToken();
+  store.change({ action: 'add-token', user: 'app', token: id, hash, ttlMs: 0 });
+  const cookie = cookieOf(await send({ token }));
+  assert.equal(((await me({ cookie })) as { user: string }).user, 'app');
+  assert.ok(!cookie.includes(token));
+  assert.equal(cookieOf(await send({ token: cookie.split('=')[1] })), cookie);
+  for (const wrong of [makeToken().text, 'secret', ''])
+    assert.equal((await send({ token: wrong })).status, 401);
+  for (const body of [{}, { user: 'app' }, { password: token }, { user: 'ada', token }])
+    assert.equal((await send(body)).status, 400);
 });

@@ -13,6 +13,7 @@ import type { KvService, RequestSettings } from '../../service/kv-service.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { setCookie, type KeptToken, type LoginCookie } from './http-login-cookie.ts';
 import { LocalLogins, USER_LOGINS_MAX } from './local-logins.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { Account, Grant } from '../../../api/http/access.ts';
 
@@ -37,7 +38,7 @@ export class HttpLogins {
     this.#options = options;
   }
 
-  login(user: string, password: string, exchange: HttpExchange): void {
+  login(credentials: Credentials, exchange: HttpExchange): void {
     const { gate, leader } = this.#options.service;
     const principal = gate.principal(exchange.principal.peer, 'http');
     const answer = (token: string | KvraftError): void => {
@@ -54,11 +55,11 @@ export class HttpLogins {
       assert(typeof login?.by === 'object', 'the gate admits only a valid password or token');
       const { by } = login;
       // A login token cannot be exchanged for a newer one.
-      if ('token' in by && gate.access.users.get(user)?.tokens[by.token]?.isLogin === true)
-        return answer(password.trimEnd());
+      if ('token' in by && gate.access.users.get(login.user)?.tokens[by.token]?.isLogin === true)
+        return answer(('token' in credentials ? credentials.token : credentials.password).trimEnd());
       this.#issue(principal, login, 'token' in by ? by.hash : by.password.hash, answer);
     };
-    gate.enter(principal, { user, password }, this.#deadlineMs(), entered, leader.isLost);
+    gate.enter(principal, credentials, this.#deadlineMs(), entered, leader.isLost);
   }
 
   /** Calls back with a new token: a replicated one, or a local one if the leader is lost before that is written. */

@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { Access } from '../../../api/http/access.ts';
+import { trimName } from '../../../common/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Field, Notice, Tabs } from '../../ui/index.ts';
 import { changeAccess, isAdministrator } from '../api/access.ts';
@@ -94,7 +95,7 @@ function EnableDialog({ state: { unnamed } }: { readonly state: Access }) {
       change={{ op: 'enable' }}
       done="Authentication is enabled."
       send={async (change) => {
-        await logIn(user, password);
+        await logIn({ user: trimName(user), password });
         return changeAccess(change);
       }}
     >

@@ -1,6 +1,6 @@
 import { effect, signal, untracked } from '@preact/signals';
 import type { Account } from '../../../api/http/access.ts';
-import { trimName } from '../../../common/input/words.ts';
+import type { Credentials } from '../../../api/wire/credentials.ts';
 import { callApi, callJson, ApiError, unauthorizedCount } from './request.ts';
 
 /** The current account, or null until the server has responded. */
@@ -36,8 +36,8 @@ export const watchAccount = (): (() => void) =>
   });
 
 /** Rejects with an `ApiError` if the login fails. */
-export async function logIn(user: string, password: string): Promise<void> {
-  account.value = await callJson<Account>('POST', 'v1/login', { json: { user: trimName(user), password } });
+export async function logIn(credentials: Credentials): Promise<void> {
+  account.value = await callJson<Account>('POST', 'v1/login', { json: credentials });
   logins++;
 }
 
@@ -47,7 +47,7 @@ export async function renewLogin<T>(user: string, password: string, change: () =
   try {
     const result = await change();
     // If this fails, the next request gets a 401, and the login form appears.
-    await logIn(user, password).catch(() => undefined);
+    await logIn({ user, password }).catch(() => undefined);
     return result;
   } finally {
     isRenewing = false;

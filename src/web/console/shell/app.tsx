@@ -1,25 +1,24 @@
-import { useEffect, useState } from 'preact/hooks';
-import { Toasts, Button, Dialog, Field, Hidden, Mark, Notice } from '../../ui/index.ts';
+import { useEffect } from 'preact/hooks';
+import { Toasts, Button, Dialog, Hidden } from '../../ui/index.ts';
 import { AccessView } from '../access/access-view.tsx';
-import { account, watchAccount, logIn, readAccount } from '../api/account.ts';
+import { account, watchAccount } from '../api/account.ts';
 import { watchCluster } from '../api/cluster.ts';
-import { ApiError, textOfError } from '../api/request.ts';
 import { BackupsView } from '../backups/backups-view.tsx';
 import { ClusterView } from '../cluster/cluster-view.tsx';
 import { LoadView } from '../diagnosis/load-view.tsx';
 import { SlowView } from '../diagnosis/slow-view.tsx';
 import { StorageView } from '../diagnosis/storage-view.tsx';
-import { textOfKey } from '../keys/key-text.ts';
 import { KeysView } from '../keys/keys-view.tsx';
+import { labelOfKey } from '../keys/redis-names.ts';
 import { LiveView } from '../live/live-view.tsx';
 import { QuotasView } from '../quotas/quotas-view.tsx';
 import { Condition } from './condition.tsx';
 import { Header, titles } from './header.tsx';
+import { Login } from './login.tsx';
 import { route, type View } from './route.ts';
 import { useSearchKey } from './search-key.ts';
 import './shell.css';
 import { isUnsaved, decide, leaving } from './unsaved.ts';
-import { whileVisible } from './visible.ts';
 
 const contents: Readonly<Record<View, () => preact.JSX.Element>> = {
   cluster: ClusterView,
@@ -39,7 +38,7 @@ export function App() {
   const { view, fields } = route.value;
   const { key = fields['in'] ?? '' } = fields;
   useEffect(() => {
-    document.title = `${key === '' ? titles[view] : textOfKey(key)} · kvraft`;
+    document.title = `${key === '' ? titles[view] : labelOfKey(key)} · kvraft`;
   }, [view, key]);
   const needsLogin = account.value?.asksForUsers === true && account.value.user === null;
   // Before a login, the server would count each poll as a refused request.
@@ -83,42 +82,3 @@ const UnsavedDialog = () =>
       <p>Your changes have not been saved and will be lost.</p>
     </Dialog>
   );
-
-const ACCOUNT_POLL_MS = 5_000;
-
-function Login() {
-  // Another tab may log in, or an administrator may disable authentication.
-  useEffect(() => whileVisible(ACCOUNT_POLL_MS, readAccount), []);
-  const [fault, setFault] = useState<string | null>(null);
-  const [isBusy, setBusy] = useState(false);
-  const submit = async (form: HTMLFormElement): Promise<void> => {
-    const fields = new FormData(form);
-    setBusy(true);
-    try {
-      await logIn(fields.get('user') as string, fields.get('password') as string);
-    } catch (error) {
-      const isUnknown = error instanceof ApiError && error.status === 401;
-      setFault(isUnknown ? 'Incorrect user name or password.' : textOfError(error));
-      setBusy(false);
-    }
-  };
-  return (
-    <main class="login">
-      <form
-        onSubmit={(event) => {
-          event.preventDefault();
-          void submit(event.currentTarget);
-        }}
-      >
-        <Mark size={40} />
-        <h1>Log in to kvraft</h1>
-        {fault !== null && <Notice tone="bad">{fault}</Notice>}
-        <Field label="User" name="user" required autofocus autocomplete="username" autocapitalize="none" />
-        <Field label="Password" name="password" type="password" required autocomplete="current-password" />
-        <Button kind="primary" type="submit" isBusy={isBusy}>
-          Log in
-        </Button>
-      </form>
-    </main>
-  );
-}
