@@ -67,7 +67,14 @@ const uses = {
   ],
   'verification/testing': ['api', 'client', 'state', ...serving, ...verification('sim', 'linearizability')],
   'web/ui': [],
-  'web/console': ['web/ui', '(api)', 'api/collections/', 'api/export/', 'api/session-keys.ts'],
+  'web/console': [
+    'web/ui',
+    '(api)',
+    'api/collections/',
+    'api/export/',
+    'api/session-keys.ts',
+    '../docs/bull-board.md',
+  ],
   'web/lab': ['api', 'state', ...replication('raft', 'net', 'replica'), 'verification/sim'],
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual/'],
 };
@@ -134,7 +141,7 @@ function refusal(importer, target, isType) {
   if (open?.some((name) => target === `${to}/${name}.ts`) === false)
     return 'protocols and listeners reach the store only through server/service/kv-service.ts';
   const allows = (name) =>
-    /(\/|\.ts)$/.test(name) ? target.startsWith(name) : name === to || (isType && name === `(${to})`);
+    /(\/|\.ts|\.md)$/.test(name) ? target.startsWith(name) : name === to || (isType && name === `(${to})`);
   return from === to || uses[from].some(allows)
     ? undefined
     : `imports go one way, and ${from} cannot use this`;

@@ -131,7 +131,7 @@ test('without a quorum, an administrator logs in and finds the same faults', opt
   await seen(page, 'teal');
   assert.ok(await page.getByRole('button', { name: 'Add element' }).isDisabled());
   await page.getByText('History', { exact: true }).click();
-  await seen(page, 'To read its elements, use kvraft get --at.');
+  await seen(page, 'To read its elements, use kvraft get --db 0 --at.');
 
   // The login outlasts the outage, and then also works on the other servers.
   cluster.start(1);

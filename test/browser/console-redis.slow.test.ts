@@ -29,7 +29,7 @@ test('the console shows a Redis application as it is', { skip: noBrowser }, asyn
   await t.test('a continuous backup is a backup', async () => {
     await show('backups');
     await seen(page, 'This cluster has no recorded backup.');
-    using _backup = startBackup(cluster, mkdtempSync(join(cluster.folder, 'backups-')));
+    using _ = startBackup(cluster, mkdtempSync(join(cluster.folder, 'backups-')));
     await seen(
       page,
       /The continuous backup is less than a minute behind\. It has confirmed every write up to/,
