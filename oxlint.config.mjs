@@ -26,16 +26,17 @@ function wrappedImports([pattern, allowed]) {
 /** Files that exist to wrap sockets, files and time. */
 const wrappers = {
   imports: [
-    'src/base/direct-socket.ts',
+    'src/base/{direct-socket,replace-file}.ts',
     'src/common/input/files.ts',
     'src/common/program-version.ts',
-    'src/common/{crash-record,output-files,own-directories,source-file}.ts',
+    'src/common/{crash-record,output-files,own-directories,process-limits,source-file}.ts',
     'src/base/listening-port.ts',
     'src/replication/wal/node-vfs.ts',
     'src/replication/wal/*-lock.ts',
     'src/replication/wal/free-space.ts',
     'src/replication/wal/socket-directory.ts',
     'src/replication/store/lmdb-*.ts',
+    'src/replication/store/write-whole.ts',
     'src/replication/store/prefetch/run-fetches.ts',
     'src/replication/net/tcp-*.ts',
     'src/replication/net/admin-client.ts',

@@ -45,7 +45,7 @@ test('the young generation stays small under a light load, and grows under a hea
     }
     return server.flags.findLast((flag) => flag.startsWith('--semi-space-growth-factor='))?.split('=')[1];
   };
-  assert.equal(growthAfter(10, 1_000), '4');
+  assert.equal(growthAfter(10, 1_000), '2');
   server.youngBytes = 8 * MIB;
   assert.equal(growthAfter(10, 1_000), '1');
   assert.equal(growthAfter(2, 10), '1', 'one large request is no heavy load');

@@ -10,7 +10,7 @@ const LONG_WORK_GROWTH_PERCENT = 30;
 /** Beyond this size, the young generation grows only while it is collected more often. A larger one would only hold garbage. */
 const LIGHT_YOUNG_BYTES = 6 * 1024 * 1024;
 const BUSY_SCAVENGE_INTERVAL_MS = 250;
-const GROWTH_FACTORS = { small: 4, busy: 16, enough: 1 };
+const GROWTH_FACTORS = { small: 2, busy: 16, enough: 1 };
 /** The number of collections over which the interval is averaged. */
 const SCAVENGES_AVERAGED = 4;
 

@@ -22,7 +22,7 @@ const LIMITS_MIB =
 const DENSITIES = soak ? [500, 1_000, 2_000] : [1_000];
 
 const END = '$3\r\nend\r\n';
-const REFUSAL = /^-(ERR|EXECABORT).*(BytesMax|redisWorkMs|previous errors)/m;
+const REFUSAL = /^-(ERR|EXECABORT).*(BytesMax|redisWorkMs|previous errors|exceed the limit of \d+ bytes)/m;
 
 const words = (line: string): Args => line.split(' ');
 
