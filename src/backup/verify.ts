@@ -1,6 +1,6 @@
 import { decodeUtf8 } from '../base/byte-strings.ts';
 import { SETTINGS_KEY, type AccessSettings } from '../state/access/access.ts';
-import { isSavedAccess } from '../state/access/saved-access.ts';
+import { isSavedAccess, tokenIdsIn } from '../state/access/saved-access.ts';
 import type { BackupHead, BackupTotals } from '../state/backup/format.ts';
 import { namespaces } from '../state/namespaces.ts';
 import type { BackupSource } from './source.ts';
@@ -14,6 +14,7 @@ export interface VerifiedBackup {
   /** Whether authentication was enabled in its cluster. */
   readonly requiresLogin: boolean;
   readonly userNames: readonly string[];
+  readonly tokenIds: ReadonlySet<string>;
 }
 
 /** Reads the whole backup and throws if it is invalid. */
@@ -22,11 +23,14 @@ export async function verifyBackup(source: BackupSource): Promise<VerifiedBackup
   const blocks = backup.blocks();
   let requiresLogin = false;
   const userNames: string[] = [];
+  const tokenIds: string[] = [];
   let step = await blocks.next();
   for (; step.done !== true; step = await blocks.next()) {
     for (const [key, value] of step.value.entries) {
-      if (key.startsWith(namespaces.user)) userNames.push(decodeUtf8(key.slice(1)));
-      else if (key === SETTINGS_KEY && isSavedAccess(key, value))
+      if (key.startsWith(namespaces.user)) {
+        userNames.push(decodeUtf8(key.slice(1)));
+        if (isSavedAccess(key, value)) tokenIds.push(...tokenIdsIn(key, value));
+      } else if (key === SETTINGS_KEY && isSavedAccess(key, value))
         requiresLogin = (JSON.parse(Buffer.from(value).toString()) as AccessSettings).on;
     }
   }
@@ -38,5 +42,6 @@ export async function verifyBackup(source: BackupSource): Promise<VerifiedBackup
     fileBytes: source.bytesRead(),
     requiresLogin,
     userNames,
+    tokenIds: new Set(tokenIds),
   };
 }

@@ -146,6 +146,8 @@ const FEATURES = {
   localScripts: 5,
   /** An unfinished recovery in `identity.json` can list requests to skip. A finished one needs no particular release. */
   skippedRequests: 5,
+  /** A full restore replaces the users with which a cluster was founded again. */
+  replacedUsers: 5,
   /** A token has a label, a creation time and the time of its last use. */
   tokenDetails: 5,
   /** Replicated settings can override some settings of the configuration files. */

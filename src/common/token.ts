@@ -25,6 +25,12 @@ export function parseToken(text: string): { readonly id: string; readonly secret
   return id === undefined || secret === undefined ? null : { id, secret };
 }
 
+/** What a cluster stores of a token. Returns null if the text is not a token. */
+export function hashOfToken(text: string): Pick<NewToken, 'id' | 'hash'> | null {
+  const token = parseToken(text);
+  return token && { id: token.id, hash: digest(token.secret).toString('base64') };
+}
+
 /** Hides the secret of a token that a client has sent in place of a user name. */
 export const withoutSecret = (name: string): string =>
   name.replace(/(kvraft_[0-9a-z]{1,32}_)[\w-]{43}/g, '$1...');

@@ -6,11 +6,12 @@ import type { AccessInfo, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Restorer } from '../../client/restorer.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { ADMIN } from '../../state/access/access.ts';
+import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
 import { wallTimeOf } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/namespaces.ts';
 import { ask, promised } from '../promised.ts';
 import type { BackupFile } from '../reader.ts';
+import type { VerifiedBackup } from '../verify.ts';
 import { versionFloorOf, type RestoreEffects, type Restoring } from './context.ts';
 import { protectionWarnings, warnOfLostProtection } from './protection.ts';
 
@@ -57,14 +58,27 @@ export async function previewWhole({ client, signal, backup, warn }: Restoring):
   if (access.isOn && !isAdministrator(access))
     throw new KvraftError('PERMISSION_DENIED', 'a full restore requires an administrator');
   await requireEmpty(client, signal);
-  const takesUsers = access.users.length === 0 && access.roles.every(({ name }) => name === ADMIN);
+  const takesUsers = takesUsersOf(backup, access, (await client.status({ signal })).version);
   if (!takesUsers)
     for (const warning of await protectionWarnings(client, backup, true, signal)) warn(warning);
   const users = takesUsers ? backup.userNames.length : 0;
-  const enablesAuthentication = takesUsers && backup.requiresLogin;
+  const enablesAuthentication = takesUsers && backup.requiresLogin && !access.isOn;
   const { keys: restored } = backup.totals;
   const versionsAbove = versionFloorOf(backup.head);
   return { kind: 'full-preview', restored, versionsAbove, users, enablesAuthentication };
+}
+
+/** Predicts the decision of `state/backup/restore.ts`. */
+function takesUsersOf(
+  { requiresLogin, tokenIds }: VerifiedBackup,
+  { users, roles }: AccessInfo,
+  version: number,
+): boolean {
+  if (users.length === 0 && roles.every(({ name }) => name === ADMIN)) return true;
+  const sharesToken = users.some(({ tokens }) => tokens.some(({ id }) => tokenIds.has(id)));
+  return (
+    requiresLogin && (roles.some(({ name }) => name === AWAITING_RESTORE) || (version === 0 && sharesToken))
+  );
 }
 
 function isAdministrator({ user, users, roles }: AccessInfo): boolean {

@@ -42,6 +42,9 @@ export interface AccessSettings {
 export const ADMIN = 'admin';
 export const ADMIN_GRANTS: Grants = { read: [], write: [], manage: [''] };
 
+/** While this role exists, a secure cluster serves only its administrators, and they cannot write keys. A full restore removes it. */
+export const AWAITING_RESTORE = 'awaiting-restore';
+
 export const SETTINGS_KEY: StateKey = `${namespaces.machine}access`;
 /** The first user id. Lower ids are reserved for the servers. */
 const FIRST_ID = 16;

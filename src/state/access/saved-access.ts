@@ -74,3 +74,9 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEAS
     (deny === undefined || supports(release, 'deniedCommands'))
   );
 }
+
+/** The ids of the tokens in an entry that `isSavedAccess` has accepted. */
+export const tokenIdsIn = (key: StateKey, bytes: Uint8Array): string[] =>
+  key.startsWith(namespaces.user)
+    ? Object.keys((JSON.parse(Buffer.from(bytes).toString('utf8')) as User).tokens)
+    : [];

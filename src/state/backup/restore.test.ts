@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeAccessChange, type AccessChange, type QuotaChange } from '../../api/access-change.ts';
+import { RELEASE } from '../../common/releases.ts';
+import { AWAITING_RESTORE } from '../access/access.ts';
 import { encodeBlock } from './backup-block.ts';
 import { StateBackup } from './backup.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
@@ -231,6 +233,36 @@ test('a restore keeps the existing users of a cluster, and an aborted restore re
   run(empty.machine, { command: 'restore-drop' }, 0);
   assert.deepEqual([empty.machine.access.users.size, empty.machine.access.roles.size], [0, 0]);
   checkSaved(empty);
+});
+
+test('a restore replaces users only if they stand in for those of the backup, in its last step', () => {
+  const on = { action: 'switch', on: true } as const;
+  const marker = { ...role, role: AWAITING_RESTORE };
+  const source = open();
+  source.machine.upgrade(RELEASE, 0);
+  change(source.machine, 0, ada, role, token, on);
+  const blocks = blocksOf(source, 0);
+  const usersAfter = (release: number, changes: readonly AccessChange[], hadKey = false): string => {
+    const target = open();
+    const { machine } = target;
+    machine.upgrade(release, 0);
+    if (hadKey) new Client(machine).batch(0, [set('a', '1'), { op: 'delete', key: 'a', version: 0 }]);
+    change(machine, 0, role, { ...ada, user: 'grace' }, ...changes, on);
+    begin(machine, 0);
+    for (const [i, bytes] of blocks.entries()) block(machine, 0, i, bytes);
+    assert.deepEqual([...machine.access.users.keys()], ['grace']);
+    checkSaved(target);
+    end(machine, 0, blocks.length);
+    assert.ok(machine.access.isOn && !machine.access.roles.has(AWAITING_RESTORE));
+    checkSaved(target);
+    return [...machine.access.users.keys()].join();
+  };
+  const shared = { ...token, user: 'grace' };
+  assert.equal(usersAfter(RELEASE, [marker]), 'ada');
+  assert.equal(usersAfter(RELEASE, [shared]), 'ada');
+  assert.equal(usersAfter(RELEASE, []), 'grace', 'another cluster');
+  assert.equal(usersAfter(RELEASE, [shared], true), 'grace', 'the same cluster, after its keys were deleted');
+  assert.equal(usersAfter(4, [shared]), 'grace', 'the log of release 4');
 });
 
 test('watches from before a restore are notified and find their versions compacted', () => {

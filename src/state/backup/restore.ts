@@ -3,8 +3,8 @@ import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
-import { SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
-import { isSavedAccess } from '../access/saved-access.ts';
+import { AWAITING_RESTORE, SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
+import { isSavedAccess, tokenIdsIn } from '../access/saved-access.ts';
 import { decodeBlock, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';
 import type { ArchiveProgress, ManagingCommand, RestoreCommand } from '../commands.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
@@ -66,6 +66,8 @@ interface RestoreState {
   readonly ageMs?: number;
   /** Whether users and roles are restored. A cluster that has its own keeps them. */
   readonly takesAccess: boolean;
+  /** Present if they may replace the cluster's own at the end. Until then they wait here, as text with one character per byte. */
+  readonly staged?: readonly (readonly [StateKey, string])[] | undefined;
   /** Whether quotas are restored. A cluster that has its own keeps them. */
   readonly takesQuotas: boolean;
   /** The access settings to apply when the restore completes, or null until their block arrives. */
@@ -215,6 +217,10 @@ export class Restore {
       return { status: 'purging', keys: keys.flushedCount };
     // Cancel any delayed flush, which was meant for the previous keys.
     removal.flushAtMs = Infinity;
+    const stages =
+      supports(this.#parts.release(), 'replacedUsers') &&
+      !access.isEmpty &&
+      (keys.version === 0 || access.roles.has(AWAITING_RESTORE));
     keys.restart(version);
     if (redis.isOn) redis.turnOn(keys.state, []);
     raiseIds(version);
@@ -222,6 +228,7 @@ export class Restore {
     this.#metadata.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
       ...{ takesAccess: access.isEmpty, takesQuotas: quotas.isEmpty, access: null },
+      ...(stages && { staged: [] }),
       ...(takenAtMs !== undefined && { ageMs: Math.max(0, nowMs - takenAtMs) }),
     };
     return this.#reply();
@@ -238,6 +245,7 @@ export class Restore {
     const entries = decodeBlock(block);
     if (entries === null || !entries.every((entry) => this.#isSound(entry))) return { status: 'malformed' };
     let { access, collection } = state;
+    const staged = state.staged && [...state.staged];
     for (const [key, value] of entries) {
       collection = key.startsWith(namespaces.page) ? collectionOfPage(key) : undefined;
       if (collection !== undefined) this.#pages(collection).replace(key, value);
@@ -248,8 +256,9 @@ export class Restore {
       else if (key === REPLICATED_SETTINGS_KEY) this.#parts.settings.restore(savedSettings(value) ?? {});
       else if (key === SWITCHED_KEY) this.#parts.liveImport.restore(value);
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
+      else staged?.push([key, Buffer.from(value).toString('latin1')]);
     }
-    this.#metadata.value = { ...state, next: number + 1, access, collection };
+    this.#metadata.value = { ...state, next: number + 1, access, collection, staged };
     return this.#reply();
   }
 
@@ -258,9 +267,26 @@ export class Restore {
     if (state === null || state.backup !== backup) return { status: 'no-restore' };
     if (state.next === blocks && !state.isOver) {
       if (state.takesAccess && state.access !== null) this.#parts.access.restored(state.access);
-      this.#metadata.value = { ...state, isOver: true };
+      if (state.staged !== undefined) this.#replaceAccess(state, state.staged);
+      this.#metadata.value = { ...state, isOver: true, staged: undefined };
     }
     return this.#reply();
+  }
+
+  /** Replaces the users in one step, if they only stand in for those of the backup. Authentication stays enabled. */
+  #replaceAccess(
+    { access: settings, shiftMs }: RestoreState,
+    staged: NonNullable<RestoreState['staged']>,
+  ): void {
+    const { access } = this.#parts;
+    const entries = staged.map(([key, text]) => [key, Buffer.from(text, 'latin1')] as const);
+    const saved = entries.flatMap(([key, bytes]) => tokenIdsIn(key, bytes));
+    const isAwaited = access.roles.has(AWAITING_RESTORE);
+    if (settings?.on === true && (isAwaited || saved.some((id) => access.ownerOf(id) !== undefined))) {
+      access.clear();
+      for (const [key, bytes] of entries) access.restore(key, bytes, shiftMs);
+      access.restored(settings);
+    } else if (isAwaited) access.change({ action: 'remove-role', role: AWAITING_RESTORE }, 0);
   }
 
   /** Aborts the restore in progress and empties the store. */
@@ -272,7 +298,7 @@ export class Restore {
     if (state.takesAccess) this.#parts.access.clear();
     if (state.takesQuotas) this.#parts.quotas.clear();
     // Reset `next`, so that a client that is still sending blocks does not mistake this for completion.
-    this.#metadata.value = { ...state, next: 0, isOver: true };
+    this.#metadata.value = { ...state, next: 0, isOver: true, staged: undefined };
     return this.#reply();
   }
 
