@@ -248,7 +248,7 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
           description: >-
-            Replace the certificate and key files. Only the systemd units of kvraft init --secure need a restart.
+            Replace the certificate and key files, or run kvraft cert renew. The servers need no restart.
 
       - alert: KvraftAuthorityExpires
         expr: min(kvraft_ca_expiry_timestamp_seconds{job="kvraft"}) - time() < 30 * 86400

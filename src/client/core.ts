@@ -12,6 +12,7 @@ import type { Dial } from './dial.ts';
 import type { EmitEvent } from './events.ts';
 import type { Link } from './link.ts';
 import type { PendingCall } from './pending-call.ts';
+import type { ServerList } from './server-list.ts';
 import { Session } from './session.ts';
 import { timings } from './timings.ts';
 import { opBytes, type WriteDone, type WriteRequest } from './write-call.ts';
@@ -82,6 +83,10 @@ export class ClientCore {
 
   get keyBytesMax(): number {
     return this.#connector.keyBytesMax;
+  }
+
+  get servers(): Pick<ServerList, 'members' | 'onMembers'> {
+    return this.#connector.servers;
   }
 
   /** The current connection. */

@@ -48,6 +48,9 @@ export class ServerList {
   #leaderId: number | null = null;
   /** The last reported number of servers in the cluster. */
   #size = 0;
+  /** The members, as last reported by a server that knew a leader. */
+  members: readonly ServerAddress[] = [];
+  onMembers: () => void = () => undefined;
 
   constructor(given: readonly ServerAddress[], options: ServerListOptions) {
     this.#options = options;
@@ -112,6 +115,9 @@ export class ServerList {
       else if (this.#options.learns) this.#add(address, id, false);
     }
     from.id = serverId;
+    if (leaderId === null) return;
+    this.members = servers;
+    this.onMembers();
   }
 
   /**

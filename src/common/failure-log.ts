@@ -51,6 +51,7 @@ const TASKS = {
   scrub: LASTING,
   'verdict-file': { ...LASTING, level: 'error' },
   'address-file': LASTING,
+  'record-file': LASTING,
   repair: LASTING,
   'repair-record': { ...INCIDENT, level: 'warn' },
   'audit-log': { ...LASTING, level: 'error' },

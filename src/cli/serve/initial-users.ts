@@ -1,4 +1,7 @@
-/** Creates the users of `initialUsersFile` in a new cluster. The server refuses all clients until that has enabled authentication. */
+/**
+ * Creates the users of `initialUsersFile` in a new cluster. The server refuses all clients until that has enabled authentication. A
+ * cluster that was founded before gets only its administrators, and waits for a restore (docs/adr/0071-founding-happens-once.md).
+ */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../common/errors.ts';
@@ -6,6 +9,8 @@ import { FailureLog } from '../../common/failure-log.ts';
 import { decodeText } from '../../common/input/text.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { RECORD_FILE, type Administrator } from '../../server/members/cluster-record.ts';
+import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { applyUsers, declaredAccess, type DeclaredAccess } from './declared-users.ts';
 import { connectAsOwner } from './owner-client.ts';
@@ -48,21 +53,34 @@ async function createInitialUsers(
   }
 }
 
-/** Returns true if authentication is enabled. A later leader completes what an earlier one has left unfinished. */
+/** The file's tokens may have been revoked, so it is used only if no administrator is recorded. */
+function awaitingRestore(declared: DeclaredAccess, administrators: readonly Administrator[]): DeclaredAccess {
+  const marker = { name: AWAITING_RESTORE, read: [], write: [] };
+  const users = administrators.map(({ name, tokens }) => ({ name, roles: [ADMIN], tokens }));
+  const access = users.length === 0 ? declared : { roles: [], users };
+  return declaredAccess.read({ ...access, roles: [marker, ...access.roles] }, RECORD_FILE);
+}
+
+/** Returns true if the cluster is open to its users. A later leader completes what an earlier one has left unfinished. */
 async function attempt(server: RunningServer, declared: DeclaredAccess, logger: Logger): Promise<boolean> {
+  // A cluster that waits for a restore can still give way to another one, and be founded again.
+  if (server.status().awaitsRestore === true && server.status().closed === '') return false;
   const client = await connectAsOwner(server, TIMEOUT_MS);
   try {
     const current = await client.access.list();
-    if (current.isOn || server.status().role !== 'leader') return current.isOn;
-    const failures = await applyUsers(server, client.access, current, declared);
+    if (current.isOn) return server.status().awaitsRestore !== true;
+    if (server.status().role !== 'leader') return false;
+    const wanted = await server.founding();
+    if (wanted === 'undecided') return false;
+    const access = wanted === 'new' ? declared : awaitingRestore(declared, wanted.administrators);
+    const failures = await applyUsers(server, client.access, current, access);
     // Nothing would create a missing user once authentication is enabled.
     if (failures.length > 0) throw new KvraftError('INVALID_CONFIG', failures.join('; '));
     await client.access.enable();
-    logger.info(
-      { users: declared.users.map(({ name }) => name) },
-      'created the initial users and enabled authentication',
-    );
-    return true;
+    const users = access.users.map(({ name }) => name);
+    if (wanted === 'new') logger.info({ users }, 'created the initial users and enabled authentication');
+    else logger.warn({ users }, 'all servers have started without data: waiting for kvraft restore');
+    return wanted === 'new';
   } finally {
     await client.close();
   }

@@ -15,11 +15,11 @@ import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { entryAt, type JoinAnswer } from '../../server/members/join.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import type { JoinConfig } from '../../server/members/shared-settings.ts';
-import type { NewIncarnation } from '../../server/runtime/server.ts';
+import type { NewIncarnation } from '../../server/members/join.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { askDescription } from '../admin/ask-description.ts';
-import { findCredentials, tryLogin } from '../client/credentials.ts';
+import { AdminClient } from '../admin/admin-client.ts';
+import { findCredentials } from '../client/credentials.ts';
 import { JOINED_FILE } from '../image/layout.ts';
 import { explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
 
@@ -135,11 +135,11 @@ async function ask(target: ServerAddress, keys: ClusterKeys, request: object): P
     if (error instanceof Unwelcome) throw error;
     // Users usually know a server by its ClientPort. Look up its LogPort there.
     const credentials = await findCredentials([target], process.env);
-    const { status, members } = await tryLogin(credentials, (login) =>
-      askDescription(target, keys.tls, login),
-    ).catch((cause: unknown) => {
-      throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
-    });
+    const { status, members } = await new AdminClient({ addresses: [target], tls: keys.tls, credentials })
+      .describe(target)
+      .catch((cause: unknown) => {
+        throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
+      });
     const server = members.servers.find(({ id }) => id === status.id);
     if (server === undefined) throw error;
     return askServer(serverAddress(server, keys), request);

@@ -68,7 +68,9 @@ async function runServer(given: number | undefined, options: ServerOptions, comm
   const file = image === null || isNamed ? options.config : image.mountedFile;
   const isAbsent = (image === null ? file === DEFAULT_CONFIG : !isNamed) && !existsSync(file);
   const id = given ?? (isAbsent ? joinedId(image) : undefined);
-  const join = options.join ?? (isAbsent ? await joinedAs(id) : undefined);
+  // A unit names the file and the ID even for a server that has joined without a file.
+  const mayHaveJoined = isAbsent || (image === null && !existsSync(file));
+  const join = options.join ?? (mayHaveJoined ? await joinedAs(id ?? idOfEnvironment()) : undefined);
   if (join !== undefined) return runJoining(id, join, options, image);
   if (isAbsent && image?.isMounted === false && id === undefined && !rebuild)
     return runSingle(image, options);
@@ -80,6 +82,11 @@ async function runServer(given: number | undefined, options: ServerOptions, comm
     logOverrides(config, incarnation.logger);
     return started(options, incarnation, { config, serverId, rebuild, listen });
   });
+}
+
+function idOfEnvironment(): number | undefined {
+  const { KVRAFT_ID: named } = process.env;
+  return named === undefined ? undefined : parseServerId(named);
 }
 
 /** A server that joined without a configuration file also restarts without one. */
@@ -116,8 +123,7 @@ async function runJoining(
   image: ImageLayout | null,
 ): Promise<void> {
   const { rebuild, listen, logLevel } = options;
-  const { KVRAFT_ID: named } = process.env;
-  const serverId = given ?? (named === undefined ? undefined : parseServerId(named));
+  const serverId = given ?? idOfEnvironment();
   if (serverId === undefined)
     throw new KvraftError('INVALID_ARGUMENT', 'specify the server ID that you passed to kvraft member add');
   if (image !== null && existsSync(image.singleFile))

@@ -1,4 +1,4 @@
-import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
+import { createPrivateKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError, messageOf } from '../errors.ts';
@@ -6,6 +6,7 @@ import { FailureLog } from '../failure-log.ts';
 import { readPem } from '../input/files.ts';
 import type { Logger } from '../../base/logger.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
+import { certificatesIn, timeOf } from './certificates.ts';
 import type { TlsFiles } from './tls-files.ts';
 
 /** The last valid contents of the TLS files. */
@@ -14,6 +15,7 @@ export interface Keys {
   readonly context: SecureContext;
   /** The local certificate, if there is one. */
   readonly certificate: X509Certificate | null;
+  readonly authorities: readonly X509Certificate[];
   /** Those of the local certificate, and of the CA certificate that has issued it. */
   readonly validities: readonly Validity[];
 }
@@ -93,7 +95,8 @@ export class KeyFiles {
 
   #load(pems: Pems): Keys {
     const certificate = check(this.#files, pems);
-    return { pems, context: contextOf(pems), certificate, validities: validitiesOf(pems) };
+    const authorities = pems.ca === undefined ? [] : certificatesIn(pems.ca);
+    return { pems, context: contextOf(pems), certificate, authorities, validities: validitiesOf(pems) };
   }
 
   /** Warns once a day if the local certificate has expired or is about to. */
@@ -101,8 +104,8 @@ export class KeyFiles {
     const { certificate } = this.#keys;
     if (certificate === null) return;
     const { validFrom, validTo } = certificate;
-    const leftMs = msOf(validTo) - this.#clock.wallMs();
-    if (leftMs > LAST_PART * (msOf(validTo) - msOf(validFrom))) return;
+    const leftMs = timeOf(validTo) - this.#clock.wallMs();
+    if (leftMs > LAST_PART * (timeOf(validTo) - timeOf(validFrom))) return;
     const fault = leftMs < 0 ? 'has expired and will be rejected' : 'expires soon';
     const message = `tls.cert: ${this.#files.cert}, valid until ${validTo}, ${fault}: renew it`;
     const daysLeft = Math.floor(leftMs / DAY_MS);
@@ -135,19 +138,13 @@ function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null
   throw invalid(`tls.key: ${files.key} does not match the certificate in ${files.cert}`);
 }
 
-/** Matches a PEM certificate, even a truncated one. */
-const pemCertificate = /-----BEGIN (?:\w+ )?CERTIFICATE-----[^-]*(?:-----END (?:\w+ )?CERTIFICATE-----)?/g;
-
-const certificatesIn = (pem: Buffer): X509Certificate[] =>
-  (pem.toString('latin1').match(pemCertificate) ?? ['']).map((text) => new X509Certificate(text));
-
 /** The files must have passed `check`. Of several issuers, as after the renewal of a CA, the one that lasts longest counts. */
 function validitiesOf({ ca, cert }: Pems): Validity[] {
   const chain = cert === undefined ? [] : certificatesIn(cert);
   const validity = (file: Validity['file'], { validFrom, validTo }: X509Certificate): Validity => ({
     file,
-    validFromMs: msOf(validFrom),
-    validToMs: msOf(validTo),
+    validFromMs: timeOf(validFrom),
+    validToMs: timeOf(validTo),
   });
   const issuers = (ca === undefined ? [] : certificatesIn(ca))
     .filter((issuer) => issuer.ca && chain.some((certificate) => certificate.checkIssued(issuer)))
@@ -180,9 +177,6 @@ function contextOf(pems: Pems): SecureContext {
     throw invalid(`tls: the certificates cannot be used: ${messageOf(cause)}`, cause);
   }
 }
-
-// oxlint-disable-next-line no-restricted-globals -- reads a date, and not the time
-const msOf = (date: string): number => Date.parse(date);
 
 const isSame = (a: Buffer | undefined, b: Buffer | undefined): boolean =>
   a === undefined || b === undefined ? a === b : a.equals(b);

@@ -12,6 +12,7 @@ import {
 } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import { hostsOf } from './certificates.ts';
 import { guardHandshakes, type Handshakes } from './handshakes.ts';
 import { KeyFiles, type Keys, type Validity } from './key-files.ts';
 import { createMixedServer } from './mixed-server.ts';
@@ -43,6 +44,11 @@ export class Tls {
   /** The wall-clock time at which the local certificate expires, or null if there is none. */
   get expiresAtMs(): number | null {
     return this.#files.expiresAtMs;
+  }
+
+  /** The certificates that new connections use. */
+  get keys(): Pick<Keys, 'certificate' | 'authorities'> {
+    return this.#files.current();
   }
 
   get validities(): readonly Validity[] {
@@ -95,6 +101,11 @@ export class Tls {
   isOneOf(hosts: Iterable<string>, socket: Socket): boolean {
     const certificate = (socket as TLSSocket).getPeerCertificate();
     return [...hosts].some((host) => identityFault(host, certificate) === undefined);
+  }
+
+  /** The hosts in the certificate that the peer presented. A client's certificate has none. */
+  hostsOf(socket: Socket): string[] {
+    return hostsOf((socket as TLSSocket).getPeerX509Certificate() ?? { subjectAltName: '' });
   }
 
   #serverOptions({ wantsCertificate }: Handshakes): TlsOptions {

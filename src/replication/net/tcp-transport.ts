@@ -42,6 +42,8 @@ export interface TcpTransportOptions {
   readonly prng: Prng;
   readonly logger: Logger;
   readonly onAdmin?: OnAdmin;
+  /** Receives the hosts of a refused caller whose certificate is trusted, but belongs to no peer. */
+  readonly onStranger?: ((hosts: readonly string[]) => void) | undefined;
   /** Receives exceptions of handshakes and administrative requests. Without it, they are not caught. */
   readonly onException?: OnException;
 }
@@ -84,7 +86,9 @@ export class TcpTransport implements Transport {
     const begin = (socket: Socket): (() => void) | null => this.#acceptor?.onHandshake(socket) ?? null;
     return tls.createServer(socketOptions, { clock, logger, wantsCertificate: true, begin }, (socket) => {
       const hosts = [...this.#configured.values()].flat().map(({ host }) => host);
-      accept(socket, !('encrypted' in socket) || tls.isOneOf(hosts, socket));
+      const isMember = !('encrypted' in socket) || tls.isOneOf(hosts, socket);
+      if (!isMember) this.#options.onStranger?.(tls.hostsOf(socket));
+      accept(socket, isMember);
     });
   }
 

@@ -5,7 +5,6 @@ import type { Audit } from '../service/access/audit.ts';
 import type { AdminCaller } from '../service/admin.ts';
 import { activityPeers } from '../cluster/activity-peers.ts';
 import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
-import type { Directory } from '../peers/directory.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { LocalSpace, type SpaceParts } from '../space/local-space.ts';
 import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';
@@ -18,7 +17,6 @@ export type AdminParts = Omit<DiagnosticsParts, 'ask' | 'monitors'> &
   SpaceParts &
   Omit<AdminHost, 'processId' | 'diagnostics' | 'space' | 'ask' | 'addressOf'> & {
     readonly audit: Audit | null;
-    readonly directory: Pick<Directory, 'monitors'>;
   };
 
 type Rows = typeof adminRequests;
@@ -33,6 +31,12 @@ const RPC_REQUESTS = [
   'cluster-top',
   'cluster-slow',
   'cluster-compact',
+  'cluster-change',
+  'cluster-members',
+  'cluster-finish-upgrade',
+  'server-keys',
+  'server-configuration',
+  'set-server-keys',
 ] as const satisfies ClientRequestName[];
 
 /** Serves the administrative requests of one server. */

@@ -4,17 +4,7 @@
  */
 import { KvraftError } from '../../common/errors.ts';
 import { isEndpoints } from '../../replication/net/server-address.ts';
-import {
-  flag,
-  list,
-  made,
-  oneOf,
-  optional,
-  record,
-  text,
-  whole,
-  type Shape,
-} from '../protocols/http/http-shapes.ts';
+import { flag, list, made, oneOf, optional, text, whole, type Shape } from '../protocols/http/http-shapes.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
 import { RaftEngine } from '../../replication/replica/raft-engine.ts';
 import type { Diagnostics } from '../cluster/diagnostics.ts';
@@ -27,7 +17,7 @@ import { escapeBytes } from '../listeners/escaped-bytes.ts';
 import { SAMPLED_SECONDS } from '../service/activity/samples.ts';
 import { SLOW_LOG_LENGTH_MAX } from '../service/activity/slow-log.ts';
 import { SERVER_ID_MAX } from '../config/config.ts';
-import { visibleOverview } from '../cluster/overview.ts';
+import { visibleObservation, visibleOverview } from '../cluster/overview.ts';
 import type { Integrity } from '../integrity/integrity.ts';
 import { answerJoin, type JoinParts } from '../members/join.ts';
 import { planChange } from '../members/plan.ts';
@@ -35,20 +25,22 @@ import { compact, readDisks, type CompactionHost } from '../space/compaction.ts'
 import type { LocalSpace } from '../space/local-space.ts';
 import { compactFields, usageFields, usageRequestOf } from '../space/requests.ts';
 import type { RecoveryMode, Survivor } from '../recovery/survivor.ts';
-import { visibleStatus, type ServerStatus } from '../status/status.ts';
-import { askLeader, type Ask, type FinishResponse } from '../peers/admin-client.ts';
+import { isOfSecureCluster, visibleStatus, type ServerStatus } from '../status/status.ts';
+import type { Directory } from '../peers/directory.ts';
+import { askLeader, askToFinish, type Ask, type FinishResponse } from '../peers/admin-client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
+import { fields } from './fields.ts';
+import { keyRequests, type KeyHost } from './key-requests.ts';
 import type { KvService } from '../service/kv-service.ts';
 import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
-export interface AdminHost extends Member, PresenceParts, JoinParts {
+export interface AdminHost extends KeyHost, PresenceParts, JoinParts {
   readonly replica: Member['replica'] & { discardLog(index: number): void };
   readonly machine: CompactionHost['machine'];
-  readonly directory: CompactionHost['directory'];
+  readonly directory: CompactionHost['directory'] & Pick<Directory, 'monitors'>;
   readonly clock: Member['clock'];
   readonly service: KvService;
-  readonly serverId: number;
   /** A random id that changes each time the server starts. */
   readonly processId: string;
   readonly status: () => ServerStatus;
@@ -68,14 +60,6 @@ const CONFIRM_MS_MAX = 1_000;
 /** Far more lookups than one page of holders needs. */
 const LOOKUPS_MAX = 10_000;
 const CLIENT_PORTS_MAX = 64;
-
-/** An object with these fields. Others are dropped, because a newer release may send more. */
-function fields<F extends Parameters<typeof record>[0]>(shapes: F): ReturnType<typeof record<F>> {
-  const { schema, read } = record(shapes);
-  const known = (value: Readonly<Record<string, unknown>>): object =>
-    Object.fromEntries(Object.keys(shapes).map((name) => [name, value[name]]));
-  return { schema, read: (value, at) => read(known(Object(value)), at) };
-}
 
 const none = fields({});
 const integer = whole(Number.MIN_SAFE_INTEGER);
@@ -152,6 +136,7 @@ async function beginRecovery(host: AdminHost, clusterId: string, mode: RecoveryM
 }
 
 export const adminRequests = {
+  ...keyRequests,
   /**
    * Whether a quorum is available. This uses a read barrier, because a leader does not notice at once that it
    * has lost its followers.
@@ -322,6 +307,25 @@ export const adminRequests = {
     shape: none,
     handle: async ({ diagnostics }, _, principal) => visibleOverview(await diagnostics.overview(), principal),
   }),
+  /** The status of all members as this server gets it at their peer ports, which a client cannot use. */
+  'cluster-members': client({
+    needs: 'login',
+    shape: none,
+    handle: async ({ diagnostics }, _, principal) =>
+      visibleObservation((await diagnostics.overview()).observation, principal),
+  }),
+  /** Returns the last response of the leader of the servers or of the monitors, or null if there was none. */
+  'cluster-finish-upgrade': client({
+    needs: 'manage',
+    shape: fields({ ofMonitors: flag }),
+    audit: () => ({ action: 'finish-upgrade', target: '' }),
+    handle: ({ directory, addressOf }, { ofMonitors }) =>
+      askToFinish(
+        ofMonitors
+          ? directory.monitors.map(({ address }) => address)
+          : directory.servers.flatMap(({ id }) => addressOf(id) ?? []),
+      ),
+  }),
   'cluster-series': client({
     needs: 'login',
     shape: fields({ server: optional(integer), since: optional(integer) }),
@@ -418,6 +422,7 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
     refusals: new Map(servers.flatMap((row) => (row.up ? [[row.id, row.refusal]] : []))),
     hasSecret: own?.secret != null,
     hasTls: own?.tls != null,
+    isSecure: isOfSecureCluster(host.status()),
   });
   if (isTrial) return [...plan.costs];
   const asks: Ask[] = [(message) => ask(serverId, message)];

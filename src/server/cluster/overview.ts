@@ -9,6 +9,7 @@ import { findProblems } from '../problems/problems.ts';
 import type { Principal } from '../service/access/principal.ts';
 import { describeLag, lagEntriesOf, lagMsOf } from '../status/lag.ts';
 import {
+  isOfSecureCluster,
   visibleMonitor,
   visibleStatus,
   type MonitorStatus,
@@ -56,17 +57,23 @@ export interface Overview extends ClusterState {
   readonly observation: Observation;
 }
 
+type Viewer = Pick<Principal, 'enforcedPermissions'>;
+
+const visibleRows = <Row extends StatusRow>(rows: readonly Row[], viewer: Viewer): Row[] =>
+  rows.map((row) => (row.up ? visibleStatus(row as Row & ServerStatus, viewer) : row));
+
+export const visibleObservation = (observation: Observation, viewer: Viewer): Observation => ({
+  ...observation,
+  servers: visibleRows(observation.servers, viewer),
+  monitors: observation.monitors.map((row) => (row.up ? visibleMonitor(row, viewer) : row)),
+});
+
 /** The overview as a user is allowed to see it, with the problems that follow from that part of it. */
-export function visibleOverview(
-  { observation, ...overview }: Overview,
-  principal: Pick<Principal, 'enforcedPermissions'>,
-): ClusterState {
-  const visible = <Row extends StatusRow>(rows: readonly Row[]): Row[] =>
-    rows.map((row) => (row.up ? visibleStatus(row as Row & ServerStatus, principal) : row));
-  const monitors = observation.monitors.map((row) => (row.up ? visibleMonitor(row, principal) : row));
-  const problems = findProblems({ ...observation, monitors, servers: visible(observation.servers) });
-  return { ...overview, servers: visible(overview.servers), problems };
-}
+export const visibleOverview = ({ observation, ...overview }: Overview, viewer: Viewer): ClusterState => ({
+  ...overview,
+  servers: visibleRows(overview.servers, viewer),
+  problems: findProblems(visibleObservation(observation, viewer)),
+});
 
 /** Builds the overview by asking all other members for their status. This needs neither a leader nor a quorum. */
 export async function readOverview({
@@ -102,7 +109,11 @@ function expectedOf(
   servers: readonly StatusRow[],
   keys: Partial<ClusterKeys> | null | undefined,
 ): ExpectedServer[] {
-  const needs = { hasSecret: keys?.secret != null, hasTls: keys?.tls != null };
+  const needs = {
+    hasSecret: keys?.secret != null,
+    hasTls: keys?.tls != null,
+    isSecure: servers.some((row) => row.up && isOfSecureCluster(row)),
+  };
   const addresses = newestFirst(servers)[0]?.places ?? [];
   const running = servers.flatMap(({ id, up }) => (up ? [id] : []));
   return addresses.flatMap(({ id, at, to }) =>

@@ -42,6 +42,8 @@ export interface ServerConfig extends HostConfig {
 
 /** A whole configuration, with all defaults filled in. A running server reads `FILE_SETTINGS` from its `EffectiveSettings` instead. */
 export interface ClusterConfig extends EngineConfig {
+  /** The absolute path of the configuration file. It need not exist if the text came from elsewhere. */
+  readonly file: string;
   /** The absolute path of the data directory. Each server uses its own subdirectory. */
   readonly path: string;
   readonly servers: readonly ServerConfig[];
@@ -157,6 +159,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     top.bytes('memoryBytesMax', 64 * MIB, Number.MAX_SAFE_INTEGER, memoryLimitBytes()),
   );
   const config: Omit<ClusterConfig, 'fileSettings'> = {
+    file: resolve(file),
     path: resolve(dirname(file), path === '...' || path === '' ? DEFAULT_PATH : path),
     servers: servers.map((server) => ({
       ...server,

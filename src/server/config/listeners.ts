@@ -18,7 +18,7 @@ export type ListenerConfig =
   | { readonly protocol: Exclude<Protocol, 'text'>; readonly port: number };
 
 /** The settings in a server's entry that each define one port, in display order. */
-const portFields = {
+export const portFields = {
   RpcPort: 'rpc',
   MemcachedPort: 'memcached',
   HttpPort: 'http',

@@ -9,6 +9,12 @@ import { serverAt } from '../config/configured-address.ts';
 import { listenerName } from '../config/listeners.ts';
 import { sharedSettings, type JoinConfig } from './shared-settings.ts';
 
+/** The identity of a server that joins a cluster for the first time, or with a new data directory. */
+export interface NewIncarnation {
+  readonly clusterId: string;
+  readonly generation: number;
+}
+
 /** The response to a join request: the new server's initial settings, or the reason why it cannot join. */
 export type JoinAnswer =
   | {

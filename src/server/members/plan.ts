@@ -17,6 +17,8 @@ export interface PresentMembers {
   readonly hasSecret: boolean;
   /** True if a server needs a certificate to join. */
   readonly hasTls: boolean;
+  /** True if a server gets its files from the directory of `kvraft init --secure`. */
+  readonly isSecure?: boolean;
   /** The shell assignments that name the secret and TLS files, each followed by a space. Undefined if the paths are unknown. */
   readonly variables?: string | undefined;
 }
@@ -60,7 +62,10 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
         return {
           costs: [`server ${server} is already at that address and will not be moved`],
           change,
-          done: () => sameAddressAdvice(server, endpoints, running),
+          done: () =>
+            members.isSecure === true
+              ? `server ${server} stays at ${endpoints.host}`
+              : sameAddressAdvice(server, endpoints, running),
         };
       }
       const bears = describeToleranceWith(voters.filter((id) => running.includes(id)).length, voters.length);
@@ -95,7 +100,7 @@ function refuseUnwritable(server: number, { refusals }: PresentMembers): void {
   throw new KvraftError('INVALID_ARGUMENT', message);
 }
 
-function planRemoval(server: number, { addresses, voters }: PresentMembers): ChangePlan {
+function planRemoval(server: number, { addresses, voters, isSecure }: PresentMembers): ChangePlan {
   const staying = voters.filter((voter) => voter !== server).length;
   const costs =
     staying < voters.length && staying > 0 ? [`without server ${server}, ${describeTolerance(staying)}`] : [];
@@ -111,7 +116,9 @@ function planRemoval(server: number, { addresses, voters }: PresentMembers): Cha
     change: { kind: 'remove', server },
     done: (voters) =>
       `server ${server} is not a member of the cluster; voters: ${voters.join(', ')}. ` +
-      'Stop it if it is running, and remove it from the configuration.',
+      (isSecure === true
+        ? 'If it is running, stop it with: sudo systemctl disable --now kvraft'
+        : 'Stop it if it is running, and remove it from the configuration.'),
   };
 }
 
@@ -141,6 +148,11 @@ export function remainingSteps(
   members: JoinFacts,
 ): string {
   const isMove = at !== null;
+  if (members.isSecure === true)
+    return [
+      `server ${server} is expected at ${to.host}. Unless it has its files already, this writes them and says how to install them:`,
+      `  kvraft member replace ${server} ${to.host}`,
+    ].join('\n');
   return [
     `server ${server} is expected at ${to.host}. ${isMove ? 'Unless that is the same machine under a new name, run this there:' : 'Run this there:'}`,
     `  ${members.variables ?? ''}${joinLine(server, members)}`,

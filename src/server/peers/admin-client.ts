@@ -11,6 +11,7 @@ const ASK_MS_MAX = 2_000;
 const ASK_EVERY_MS = 100;
 /** The timeout of a membership change: long enough for an election, or for a server to finish starting. */
 const CHANGE_MS_MAX = 5_000;
+const FINISH_MS_MAX = 15_000;
 
 /** Sends a request to one member. Rejects as `askAdmin` does. */
 export type Ask = (message: object) => Promise<unknown>;
@@ -90,11 +91,8 @@ export interface FinishResponse {
 }
 
 /** Repeats `finish-upgrade` until it is finished or the time is up. Returns the leader's last response, or null if there was none. */
-export async function askToFinish(
-  members: readonly Address[],
-  msMax: number,
-): Promise<FinishResponse | null> {
-  const endMs = nodeClock.monotonicMs() + msMax;
+export async function askToFinish(members: readonly Address[]): Promise<FinishResponse | null> {
+  const endMs = nodeClock.monotonicMs() + FINISH_MS_MAX;
   let last: FinishResponse | null = null;
   while (last?.waiting !== '' && nodeClock.monotonicMs() < endMs) {
     const responses = (await responsesOf(members, { ask: 'finish-upgrade' })) as (FinishResponse | null)[];

@@ -12,6 +12,7 @@ import { hasLostData, isRestoring } from './data.ts';
 import {
   groupBy,
   idsOf,
+  isSecure,
   listed,
   perCluster,
   perServer,
@@ -134,7 +135,7 @@ export const serverDown: Rule = (facts) =>
     const tolerance = hasQuorum ? `; ${describeCurrentTolerance(facts.servers, facts.engine)}` : '';
     const replacement =
       hasQuorum && facts.engine === 'raft'
-        ? `; if its machine is gone, replace it with \`kvraft member move ${row.id} <host>\``
+        ? `; if its machine is gone, replace it with ${isSecure(facts) ? facts.command(`member replace ${row.id} <host>`) : `\`kvraft member move ${row.id} <host>\``}`
         : '';
     return {
       severity: 'warning',
@@ -264,7 +265,7 @@ export const voterUnlisted: Rule = ({ engine, servers, newest, command }) => {
     });
 };
 
-export const memberPending: Rule = ({ newest, command }) =>
+export const memberPending: Rule = ({ newest, command, running }) =>
   (newest?.places ?? []).flatMap(({ id, at, to }) =>
     to === undefined
       ? []
@@ -272,7 +273,7 @@ export const memberPending: Rule = ({ newest, command }) =>
           severity: 'notice',
           servers: [id],
           summary: `server ${id} is expected at ${to.host}, but has not joined there yet`,
-          nextStep: `start it there with \`kvraft server --join\`${at === null ? `, or cancel with ${command(`member remove ${id}`)}` : ''}`,
+          nextStep: `${isSecure({ running }) ? `install it there as ${command(`member replace ${id} ${to.host}`)} says` : 'start it there with `kvraft server --join`'}${at === null ? `, or cancel with ${command(`member remove ${id}`)}` : ''}`,
         },
   );
 

@@ -1,8 +1,9 @@
 /** Rules about lost and damaged data, backups, restores and imports. */
 import { ageText } from '../../base/age-text.ts';
+import { AWAITING_RESTORE } from '../../state/access/access.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import { isEmptied, isExcluded } from '../status/resilience.ts';
-import { backupDueAt, type ServerStatus } from '../status/status.ts';
+import { isOfSecureCluster, backupDueAt, type ServerStatus } from '../status/status.ts';
 import { stepForClone } from './copies.ts';
 import { groupBy, idsOf, listed, perCluster, perServer, type Facts, type Rule } from './facts.ts';
 
@@ -23,7 +24,16 @@ export const hasLostData = (server: ServerStatus, { servers }: Facts): boolean =
 
 export const serverWithoutData = perServer((server, facts) => {
   if (!hasLostData(server, facts)) return null;
-  const rebuild = `restart it with \`kvraft server ${server.id} --rebuild\``;
+  if (isOfSecureCluster(server) && server.clusterId === '')
+    return {
+      severity: 'critical',
+      summary: 'has no data and cannot vote: its data directory is empty or was replaced',
+      nextStep:
+        'check that the right disk is mounted; it joins by itself once the others have a leader; if a majority is lost for good, run `sudo kvraft recover` on a survivor',
+    };
+  const rebuild = isOfSecureCluster(server)
+    ? 'run `sudo kvraft install --rebuild` on its machine'
+    : `restart it with \`kvraft server ${server.id} --rebuild\``;
   if (isExcluded(server)) {
     const summary = `does not vote or serve, and is waiting ${server.waiting}`;
     return { severity: 'critical', summary, nextStep: stepForExcluded(server, rebuild) };
@@ -134,6 +144,17 @@ export const restoreIncomplete = perCluster((newest, { command }) =>
         severity: 'critical',
         summary: 'a backup is only partly restored, so the cluster refuses reads and writes',
         nextStep: `if \`kvraft restore\` is no longer running, run it again to resume, or run ${command('restore --discard')}`,
+      }
+    : null,
+);
+
+export const restoreAwaited = perCluster((newest, { command }) =>
+  newest.awaitsRestore === true && !isRestoring(newest)
+    ? {
+        severity: 'critical',
+        summary:
+          'all servers have started without data, so the cluster refuses applications until a backup is restored',
+        nextStep: `run ${command('restore <location>')}; to start without data instead, run ${command(`role remove ${AWAITING_RESTORE}`)}`,
       }
     : null,
 );

@@ -1,7 +1,12 @@
 /** What the rules of `problems.ts` work from, and the words that they share. */
 import type { Problem } from '../../api/http/problems.ts';
 import { newestFirst } from '../status/resilience.ts';
-import type { MonitorStatus, ServerStatus, StatusRow } from '../status/status.ts';
+import {
+  isOfSecureCluster,
+  type MonitorStatus,
+  type ServerStatus,
+  type StatusRow,
+} from '../status/status.ts';
 
 /** `refused` marks a member that is running, but refused the caller's certificate or secret. */
 export type MemberRow<Status> = StatusRow<Status> & { readonly refused?: true };
@@ -45,6 +50,8 @@ export function factsOf(observation: Observation): Facts {
     command: (words) => `\`kvraft ${words}${observation.optionsText}\``,
   };
 }
+
+export const isSecure = ({ running }: Pick<Facts, 'running'>): boolean => running.some(isOfSecureCluster);
 
 /** Whether no write succeeds, because no server knows a leader or the leader commits nothing. */
 export const isOutage = ({ running, leader }: Facts): boolean =>

@@ -57,9 +57,25 @@ export const loginsFailing: Rule = ({ running }) =>
   );
 
 const RENEWALS = {
-  cert: 'renew it and replace the file; after `kvraft init --secure`, run `kvraft cert server <host>` and restart the systemd unit',
-  ca: 'add a new CA to tls.ca on all members and clients, then replace the certificates (see docs/tls.md)',
+  cert: 'renew it and replace the file; after `kvraft init --secure`, run `kvraft cert renew`',
+  ca: 'after `kvraft init --secure`, run `kvraft cert rotate-ca`; otherwise see docs/tls.md',
 };
+
+const ROTATIONS = {
+  secret: ['cluster secret', 'once all servers are running', 'secret rotate'],
+  ca: ['CA', 'once all clients trust the new one', 'cert rotate-ca --finish'],
+} as const;
+
+export const rotationUnfinished: Rule = ({ running, command }) =>
+  [...new Set(running.flatMap(({ rotations = [] }) => rotations))].map((rotation) => {
+    const [what, when, words] = ROTATIONS[rotation];
+    return {
+      severity: 'notice',
+      servers: [],
+      summary: `the servers still trust an old ${what} beside the new one`,
+      nextStep: `${when}, run ${command(words)}`,
+    };
+  });
 
 export const certificateExpiring: Rule = (facts) =>
   membersOf(facts).flatMap(({ name, servers, row }): Finding[] => {

@@ -196,6 +196,13 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'states-differ': [[cluster(integrity({ disputedIndex: 9 })), /^critical \[0\] .* at index 9/]],
   'restore-incomplete': [[cluster(restoring, restoring), /^critical \[\] .*`kvraft restore --discard`/]],
+  'restore-awaited': [
+    [cluster({ awaitsRestore: true }), /^critical \[\] .*`kvraft role remove awaiting-restore`/],
+  ],
+  'rotation-unfinished': [
+    [cluster({}, { rotations: ['secret'] }), /^notice \[\] .*`kvraft secret rotate`/],
+    [cluster({ rotations: ['ca'] }), /`kvraft cert rotate-ca --finish`/],
+  ],
   'server-closed': [
     [cluster({ closed: 'no users' }), /^critical \[0\] server 0 refuses all clients: no users/],
     [cluster({}, { closed: 'no users' }), /^warning \[1\]/],
@@ -414,7 +421,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^warning \[0\] the certificate of server 0 expires in 29 days/,
     ],
     [cluster(certificate(-HOUR, DAY)), /^critical .* expired 60 minutes ago/],
-    [cluster(certificate(2 * DAY, 365 * DAY, 'ca')), /the CA certificate of server 0 .* => add a new CA/],
+    [
+      cluster(certificate(2 * DAY, 365 * DAY, 'ca')),
+      /the CA certificate of server 0 .* => .*`kvraft cert rotate-ca`/,
+    ],
   ],
   'tls-optional': [
     [primaryBackup([mode('allow')], mode('allow')), /allow on all members => .*set tls\.mode to "prefer"/],

@@ -27,6 +27,7 @@ export const RULES = {
   'data-damaged': data.dataDamaged,
   'states-differ': data.statesDiffer,
   'restore-incomplete': data.restoreIncomplete,
+  'restore-awaited': data.restoreAwaited,
   'catch-up-blocked': disks.catchUpBlocked,
   'task-failing': taskFailing,
   'server-closed': availability.serverClosed,
@@ -64,6 +65,7 @@ export const RULES = {
   'data-repaired': data.dataRepaired,
   'import-active': data.importActive,
   'upgrade-unfinished': maintenance.upgradeUnfinished,
+  'rotation-unfinished': maintenance.rotationUnfinished,
   'member-pending': availability.memberPending,
   'config-outdated': availability.configOutdated,
 } satisfies Record<string, Rule>;

@@ -54,6 +54,10 @@ const ADVICE: Readonly<Record<Task, Advice>> = {
   scrub: ['cannot check its files for damage', FIX_DIRECTORY],
   'verdict-file': ['cannot record that it distrusts its data', `do not restart it; ${FIX_DIRECTORY}`],
   'address-file': ["cannot save the servers' addresses", FIX_DIRECTORY],
+  'record-file': [
+    'cannot record its cluster outside its data',
+    'check the free space and the permissions of the directories with its configuration and its data',
+  ],
   repair: [
     'has no peer to repair its data from',
     'export the readable keys, and restore a backup into an empty data directory',

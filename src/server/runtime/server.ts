@@ -1,7 +1,6 @@
-import { KvraftError } from '../../common/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
-import { fatalText } from '../../common/fatal-request.ts';
-import { ExceptionLog } from '../../common/guard.ts';
+import type { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Timer } from '../../base/clock.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
@@ -11,31 +10,31 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { Admission } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
 import { RpcService, type AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
+import { AWAITING_RESTORE } from '../../state/access/access.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import { Service } from '../service/service.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
-import { TcpTransport, type TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
+import type { TcpTransport, TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
 import { whenCaughtUp } from '../../replication/replica/caught-up.ts';
 import { openPrimaryBackup, type OpenPrimaryBackup } from '../../replication/replica/open-primary-backup.ts';
-import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { openReplica, type OpenReplica } from '../../replication/replica/open-replica.ts';
 import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
 import { isRaft } from '../../replication/replica/raft-engine.ts';
 import { generationOf } from '../../replication/raft/types.ts';
-import { lockDirectory, type DirectoryLock } from '../../replication/wal/directory-lock.ts';
-import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { monitorAddress, otherServers } from '../config/addresses.ts';
+import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
 import { rpcAddress } from '../config/listeners.ts';
 import { monitorNode } from '../config/monitors.ts';
-import { serverDirectory, type ClusterConfig, type ServerConfig } from '../config/config.ts';
+import type { ClusterConfig, ServerConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
-import { Directory, peersOf } from '../peers/directory.ts';
+import { Directory } from '../peers/directory.ts';
 import { Listeners } from '../ports/listeners.ts';
 import { PasswordThread } from '../security/password-thread.ts';
+import { KeyStore } from '../security/key-store.ts';
+import { changeAccess } from '../service/access/own-changes.ts';
 import { AuditLog } from '../security/audit-log.ts';
-import { closeMember, handOver, listen } from './lifecycle.ts';
+import { closeMember, handOver } from './lifecycle.ts';
 import { logMemory, type MemoryBudget } from '../host/memory-budget.ts';
 import { metricsOf, type MeasuredParts } from '../metrics/metrics.ts';
 import { Admin } from '../admin/admin.ts';
@@ -51,13 +50,18 @@ import {
   type RecoveryMode,
   type Survivor,
 } from '../recovery/survivor.ts';
-import { checkOpenFiles, clientCapacity } from '../ports/open-files.ts';
-import { randomPrng } from '../../base/random-prng.ts';
-import { KnownAddresses } from '../members/known-addresses.ts';
+import { clientCapacity } from '../ports/open-files.ts';
+import {
+  administratorsIn,
+  isFirstStart,
+  RECORD_FILE,
+  type ClusterRecord,
+} from '../members/cluster-record.ts';
+import { foundingOf, type Founding } from '../members/cluster-search.ts';
+import type { NewIncarnation } from '../members/join.ts';
+import type { KnownAddresses } from '../members/known-addresses.ts';
 import { logReach, serverPortWarnings, type Reach } from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
-import { prepareRebuild, replacedIn, startOver } from '../members/rebuild.ts';
-import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from '../status/status.ts';
 import { configuredSettings } from '../status/configured-settings.ts';
@@ -71,15 +75,10 @@ import {
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
-import { discardWithCopies, recordRepair } from '../integrity/repair-log.ts';
 import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
-import { verifyAtStart } from '../integrity/start-check.ts';
 
-/** The identity of a server that joins a cluster for the first time, or with a new data directory. */
-export interface NewIncarnation {
-  readonly clusterId: string;
-  readonly generation: number;
-}
+/** Shorter than the time for which a command waits at the peer port. */
+const OWN_CHANGE_MS_MAX = 5_000;
 
 export interface ServerSetup {
   readonly config: ClusterConfig;
@@ -90,7 +89,7 @@ export interface ServerSetup {
   /** Discard the data and rejoin as a new member that copies everything from the others. */
   readonly rebuild: boolean;
   /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
-  readonly joins?: NewIncarnation;
+  readonly joins?: NewIncarnation | undefined;
   /** Returns a reason to fail the readiness check and refuse clients until authentication is enabled, or an empty string. */
   readonly whyClosed?: (isAuthenticationOn: boolean) => string;
   /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
@@ -108,12 +107,17 @@ export interface OpenSetup extends ServerSetup, IntegritySetup {
   readonly discards?: boolean;
   /** Make this server the only member of a new cluster before it starts. */
   readonly recovers?: RecoveryMode;
+  /** Null unless the cluster is secure. `config` is then that of the record. */
+  readonly record: ClusterRecord | null;
+  readonly onStranger?: TcpTransportOptions['onStranger'];
   /** Called when `kvraft recover` asks for that. The caller must stop the server, and open it again with `recovers`. */
   readonly onRecover: (mode: RecoveryMode) => void;
 }
 
 export interface RunningServer {
   status(): ServerStatus;
+  /** On the leader of a cluster without users: whether it is new, or replaces one whose data is lost. */
+  founding(): Promise<Founding>;
   /** The bytes of memory held by the log, the store and the change log. */
   readonly heldBytes: number;
   readonly memory: MemoryBudget;
@@ -133,6 +137,12 @@ export interface OpenServer extends RunningServer {
    */
   readonly isBlank: boolean;
   readonly hearsLeader: boolean;
+  /** True as long as the server has never had a key, and has not been open to applications. */
+  readonly isUnused: boolean;
+  /** True while the server is open to applications. */
+  readonly isInUse: boolean;
+  /** The cluster of the data directory, or empty. A joining server has one before its status shows it. */
+  readonly clusterId: string;
   /**
    * What the server is waiting for according to the membership check. If empty, the status uses the replica's
    * own reason.
@@ -140,116 +150,6 @@ export interface OpenServer extends RunningServer {
   waiting: string;
   /** All known and candidate addresses of the other members. */
   readonly others: readonly Address[];
-}
-
-/**
- * Opens a server's data directory and starts serving. `newIncarnation` replaces the identity of a blank
- * server (see `isBlank`).
- */
-export async function openServer(
-  setup: OpenSetup,
-  newIncarnation: NewIncarnation | null = null,
-): Promise<OpenServer> {
-  const { config, serverId } = setup;
-  checkOpenFiles(config);
-  const configured = ownConfig(setup);
-  const dataDirectory = serverDirectory(config, serverId);
-  const lock = await lockDirectory(dataDirectory);
-  const known = knownAddresses(setup, dataDirectory);
-  const own = known === null ? configured : ownAt(known.own, configured, setup);
-  const exceptions = new ExceptionLog(nodeClock, setup.logger);
-  const transport = new TcpTransport({
-    ...transportOptions(setup, own, () => server),
-    onException: exceptions.report,
-  });
-  let server: Server | null = null;
-  const opened: OpenPart[] = [];
-  try {
-    await listen(transport);
-    const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
-    if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
-    else if (setup.rebuild) await rebuild(setup, dataDirectory);
-    if (config.scrubIntervalMs !== 0) await verifyAtStart(dataDirectory, nodeClock, setup.logger);
-    const attempt = await recoverIfDue(setup, dataDirectory);
-    server = new Server(setup, { own, dataDirectory, known, exceptions, opened, attempt }, lock, transport);
-    await server.start();
-    return server;
-  } catch (error) {
-    if (server !== null) {
-      await server.stop();
-    } else {
-      await new Promise<void>((resolve) => transport.close(resolve));
-      for (const part of opened.toReversed()) await new Promise((resolve) => part.close(resolve));
-      lock.release();
-    }
-    throw error;
-  }
-}
-
-/** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
-function knownAddresses(
-  { config, serverId, logger }: OpenSetup,
-  dataDirectory: string,
-): KnownAddresses | null {
-  if (config.engine !== 'raft') return null;
-  const configured = new Map(config.servers.map((server) => [server.id, endpointsOf(server)]));
-  return new KnownAddresses({ vfs: nodeVfs, directory: dataDirectory, serverId, configured, logger });
-}
-
-const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({
-  serverId,
-  foundingServers: config.servers.map(({ id }) => id),
-  prng: randomPrng(),
-});
-
-async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
-  const { config, logger } = setup;
-  const others = otherServers(setup);
-  const monitors = config.monitors.map((monitor) => monitorAddress(monitor, setup));
-  const earlier = replacedIn(dataDirectory);
-  const clear = setup.discards === true ? discardWithCopies : undefined;
-  if (config.engine === 'raft')
-    await prepareRebuild(dataDirectory, identitySetup(setup), others, logger, clear);
-  else await startOver(dataDirectory, others, monitors, logger, clear);
-  if (setup.repairs !== undefined) await recordRepair(dataDirectory, setup.repairs, earlier, logger);
-}
-
-/** Runs the recovery that was requested or interrupted. Returns null if there is none. */
-async function recoverIfDue(setup: OpenSetup, dataDirectory: string): Promise<Attempt | null> {
-  const isInterrupted = Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true;
-  const mode = isInterrupted ? 'keep' : setup.recovers;
-  if (mode === undefined) return null;
-  const { attemptRecovery, withStoppedMember } = await import('../recovery/stopped-member.ts');
-  const attempt = await withStoppedMember(dataSetup(setup), setup.config.engine, (member) =>
-    attemptRecovery(member, mode),
-  );
-  if (!isInterrupted || attempt.failure === null) return attempt;
-  const advice = `give it more memory, or run kvraft recover ${setup.serverId} --skip-entry on this machine`;
-  throw new KvraftError(
-    'INVALID_CONFIG',
-    `the recovery of this server ${fatalText(attempt.failure)}; ${advice}`,
-  );
-}
-
-function transportOptions(
-  setup: OpenSetup,
-  own: ServerConfig,
-  running: () => Server | null,
-): TcpTransportOptions {
-  const { config, serverId, logger, tls, secret } = setup;
-  return {
-    serverId,
-    listen: { port: own.logPort, host: own.bind, tls, secret },
-    peers: peersOf(config, setup),
-    clock: nodeClock,
-    prng: randomPrng(),
-    logger,
-    onAdmin: (request, respond, from, guard) => {
-      const server = running();
-      if (server === null) respond(null);
-      else void server.admin.answer(request, from).then(respond, (error: unknown) => guard.fail(error));
-    },
-  };
 }
 
 type OpenEngine = OpenReplica<KvStateMachine> | OpenPrimaryBackup<KvStateMachine>;
@@ -269,15 +169,23 @@ interface ServerParts {
   readonly attempt: Attempt | null;
 }
 
-function openEngine(owner: ServerSetup, { known, opened }: ServerParts, transport: TcpTransport): OpenEngine {
-  const { config } = owner;
-  const setup = { ...dataSetup(owner), transport, onOpened: (part: OpenPart) => void opened.push(part) };
+function openEngine(owner: OpenSetup, { known, opened }: ServerParts, transport: TcpTransport): OpenEngine {
+  const { config, record, tls } = owner;
+  // A member that is missing could have the data.
+  const needsAll = record !== null && !isFirstStart(record, tls, nodeClock.wallMs());
+  const options = needsAll ? { ...config.replica, foundingWaitMs: Infinity } : config.replica;
+  const setup = {
+    ...dataSetup(owner),
+    options,
+    transport,
+    onOpened: (part: OpenPart) => void opened.push(part),
+  };
   if (known !== null) return openReplica({ ...setup, addresses: known.addresses });
   const viewServers = config.monitors.map(({ id }) => monitorNode(id));
   return openPrimaryBackup({ ...setup, viewServers, timings: config.timings });
 }
 
-class Server implements OpenServer {
+export class Server implements OpenServer {
   readonly admin: Admin;
   readonly #setup: OpenSetup;
   readonly #own: ServerConfig;
@@ -290,6 +198,7 @@ class Server implements OpenServer {
   readonly #exceptions: ExceptionLog;
   readonly #audit: AuditLog | null;
   readonly #passwords: PasswordThread;
+  readonly #keys: KeyStore;
   readonly #selfChecks: Timer;
   readonly #rpc: RpcService;
   readonly #redis: Service['redis'];
@@ -299,7 +208,6 @@ class Server implements OpenServer {
   readonly #clockCheck: ClockCheck;
   readonly #stateFileBytesMax = mappedFileBytesMax();
   readonly #listeners: Listeners;
-  readonly #whyClosed: () => string;
   readonly #startedMs = nodeClock.monotonicMs();
   /** In-process connections, which belong to no listener. */
   readonly #accepted = new Set<ClientConnection>();
@@ -344,15 +252,9 @@ class Server implements OpenServer {
     });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     this.#passwords = new PasswordThread(nodeClock, logger);
-    const keepsAuthentication = config.initialUsersFile !== null;
-    const whyClosed = (): string =>
-      keepsAuthentication && !machine.access.isOn
-        ? 'waiting for the leader to create the initial users: if this lasts, see its log'
-        : (setup.whyClosed?.(machine.access.isOn) ?? '');
-    this.#whyClosed = whyClosed;
     const service = new Service({
-      whyClosed,
-      keepsAuthentication,
+      whyClosed: () => this.#whyClosed(),
+      keepsAuthentication: config.initialUsersFile !== null,
       logger,
       serverId,
       replica,
@@ -382,6 +284,7 @@ class Server implements OpenServer {
         members: membersOf(config, directory.servers),
       }),
     });
+    this.#keys = new KeyStore({ ...setup, host: own.hostname, nowMs: () => nodeClock.wallMs() });
     service.settings.onSizesChange = () => this.#rpc.sendNotices();
     this.admin = new Admin({
       ...this.#open,
@@ -398,6 +301,8 @@ class Server implements OpenServer {
       service,
       leaseHolders: service.gate.leaseHolders,
       watches: service.watch,
+      keys: this.#keys,
+      changeAccess: (change) => changeAccess(service, change, nodeClock.monotonicMs() + OWN_CHANGE_MS_MAX),
       onRecover: setup.onRecover,
       survivor: () => this.#describeSurvivor(parts.attempt),
       integrity: this.#integrity,
@@ -417,7 +322,7 @@ class Server implements OpenServer {
       metrics: (principal) => metricsOf(this.#measured, principal),
       measured: () => this.#measured,
       status: () => this.status(),
-      whyNotReady: () => (replica.health.isCommitStalled ? COMMIT_STALLED : whyClosed()),
+      whyNotReady: () => this.#whyNotReady(),
       isDraining: setup.isDraining,
       onReadiness: (isReady) => progress.checked(isReady),
       admin: this.admin,
@@ -427,7 +332,61 @@ class Server implements OpenServer {
     this.#selfChecks = startSelfChecks(nodeClock, logger, setup, () => {
       parts.known?.save();
       service.gate.tokenUses.tick();
+      this.#updateRecord();
+      if (this.#keys.takeWithdrawal()) this.#reconnect();
     });
+  }
+
+  #whyClosed(): string {
+    const { isOn } = this.#open.machine.access;
+    return this.#setup.config.initialUsersFile !== null && !isOn
+      ? 'waiting for the leader to create the initial users: if this lasts, see its log'
+      : (this.#setup.whyClosed?.(isOn) ?? '');
+  }
+
+  #whyNotReady(): string {
+    if (this.#open.replica.health.isCommitStalled) return COMMIT_STALLED;
+    return this.#whyClosed() || (this.#awaitsRestore ? 'waiting for a restore' : '');
+  }
+
+  get #awaitsRestore(): boolean {
+    return (
+      this.#setup.config.initialUsersFile !== null && this.#open.machine.access.roles.has(AWAITING_RESTORE)
+    );
+  }
+
+  get isInUse(): boolean {
+    return this.#open.machine.access.isOn && !this.#awaitsRestore;
+  }
+
+  async founding(): Promise<Founding> {
+    const { record } = this.#setup;
+    if (record === null || this.#open.machine.version > 0) return 'new';
+    const statuses = [this.status(), ...(await statusesOf<ServerStatus>(this.others))];
+    return foundingOf(statuses, record.administrators);
+  }
+
+  get clusterId(): string {
+    return this.#open.identity.clusterId;
+  }
+
+  get isUnused(): boolean {
+    const { machine, replica } = this.#open;
+    return !this.isInUse && machine.version === 0 && replica.node.appliedIndex === replica.node.lastIndex;
+  }
+
+  /** A server that is replaying its log, or has been cut off, may know less than the record. */
+  #updateRecord(): void {
+    const { record, logger } = this.#setup;
+    const { replica, machine } = this.#open;
+    if (record === null || !this.isInUse || (record.exists && !this.hearsLeader)) return;
+    if (replica.damage.isQuarantined) return;
+    try {
+      record.update(this.#directory.addresses, administratorsIn(machine.access));
+      logger.succeeded('record-file');
+    } catch (error) {
+      logger.failed('record-file', `cannot write ${RECORD_FILE}`, { error: messageOf(error) });
+    }
   }
 
   #describeSurvivor(attempt: Attempt | null): Survivor {
@@ -468,6 +427,10 @@ class Server implements OpenServer {
     });
   }
 
+  #reconnect(): void {
+    for (const server of this.#directory.peers.keys()) this.#transport.dismiss(server);
+  }
+
   /** Keeps the transport's peers and the clients up to date as servers are added, moved or removed. */
   #followAddresses(known: KnownAddresses | null): void {
     const addressBook = addressBookOf(this.#open);
@@ -478,19 +441,17 @@ class Server implements OpenServer {
     };
     follow();
     const { serverId } = this.#setup;
-    // Drop the peer connections, so that the peers reconnect and learn this server's new address.
-    const onFound = (): void => {
-      for (const server of this.#directory.peers.keys()) this.#transport.dismiss(server);
-    };
     this.#addressProbe = new AddressProbe({
       serverId,
       processId: this.admin.processId,
       addressBook,
       keys: this.#setup,
-      onFound,
+      // The peers learn this server's new address when they connect.
+      onFound: () => this.#reconnect(),
     });
     this.#directory.watch(() => {
       follow();
+      this.#updateRecord();
       this.#addressProbe?.check();
       this.#rpc.sendNotices();
     });
@@ -540,7 +501,7 @@ class Server implements OpenServer {
     const { replica, machine, wal } = this.#open;
     const { pinned } = this.#open.store;
     const status = replica.status();
-    const { tls } = this.#setup;
+    const { tls, record } = this.#setup;
     const clients = this.#listeners.tlsUsage?.report();
     return {
       id: status.serverId,
@@ -585,6 +546,9 @@ class Server implements OpenServer {
       nearlyUsedQuotas: nearlyUsedQuotas(machine),
       importedDatabases: machine.importedDatabases,
       closed: this.#whyClosed(),
+      ...(record && { isFirstStart: isFirstStart(record, tls, nodeClock.wallMs()) }),
+      ...(record && this.#keys.rotations.length > 0 && { rotations: this.#keys.rotations }),
+      ...(this.#awaitsRestore && { awaitsRestore: true }),
       uptimeMs: Math.round(nodeClock.monotonicMs() - this.#startedMs),
       refusal: status.refusal,
       waiting: this.waiting || status.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
@@ -660,6 +624,7 @@ class Server implements OpenServer {
 
   async stop(): Promise<void> {
     this.#selfChecks.cancel();
+    this.#updateRecord();
     this.#addressProbe?.stop();
     this.#integrity.stop();
     this.#clockCheck.stop();

@@ -2,28 +2,52 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { REBUILD_OPTION } from '../../common/rebuild-option.ts';
+import { Identity } from '../../replication/replica/members/identity.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { openClusterKeys } from '../security/cluster-secret.ts';
 import { checkConfigWarnings } from '../config/warnings.ts';
+import { otherServers } from '../config/addresses.ts';
 import { serverDirectory } from '../config/config.ts';
 import type { FoundDamage } from '../integrity/integrity.ts';
 import type { RecoveryMode } from '../recovery/survivor.ts';
 import { openOrRepair, repairStopped } from './repair.ts';
 import { REMOVED, watchMembership, type MembershipState } from '../members/membership-check.ts';
-import { openServer, type OpenServer, type RunningServer, type ServerSetup } from './server.ts';
+import { ClusterRecord, isSecure, RECORD_FILE } from '../members/cluster-record.ts';
+import { askToJoin, searchForCluster, type Seeker } from '../members/cluster-search.ts';
+import { moveAside } from '../members/rebuild.ts';
+import { endpointsOf, ownConfig } from '../config/configured-address.ts';
+import { openServer } from './open-server.ts';
+import type { NewIncarnation } from '../members/join.ts';
+import type { OpenServer, OpenSetup, RunningServer, ServerSetup } from './server.ts';
+
+/** The limit on the hosts of unknown servers that are asked for their cluster. */
+const STRANGERS_MAX = 64;
+
+/** An empty server that knows of its cluster asks first. As generation 0, it would look like a clone of the server that it replaces. */
+async function firstIncarnation(setup: OpenSetup): Promise<NewIncarnation | undefined> {
+  const { config, serverId, record, joins } = setup;
+  if (joins !== undefined || record?.exists !== true) return joins;
+  if (Identity.exists(nodeVfs, serverDirectory(config, serverId))) return undefined;
+  return (await askToJoin({ serverId, host: ownConfig(setup).hostname }, otherServers(setup))) ?? undefined;
+}
 
 /**
  * Starts one server of a cluster in this thread. Resolves once it listens; it may not know a leader yet. A Raft server that hears no
  * leader asks the others about itself: a new one then joins them, and a removed one reports that.
  */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
-  const { config, onFatal } = given;
+  const { serverId, onFatal } = given;
+  const record = isSecure(given.config) ? new ClusterRecord(given.config, serverId) : null;
+  const config = record?.config ?? given.config;
   const logger = FailureLog.of(given.logger, nodeClock);
-  checkConfigWarnings(config, serverDirectory(config, given.serverId), logger);
-  const setup = { ...given, logger, ...(await openClusterKeys(config, logger)), onRecover, onRepairable };
+  checkConfigWarnings(config, serverDirectory(config, serverId), logger);
+  const keys = await openClusterKeys(config, logger);
+  const strangers = new Set<string>();
+  const setup = { ...given, ...keys, config, record, logger, onRecover, onRepairable, onStranger };
   /** Settles when the server has been opened again. Null while it is running. */
   let reopening: Promise<void> | null = null;
   let isRunning = false;
-  let server = await openOrRepair(setup);
+  let server = await openOrRepair({ ...setup, joins: await firstIncarnation(setup) });
   isRunning = true;
 
   /** Stops the server and opens it again. Does nothing while it is starting or stopping. */
@@ -39,6 +63,47 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     };
     if (isRunning) await (reopening ??= run());
   }
+
+  function onStranger(hosts: readonly string[]): void {
+    for (const host of hosts) if (strangers.size < STRANGERS_MAX) strangers.add(host);
+  }
+
+  /** Gives up an unused cluster that this server has helped to found, and starts with the recorded members. */
+  const startAgain = (incarnation: NewIncarnation | null): Promise<void> =>
+    reopen(() => {
+      if (!server.isBlank) moveAside(serverDirectory(config, serverId), logger);
+      return openServer({ ...setup, rebuild: false }, incarnation);
+    });
+
+  const seekerOf = (own: ClusterRecord): Seeker => ({
+    serverId,
+    host: ownConfig(setup).hostname,
+    isInUse: () => reopening === null && server.isInUse,
+    status: () => (reopening === null && server.isUnused ? server : null),
+    candidates() {
+      const ports = new Set(config.servers.map(({ logPort }) => logPort));
+      const unknown = [...strangers].flatMap((host) =>
+        Array.from(ports, (port) => ({ host, port, ...keys })),
+      );
+      return [...server.others, ...unknown];
+    },
+    async found({ clusterId, places = [] }) {
+      const addresses = (): string => JSON.stringify(config.servers.map(endpointsOf));
+      const known = addresses();
+      try {
+        own.update(places);
+      } catch (error) {
+        logger.failed('record-file', `cannot write ${RECORD_FILE}`, { error: messageOf(error) });
+      }
+      if (server.clusterId === '' && known === addresses()) return;
+      logger.warn({ clusterId }, 'this server has no data, and has found its cluster');
+      await startAgain(null);
+    },
+    join(incarnation) {
+      logger.warn(incarnation, 'this server has no data: joining its cluster as a new member');
+      return startAgain(incarnation);
+    },
+  });
 
   function onRecover(recovers: RecoveryMode): void {
     void reopen(() => openServer({ ...setup, rebuild: false, recovers }));
@@ -68,8 +133,10 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
   }
 
   const stopWatching = config.engine === 'raft' ? watchMembership(() => server, onState) : null;
+  const stopSearching = record === null ? null : searchForCluster(seekerOf(record));
   return {
     status: () => server.status(),
+    founding: () => server.founding(),
     accept: (stream) => server.accept(stream),
     memory: config.memory,
     get heldBytes() {
@@ -78,6 +145,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     async stop() {
       isRunning = false;
       stopWatching?.();
+      stopSearching?.();
       await reopening;
       await server.stop();
     },

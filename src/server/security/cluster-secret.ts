@@ -110,7 +110,7 @@ function parseFile(bytes: Buffer, source: string, logger: Logger): readonly Secr
   }
 }
 
-const secretsOf = (text: string): string[] => text.split(/\s+/).filter((each) => each !== '');
+export const secretsOf = (text: string): string[] => text.split(/\s+/).filter((each) => each !== '');
 
 /** Parses one or more whitespace-separated secrets, any of which is accepted. */
 function parse(text: string, source: string): readonly SecretKey[] {
@@ -118,6 +118,10 @@ function parse(text: string, source: string): readonly SecretKey[] {
   if (fault !== null) throw invalid(source, fault);
   return secretsOf(text).map(secretKey);
 }
+
+/** The names of the secrets in the text of a file. Throws `INVALID_CONFIG`. */
+export const secretNamesIn = (text: string): string[] =>
+  parse(text, 'the cluster secret').map(({ name }) => name);
 
 /** The message never includes a secret. */
 function faultOf(text: string): string | null {

@@ -17,6 +17,7 @@ import type { BackupSchedule } from '../../state/backup/restore.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { SpaceRemedy } from '../../replication/replica/space-reserve.ts';
 import type { PinnedSpace } from '../../replication/store/store.ts';
+import type { Rotation } from '../security/key-store.ts';
 import type { ConfiguredSettings } from './configured-settings.ts';
 import type { LowResource, MemoryShortage, RequestMemoryShortage } from './resources.ts';
 
@@ -143,6 +144,12 @@ export interface ServerStatus {
   readonly importedDatabases?: readonly number[];
   /** Why the server refuses clients until authentication is enabled, or empty. Absent before version 0.4.0. */
   readonly closed?: string;
+  /** Present in a secure Raft cluster: whether this server's files may found a cluster that is open at once. */
+  readonly isFirstStart?: boolean;
+  /** Present while a cluster that was founded again refuses applications, until a backup is restored. */
+  readonly awaitsRestore?: true;
+  /** Present in a secure Raft cluster while the server trusts an old and a new secret or CA. */
+  readonly rotations?: readonly Rotation[];
   readonly uptimeMs: number;
   /**
    * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.
@@ -190,6 +197,10 @@ export interface ServerStatus {
   /** Absent without TLS, and before version 0.3.0. */
   readonly tls?: TlsStatus;
 }
+
+/** Whether the server is one from `kvraft init --secure`, which joins by itself when it is empty. */
+export const isOfSecureCluster = ({ isFirstStart, tls }: ServerStatus): boolean =>
+  isFirstStart !== undefined && tls !== undefined;
 
 /** The time since the last moment that the continuous backup has confirmed as restorable, or else since its start. Null without one. */
 export const backupLagMs = (

@@ -1,5 +1,6 @@
 import { KvraftError } from '../../../common/errors.ts';
 import { excessOf, isQuotaChange, type KeyRange } from '../../../api/access-change.ts';
+import { AWAITING_RESTORE } from '../../../state/access/access.ts';
 import { commandDenial, type Permissions } from '../../../state/access/permissions.ts';
 import { keyTooLong, longestKeyOf } from '../../../state/keys/key-sizes.ts';
 import type { KvStateMachine } from '../../../state/machine.ts';
@@ -125,6 +126,10 @@ export class Policy {
     }
     const permissions = principal.permissions;
     if (permissions === null) return authenticationRequired();
+    if (this.#setup.keepsAuthentication === true && machine.access.roles.has(AWAITING_RESTORE)) {
+      const writesKeys = request.type === 'write' && request.ops.some(({ op }) => op !== 'access');
+      if (writesKeys || !permissions.mayAll('manage')) return awaitingRestore();
+    }
     if (request.type === 'write')
       return this.#writeDenial(principal, permissions, request) ?? invalidChange(request.ops);
     const command = request.type === 'redis' ? firstDenied(request.request, permissions) : null;
@@ -412,6 +417,15 @@ function actionOf(op: OtherOp): string {
   if (op.change?.action === 'set-alarm') return 'change alarms';
   return op.change !== null && isQuotaChange(op.change) ? 'change quotas' : 'manage users';
 }
+
+const awaitingRestore = (): KvraftError =>
+  new KvraftError(
+    'RESTORING',
+    'all servers have started without data, and wait for a restore: see kvraft status',
+    {
+      retryable: true,
+    },
+  );
 
 const AUTHENTICATION_KEPT =
   'this server requires authentication: to disable it, first remove initialUsersFile from the configuration of all servers';

@@ -1,0 +1,109 @@
+/** The administrative requests about a server's keys, and the one that replaces a lost token. See `requests.ts`. */
+import { isAccessName, isBase64, isTokenId, type UserChange } from '../../api/access-change.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { ADMIN } from '../../state/access/access.ts';
+import { flag, optional, text, whole } from '../protocols/http/http-shapes.ts';
+import type { KeyStore } from '../security/key-store.ts';
+import type { KvService } from '../service/kv-service.ts';
+import type { ClientRow, Member, PeerRow } from './dispatch.ts';
+import { fields } from './fields.ts';
+
+export interface KeyHost extends Member {
+  readonly serverId: number;
+  readonly service: KvService;
+  readonly keys: KeyStore;
+  /** Applies a change as the server itself. Rejects with a `KvraftError` unless it is applied. */
+  readonly changeAccess: (change: UserChange) => Promise<void>;
+}
+
+export interface TokenRequest {
+  readonly user: string;
+  readonly id: string;
+  readonly hash: string;
+  /** Whether the user's other tokens stay valid. */
+  readonly keeps: boolean;
+}
+
+export interface TokenResponse {
+  /** Empty if the token is valid. */
+  readonly refusal: string;
+  readonly revoked: readonly string[];
+}
+
+const client = <Request, Response>(row: ClientRow<KeyHost, Request, Response>) => row;
+
+/** Without authentication, every client would count as an administrator. */
+function keysOf({ service, keys }: KeyHost): KeyStore {
+  if (service.gate.access.isOn) return keys;
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    'managing the keys of a server requires authentication: run kvraft auth on',
+  );
+}
+
+/** Every step is safe to repeat. */
+async function replaceToken(host: KeyHost, { user, id, hash, keeps }: TokenRequest): Promise<string[]> {
+  const refuse = (message: string): never => {
+    throw new KvraftError('INVALID_ARGUMENT', message);
+  };
+  const own = host.addressOf(host.serverId);
+  if (own?.secret?.isRequired !== true && own?.tls?.mode !== 'require')
+    refuse(
+      'without a cluster secret or TLS, the server cannot tell who is asking: restart it with --admin-token',
+    );
+  if (!isAccessName(user) || !isTokenId(id) || !isBase64(hash)) refuse('invalid user name or token');
+  const { access } = host.service.gate;
+  if (!access.users.has(user))
+    await host.changeAccess({ action: 'set-user', user, when: 'absent', roles: [ADMIN] });
+  if (!access.permissionsOf(user).mayAll('manage')) refuse(`user ${user} is not an administrator`);
+  if (access.ownerOf(id) !== user)
+    await host.changeAccess({ action: 'add-token', user, token: id, hash, ttlMs: 0 });
+  const revoked = Object.keys(access.users.get(user)?.tokens ?? {}).filter((other) => !keeps && other !== id);
+  for (const token of revoked) await host.changeAccess({ action: 'remove-token', token });
+  return revoked;
+}
+
+const adminToken: PeerRow<KeyHost, TokenRequest, TokenResponse> = {
+  needs: 'secret',
+  shape: fields({ user: text, id: text, hash: text, keeps: flag }),
+  audit: ({ user }, { refusal }) => ({ action: 'recover-token', target: user, allowed: refusal === '' }),
+  async handle(host, request) {
+    try {
+      return { refusal: '', revoked: await replaceToken(host, request) };
+    } catch (error) {
+      if (!(error instanceof KvraftError)) throw error;
+      return { refusal: error.message, revoked: [] };
+    }
+  },
+};
+
+export const keyRequests = {
+  'admin-token': adminToken,
+  'server-keys': client({ needs: 'manage', shape: fields({}), handle: (host) => keysOf(host).report() }),
+  'server-configuration': client({
+    needs: 'manage',
+    shape: fields({}),
+    handle: (host) => ({ text: keysOf(host).configuration() }),
+  }),
+  'set-server-keys': client({
+    needs: 'manage',
+    shape: fields({
+      version: whole(0),
+      cert: optional(text),
+      key: optional(text),
+      ca: optional(text),
+      secret: optional(text),
+    }),
+    isChange: () => true,
+    audit: ({ cert, ca, secret }) => ({
+      action: 'set-server-keys',
+      target: Object.entries({ cert, ca, secret })
+        .flatMap(([name, value]) => (value === undefined ? [] : name))
+        .join(),
+    }),
+    handle(host, change) {
+      keysOf(host).change(change);
+      return {};
+    },
+  }),
+};

@@ -1,0 +1,152 @@
+/**
+ * What a server of a secure cluster remembers outside its data, so that it outlives the data disk: that the cluster exists, its
+ * members, and the hashes of its administrators' tokens (docs/adr/0071-founding-happens-once.md). The file is JSON.
+ */
+import { readFileSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { replaceFile } from '../../base/replace-file.ts';
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { GENERATED_CA_NAME, timeOf } from '../../common/tls/certificates.ts';
+import type { Tls } from '../../common/tls/tls.ts';
+import { isEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
+import type { AccessView } from '../../state/access/access.ts';
+import type { ClusterConfig, ServerConfig } from '../config/config.ts';
+import { endpointsOf, serverAt } from '../config/configured-address.ts';
+import type { KnownAddress } from '../status/status.ts';
+
+export const RECORD_FILE = 'cluster-record.json';
+
+export interface Administrator {
+  readonly name: string;
+  readonly tokens: readonly { readonly id: string; readonly hash: string }[];
+}
+
+export interface SavedRecord {
+  /** The checksum of the configured servers at the time. A later edit of the configuration takes precedence over `members`. */
+  readonly configured?: number;
+  readonly members?: readonly (ServerEndpoints & { readonly id: number })[];
+  readonly administrators: readonly Administrator[];
+}
+
+/** Whether a cluster is founded only once. */
+export const isSecure = ({ initialUsersFile, engine }: ClusterConfig): boolean =>
+  initialUsersFile !== null && engine === 'raft';
+
+/** A cluster whose generated CA is older than this has probably been founded, even if this machine has no record of it. */
+const FIRST_START_MS_MAX = 7 * 86_400_000;
+
+/** Whether a server's files can found a cluster that is open to applications at once. */
+export const isFirstStart = (record: ClusterRecord, tls: Tls | null, nowMs: number): boolean =>
+  !record.exists &&
+  (tls?.keys.authorities ?? []).every(
+    ({ subject, validFrom }) =>
+      !subject.startsWith(`CN=${GENERATED_CA_NAME} `) || nowMs - timeOf(validFrom) < FIRST_START_MS_MAX,
+  );
+
+export const recordText = (record: SavedRecord): string => `${JSON.stringify(record, null, 2)}\n`;
+
+export class ClusterRecord {
+  /** The configuration, whose `servers` are always the members that were last recorded. */
+  readonly config: ClusterConfig;
+  readonly #configured: readonly ServerConfig[];
+  readonly #serverId: number | null;
+  /** The first one that the server can write to is used. */
+  readonly #files: readonly string[];
+  #saved: SavedRecord | null = null;
+  #isWritten = true;
+
+  /** `serverId` keeps its configured address. Throws `INVALID_CONFIG` if the file is damaged. */
+  constructor(config: ClusterConfig, serverId: number | null) {
+    this.#configured = config.servers;
+    this.#serverId = serverId;
+    this.#files = [dirname(config.initialUsersFile ?? config.file), config.path].map((directory) =>
+      join(directory, RECORD_FILE),
+    );
+    // Where both exist, the one that the server cannot write to is the older.
+    for (const file of this.#files.toReversed()) this.#saved ??= readRecord(file);
+    const servers = (): readonly ServerConfig[] => this.#servers;
+    this.config = {
+      ...config,
+      get servers() {
+        return servers();
+      },
+    };
+  }
+
+  /** True if this server has been a member of a cluster, or has seen its cluster running. */
+  get exists(): boolean {
+    return this.#saved !== null;
+  }
+
+  get administrators(): readonly Administrator[] {
+    return this.#saved?.administrators ?? [];
+  }
+
+  /** Records the current members, and the administrators if they are known. Throws if no file can be written. */
+  update(addresses: readonly KnownAddress[], administrators = this.administrators): void {
+    const members = addresses.flatMap(({ id, at, to }) => {
+      const endpoints = at ?? to;
+      return endpoints === undefined ? [] : { id, ...endpoints };
+    });
+    const saved = { configured: checksumOf(this.#configured), members, administrators };
+    if (this.#isWritten && recordText(saved) === (this.#saved && recordText(this.#saved))) return;
+    this.#saved = saved;
+    this.#isWritten = false;
+    this.#write(recordText(saved));
+    this.#isWritten = true;
+  }
+
+  #write(text: string): void {
+    const [preferred = '', fallback = ''] = this.#files;
+    try {
+      replaceFile(preferred, text, PRIVATE_FILE);
+    } catch (error) {
+      if (!(['EROFS', 'EACCES', 'EPERM'] as const).some((code) => hasCode(error, code))) throw error;
+      return replaceFile(fallback, text, PRIVATE_FILE);
+    }
+    if (fallback !== preferred) rmSync(fallback, { force: true });
+  }
+
+  get #servers(): readonly ServerConfig[] {
+    const { configured, members = [] } = this.#saved ?? {};
+    if (configured !== checksumOf(this.#configured) || members.length === 0) return this.#configured;
+    const own = this.#configured.filter(({ id }) => id === this.#serverId);
+    const others = members
+      .filter(({ id }) => own.every((server) => server.id !== id))
+      .map(({ id, ...endpoints }) => ({ ...serverAt(id, endpoints), bind: null, isOpenByDefault: false }));
+    return [...own, ...others].toSorted((a, b) => a.id - b.id);
+  }
+}
+
+/** The configuration with the members that its server last knew, for a command that reads it. */
+export const withCurrentMembers = (config: ClusterConfig, serverId: number | null = null): ClusterConfig =>
+  isSecure(config) ? new ClusterRecord(config, serverId).config : config;
+
+/** The users who can manage everything, with their tokens that do not expire. */
+export const administratorsIn = (access: AccessView): Administrator[] =>
+  [...access.users].flatMap(([name, user]) => {
+    const tokens = Object.entries(user.tokens).flatMap(([id, { hash, endsAtMs, isLogin }]) =>
+      endsAtMs === 0 && isLogin !== true ? { id, hash } : [],
+    );
+    return tokens.length > 0 && access.permissionsOf(name).mayAll('manage') ? { name, tokens } : [];
+  });
+
+const checksumOf = (servers: readonly ServerConfig[]): number =>
+  crc32(JSON.stringify(servers.map((server) => [server.id, endpointsOf(server)])));
+
+function readRecord(file: string): SavedRecord | null {
+  try {
+    const record = JSON.parse(readFileSync(file, 'utf8')) as SavedRecord;
+    const { members = [], administrators } = record;
+    if (members.every(isEndpoints) && administrators.every(({ tokens }) => Array.isArray(tokens)))
+      return record;
+    throw new Error('it has an invalid entry');
+  } catch (cause) {
+    // A command can run as a user who has no access to the server's files.
+    if ((['ENOENT', 'ENOTDIR', 'EACCES'] as const).some((code) => hasCode(cause, code))) return null;
+    const message = `${file} is damaged (${messageOf(cause)}): replace it with the same file of another server`;
+    throw new KvraftError('INVALID_CONFIG', message, { cause });
+  }
+}

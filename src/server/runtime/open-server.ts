@@ -1,0 +1,135 @@
+import { KvraftError } from '../../common/errors.ts';
+import { fatalText } from '../../common/fatal-request.ts';
+import { ExceptionLog } from '../../common/guard.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { TcpTransport, type TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
+import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
+import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { monitorAddress, otherServers } from '../config/addresses.ts';
+import { serverDirectory, type ServerConfig } from '../config/config.ts';
+import { peersOf } from '../peers/directory.ts';
+import { listen } from './lifecycle.ts';
+import { dataSetup } from './data-setup.ts';
+import type { Attempt } from '../recovery/survivor.ts';
+import { checkOpenFiles } from '../ports/open-files.ts';
+import { randomPrng } from '../../base/random-prng.ts';
+import { KnownAddresses } from '../members/known-addresses.ts';
+import { prepareRebuild, replacedIn, startOver } from '../members/rebuild.ts';
+import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
+import { discardWithCopies, recordRepair } from '../integrity/repair-log.ts';
+import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
+import { verifyAtStart } from '../integrity/start-check.ts';
+import type { NewIncarnation } from '../members/join.ts';
+import { Server, type OpenServer, type OpenSetup, type ServerSetup } from './server.ts';
+
+/**
+ * Opens a server's data directory and starts serving. `newIncarnation` replaces the identity of a blank
+ * server (see `isBlank`).
+ */
+export async function openServer(
+  setup: OpenSetup,
+  newIncarnation: NewIncarnation | null = null,
+): Promise<OpenServer> {
+  const { config, serverId } = setup;
+  checkOpenFiles(config);
+  const configured = ownConfig(setup);
+  const dataDirectory = serverDirectory(config, serverId);
+  const lock = await lockDirectory(dataDirectory);
+  const known = knownAddresses(setup, dataDirectory);
+  const own = known === null ? configured : ownAt(known.own, configured, setup);
+  const exceptions = new ExceptionLog(nodeClock, setup.logger);
+  const transport = new TcpTransport({
+    ...transportOptions(setup, own, () => server),
+    onException: exceptions.report,
+  });
+  let server: Server | null = null;
+  const opened: OpenPart[] = [];
+  try {
+    await listen(transport);
+    const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
+    if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
+    else if (setup.rebuild) await rebuild(setup, dataDirectory);
+    if (config.scrubIntervalMs !== 0) await verifyAtStart(dataDirectory, nodeClock, setup.logger);
+    const attempt = await recoverIfDue(setup, dataDirectory);
+    server = new Server(setup, { own, dataDirectory, known, exceptions, opened, attempt }, lock, transport);
+    await server.start();
+    return server;
+  } catch (error) {
+    if (server !== null) {
+      await server.stop();
+    } else {
+      await new Promise<void>((resolve) => transport.close(resolve));
+      for (const part of opened.toReversed()) await new Promise((resolve) => part.close(resolve));
+      lock.release();
+    }
+    throw error;
+  }
+}
+
+/** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
+function knownAddresses(
+  { config, serverId, logger }: OpenSetup,
+  dataDirectory: string,
+): KnownAddresses | null {
+  if (config.engine !== 'raft') return null;
+  const configured = new Map(config.servers.map((server) => [server.id, endpointsOf(server)]));
+  return new KnownAddresses({ vfs: nodeVfs, directory: dataDirectory, serverId, configured, logger });
+}
+
+const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({
+  serverId,
+  foundingServers: config.servers.map(({ id }) => id),
+  prng: randomPrng(),
+});
+
+async function rebuild(setup: OpenSetup, dataDirectory: string): Promise<void> {
+  const { config, logger } = setup;
+  const others = otherServers(setup);
+  const monitors = config.monitors.map((monitor) => monitorAddress(monitor, setup));
+  const earlier = replacedIn(dataDirectory);
+  const clear = setup.discards === true ? discardWithCopies : undefined;
+  if (config.engine === 'raft')
+    await prepareRebuild(dataDirectory, identitySetup(setup), others, logger, clear);
+  else await startOver(dataDirectory, others, monitors, logger, clear);
+  if (setup.repairs !== undefined) await recordRepair(dataDirectory, setup.repairs, earlier, logger);
+}
+
+/** Runs the recovery that was requested or interrupted. Returns null if there is none. */
+async function recoverIfDue(setup: OpenSetup, dataDirectory: string): Promise<Attempt | null> {
+  const isInterrupted = Identity.peek(nodeVfs, dataDirectory)?.isRecovering === true;
+  const mode = isInterrupted ? 'keep' : setup.recovers;
+  if (mode === undefined) return null;
+  const { attemptRecovery, withStoppedMember } = await import('../recovery/stopped-member.ts');
+  const attempt = await withStoppedMember(dataSetup(setup), setup.config.engine, (member) =>
+    attemptRecovery(member, mode),
+  );
+  if (!isInterrupted || attempt.failure === null) return attempt;
+  const advice = `give it more memory, or run kvraft recover ${setup.serverId} --skip-entry on this machine`;
+  throw new KvraftError(
+    'INVALID_CONFIG',
+    `the recovery of this server ${fatalText(attempt.failure)}; ${advice}`,
+  );
+}
+
+function transportOptions(
+  setup: OpenSetup,
+  own: ServerConfig,
+  running: () => Server | null,
+): TcpTransportOptions {
+  const { config, serverId, logger, tls, secret } = setup;
+  return {
+    serverId,
+    listen: { port: own.logPort, host: own.bind, tls, secret },
+    peers: peersOf(config, setup),
+    clock: nodeClock,
+    prng: randomPrng(),
+    logger,
+    onStranger: setup.onStranger,
+    onAdmin: (request, respond, from, guard) => {
+      const server = running();
+      if (server === null) respond(null);
+      else void server.admin.answer(request, from).then(respond, (error: unknown) => guard.fail(error));
+    },
+  };
+}
