@@ -1,134 +1,103 @@
-import type { Command } from 'commander';
+import type { RpcServerAddress, RpcWelcome } from '../../api/rpc/rpc-handshake.ts';
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import type { Tls } from '../../common/tls/tls.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
-import { addressText, parseAddress } from '../../client/address.ts';
-import { Link, type LinkOptions } from '../../client/link.ts';
+import { addressText, type ServerAddress } from '../../client/address.ts';
+import type { Credentials } from '../../client/credentials.ts';
+import { Link } from '../../client/link.ts';
+import { tcpDial } from '../../client/tcp-dial.ts';
 import { timings } from '../../client/timings.ts';
-import { openClusterKeys } from '../../server/security/cluster-secret.ts';
-import { linkOptions } from './ask-description.ts';
-import { findCredentials, tryLogin } from '../client/credentials.ts';
-import { findCluster, type ServerOptions } from '../client/servers.ts';
-import { addClusterOptions, durationOption } from '../program/options.ts';
-import { explainRefusal } from './refusals.ts';
+import type { ServerDescription } from '../../server/status/description.ts';
 
-/** The errors after which the next server is tried. */
-const ELSEWHERE = [
-  'UNREACHABLE',
-  'TIMEOUT',
-  'UNSUPPORTED_VERSION',
-  'OVERLOADED',
-  'STORE_DAMAGED',
-  'NOT_LEADER',
-];
 /** A busy server can be slow to answer a ping, and a command has no other request to fail over with. */
 const TICK_MS = 5 * timings.tickMs;
 
-export interface AdminOptions extends ServerOptions {
-  readonly timeout?: number;
+/** A server's description of itself and its cluster, as returned on a client port. */
+export interface Described extends ServerDescription {
+  /** The client addresses of all servers, including this one. */
+  readonly clientAddresses: readonly RpcServerAddress[];
 }
 
-/** Adds the options of a command that uses an `AdminLink`. */
-export const addAdminOptions = (command: Command): Command =>
-  addClusterOptions(command).addOption(
-    durationOption(
-      '--timeout <duration>',
-      'timeout for each request (default: none, while the server responds)',
-    ),
-  );
+type Request =
+  | { readonly type: 'describe' }
+  | { readonly type: 'admin'; readonly name: string; readonly json: string };
 
-/** A connection to a client port for administrative requests, which run with the user's permissions and need no quorum. */
+/** One connection of an `AdminClient`. */
 export class AdminLink {
   readonly #link: Link;
-  readonly #timer: NodeJS.Timeout;
+  readonly #name: string;
+  readonly #ticker: NodeJS.Timeout;
+  readonly #timeoutMs: number | undefined;
+  /** Resolves with an error if the connection closes first. */
+  readonly #welcome: Promise<RpcWelcome | KvraftError>;
   #error: KvraftError | null = null;
-  #timeoutMs: number | undefined;
 
-  private constructor(options: Omit<LinkOptions, 'handler'>, opened: (error: KvraftError | null) => void) {
+  /** Without a timeout, a request waits for as long as the server answers pings. */
+  constructor(address: ServerAddress, tls: Tls | null, credentials: Credentials | null, timeoutMs?: number) {
+    let opened: (result: RpcWelcome | KvraftError) => void;
+    this.#welcome = new Promise((resolve) => (opened = resolve));
+    this.#name = `server ${addressText(address)}`;
+    this.#timeoutMs = timeoutMs;
+    this.#ticker = setInterval(() => this.#link.tick(), TICK_MS);
     this.#link = new Link({
-      ...options,
+      server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
+      dial: tcpDial(outgoingTls(tls)),
+      clock: nodeClock,
+      clusterId: '',
+      credentials: credentials && ((done) => done(credentials)),
+      loginLeaderlessTicksMax: timings.adminLoginLeaderlessTicksMax,
       handler: {
-        welcomed: () => opened(null),
+        welcomed: (_, welcome) => opened(welcome),
         closed: (_, error) => {
-          clearInterval(this.#timer);
+          clearInterval(this.#ticker);
           opened((this.#error = error));
         },
         leaderHint: () => undefined,
         serversChanged: () => undefined,
       },
     });
-    this.#timer = setInterval(() => this.#link.tick(), TICK_MS);
   }
 
-  /** Sends a request that changes nothing to each server in turn. Returns the first response, with its connection for further requests. */
-  static async ask<Response>(
-    options: AdminOptions,
-    name: string,
-    request: object,
-  ): Promise<[Response, AdminLink]> {
-    const location = findCluster(options, process.env);
-    const addresses = location.servers.map(parseAddress);
-    const { tls } = await openClusterKeys({ tls: location.tls ?? null, secret: null });
-    const credentials = await findCredentials(location.servers, process.env);
-    const failures: KvraftError[] = [];
-    for (const address of addresses) {
-      try {
-        return await tryLogin(credentials, async (login) => {
-          const link = await AdminLink.#open(linkOptions(address, tls, login));
-          link.#timeoutMs = options.timeout;
-          const response = await link.request<Response>(name, request).catch((error: unknown) => {
-            link[Symbol.dispose]();
-            throw error;
-          });
-          return [response, link];
-        });
-      } catch (cause) {
-        const error = await explainRefusal(cause, {
-          addresses: [address],
-          usesTls: outgoingTls(tls) !== null,
-        });
-        if (!(error instanceof KvraftError && ELSEWHERE.includes(error.code))) throw error;
-        failures.push(error);
-      }
-    }
-    throw (
-      failures.find(({ code }) => code !== 'UNREACHABLE') ??
-      new KvraftError('UNREACHABLE', failures.map(messageOf).join('; '), { retryable: true })
-    );
-  }
-
-  static #open(options: Omit<LinkOptions, 'handler'>): Promise<AdminLink> {
-    return new Promise((resolve, reject) => {
-      const link: AdminLink = new AdminLink(options, (error) =>
-        error === null ? resolve(link) : reject(error),
-      );
+  /** The timeout includes connecting. */
+  async describe(timeoutMs: number): Promise<Described> {
+    using _ = this.#closeAfter(timeoutMs, `${this.#name} did not respond in time`);
+    const { servers: clientAddresses } = await this.#opened();
+    const description = await this.#send<ServerDescription>({ type: 'describe' }).catch((error: unknown) => {
+      // Version 0.1.0 does not know the request.
+      if (error instanceof KvraftError && !['UNSUPPORTED_VERSION', 'PROTOCOL'].includes(error.code))
+        throw error;
+      const message = `${this.#name} runs a version of kvraft that reports its status only on its LogPort: pass the configuration file with --config`;
+      throw new KvraftError('UNSUPPORTED_VERSION', message);
     });
+    return { ...description, clientAddresses };
   }
 
-  /** Without a timeout, waits for as long as the server answers pings. */
-  request<Response>(name: string, request: object): Promise<Response> {
-    if (this.#timeoutMs === undefined) return this.#send(name, request);
-    const message = `server ${addressText(this.#link.server.address)} did not finish in time: raise --timeout`;
-    const timer = nodeClock.setTimer(this.#timeoutMs, () =>
-      this.#link.close(new KvraftError('TIMEOUT', message)),
-    );
-    return this.#send<Response>(name, request).finally(() => timer.cancel());
+  async request<Response>(name: string, request: object): Promise<Response> {
+    await this.#opened();
+    using _ = this.#closeAfter(this.#timeoutMs, `${this.#name} did not finish in time: raise --timeout`);
+    return await this.#send<Response>({ type: 'admin', name, json: JSON.stringify(request) });
   }
 
-  #send<Response>(name: string, request: object): Promise<Response> {
+  async #opened(): Promise<RpcWelcome> {
+    const welcome = await this.#welcome;
+    if (welcome instanceof KvraftError) throw welcome;
+    return welcome;
+  }
+
+  #closeAfter(ms: number | undefined, message: string): Disposable {
+    const close = (): void => this.#link.close(new KvraftError('TIMEOUT', message, { retryable: true }));
+    const timer = ms === undefined ? null : nodeClock.setTimer(ms, close);
+    return { [Symbol.dispose]: () => timer?.cancel() };
+  }
+
+  #send<Response>(request: Request): Promise<Response> {
     return new Promise((resolve, reject) =>
-      this.#link.send({ type: 'admin', name, json: JSON.stringify(request) }, parseReply.admin, (reply) => {
+      this.#link.send(request, parseReply[request.type], (reply) => {
         if (reply.kind === 'ok') resolve(JSON.parse(reply.value) as Response);
         else if (reply.kind === 'error') reject(reply.error);
-        else
-          reject(
-            this.#error ??
-              new KvraftError(
-                'UNREACHABLE',
-                `${addressText(this.#link.server.address)} closed the connection`,
-              ),
-          );
+        else reject(this.#error ?? new KvraftError('UNREACHABLE', `${this.#name} closed the connection`));
       }),
     );
   }

@@ -1,19 +1,23 @@
-import { InvalidArgumentError, type Command } from 'commander';
+import type { Command } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
-import { portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
-import { takenBy, type MemberChange } from '../../replication/replica/members/changes.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
+import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import { askServers } from '../../server/peers/admin-client.ts';
-import { PORT_MAX } from '../../server/config/listeners.ts';
 import { secretOfEnvironment } from '../../server/config/security.ts';
 import { readConfig } from '../../server/config/config.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import { planChange } from '../../server/members/plan.ts';
 import type { KnownAddress } from '../../server/status/status.ts';
 import type { ServerOptions } from '../client/servers.ts';
-import { findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
-import { addClusterOptions, listenOption, parseServerId } from '../program/options.ts';
+import type { ManagedOptions } from '../secure/managed-cluster.ts';
+import { addManagedOptions, altNameOption, daysOption } from '../secure/options.ts';
+import type { ProvisionOptions } from '../secure/provision.ts';
+import type { AdminClient } from './admin-client.ts';
+import { addPortOptions, checkPorts } from './member-ports.ts';
+import { administer, findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
+import { addClusterOptions, parseServerId } from '../program/options.ts';
 import { variablesText } from '../terminal/printed-commands.ts';
-import { absenceOf } from '../../server/status/status.ts';
+import { absenceOf, isOfSecureCluster } from '../../server/status/status.ts';
 import { memberAddresses, type StatusRow } from './status-rows.ts';
 
 const CHANGE_CONFIG = 'change the configuration, then restart the monitors and servers one at a time';
@@ -27,25 +31,47 @@ const alternatives = {
   transfer: 'the view service chooses the primary',
 };
 
+const addBundleOptions = (command: Command): Command =>
+  addPortOptions(addManagedOptions(command)).addOption(altNameOption()).addOption(daysOption());
+
+/** These load the X.509 library. */
+const usesDirectory = async (options: ManagedOptions): Promise<boolean> =>
+  (await import('../secure/managed-cluster.ts')).usesDirectory(options);
+const provision = async (
+  kind: 'add' | 'replace',
+  server: number,
+  host: string,
+  options: ProvisionOptions,
+): Promise<void> => (await import('../secure/provision.ts')).provision(kind, server, host, options);
+
 export function registerMember(program: Command): void {
   const member = program
     .command('member')
     .summary('add or remove servers')
-    .description('add, move, remove and list servers without restarting the cluster');
-  addPortOptions(addClusterOptions(member.command('add')))
-    .description('register a new server, which then joins with kvraft server --join')
+    .description('add, replace, move, remove and list servers without restarting the cluster');
+  addBundleOptions(member.command('add'))
+    .description('register a new server; in a cluster from kvraft init --secure, also write its directory')
     .argument('<id>', 'ID of the new server', parseServerId)
     .argument('<host>', 'host name or address at which the other servers can reach it')
     .option('--read-replica, --copy', 'add a read replica, which serves nearby reads and never votes')
-    .action((server: number, host: string, options: ServerOptions & NamedPorts & { readonly copy?: true }) =>
-      change('add', options, (places) => {
-        return {
-          kind: 'add',
-          server,
-          place: newEndpoints(host, options, places),
-          copy: options.copy === true,
-        };
-      }),
+    .action(async (server: number, host: string, options: ProvisionOptions) => {
+      if (await usesDirectory(options)) return provision('add', server, host, options);
+      const copy = options.copy === true;
+      return change('add', options, (places) => ({
+        kind: 'add',
+        server,
+        place: newEndpoints(host, options, places),
+        copy,
+      }));
+    });
+  addBundleOptions(member.command('replace'))
+    .description(
+      'in a cluster from kvraft init --secure, move a server to a new machine, whether or not the old one runs, and write its directory',
+    )
+    .argument('<id>', 'ID of the server', parseServerId)
+    .argument('<host>', 'host name or address of the new machine, which can be the same as before')
+    .action((server: number, host: string, options: ProvisionOptions) =>
+      provision('replace', server, host, options),
     );
   addPortOptions(addClusterOptions(member.command('move')))
     .description('move a server to a new address; ports that you omit stay the same')
@@ -88,33 +114,15 @@ function addTransfer(command: Command): void {
 }
 
 function addRemove(command: Command): void {
-  addClusterOptions(command)
+  addManagedOptions(command)
     .description('permanently remove a server from the cluster, whether or not it is running')
     .argument('<id>', 'ID of the server, which need not be in the configuration', parseServerId)
-    .action((server: number, options: ServerOptions) =>
-      change('remove', options, () => ({ kind: 'remove', server })),
-    );
-}
-
-function addPortOptions(command: Command): Command {
-  const listen = listenOption();
-  listen.description = 'additional client port, such as redirect:8100; can be repeated';
-  return command
-    .option('--client-port <port>', 'port for clients', parsePort)
-    .option('--log-port <port>', 'port for the other servers', parsePort)
-    .option('--rpc-port <port>', 'dedicated port for typed clients', parsePort)
-    .option('--memcached-port <port>', 'port for memcached clients', parsePort)
-    .option('--http-port <port>', 'port for HTTP clients', parsePort)
-    .option('--etcd-port <port>', 'port for etcd clients', parsePort)
-    .option('--redis-port <port>', 'port for Redis clients', parsePort)
-    .option('--sentinel-port <port>', 'port for Redis Sentinel clients', parsePort)
-    .addOption(listen);
-}
-
-function parsePort(text: string): number {
-  const port = Number(text);
-  if (/^\d{1,5}$/.test(text) && port >= 1 && port <= PORT_MAX) return port;
-  throw new InvalidArgumentError(`must be a port number from 1 to ${PORT_MAX}`);
+    .action(async (server: number, options: ManagedOptions) => {
+      const { ManagedCluster } = await import('../secure/managed-cluster.ts');
+      const cluster = (await usesDirectory(options)) ? await ManagedCluster.open(options) : null;
+      await change('remove', cluster?.options ?? options, () => ({ kind: 'remove', server }));
+      await cluster?.refresh();
+    });
 }
 
 /** Prints the risks of a membership change, applies the change, and prints the next steps. */
@@ -128,23 +136,40 @@ async function change(
     const message = `the primary-backup engine has no voters: ${alternatives[kind]}`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
-  const { rows, addresses } = await reachPeerPorts(found);
-  const up = rows.filter((row) => row.up).toSorted((a, b) => b.commitIndex - a.commitIndex);
-  // Release 1 can only remove a server.
-  const places = kind === 'remove' ? memberAddresses(rows) : reportedAddresses(rows);
-  const wanted = changeOf(places);
-  if ('place' in wanted) checkPorts(wanted.server, wanted.place, places);
-  const plan = planChange(wanted, {
-    addresses: places,
-    voters: up[0]?.voters ?? [],
-    variables: joinVariables(found),
-    running: up.map(({ id }) => id),
-    refusals: new Map(up.map(({ id, refusal }) => [id, refusal])),
-    hasSecret: addresses.some(({ secret }) => secret != null),
-    hasTls: addresses.some(({ tls }) => tls != null),
-  });
-  if (kind !== 'transfer') for (const cost of plan.costs) console.error(cost);
-  console.log(plan.done(await askServers(plan.change, addresses)));
+  const wantedIn = (rows: readonly StatusRow[]): [MemberChange, readonly KnownAddress[]] => {
+    // Release 1 can only remove a server.
+    const places = kind === 'remove' ? memberAddresses(rows) : reportedAddresses(rows);
+    const wanted = changeOf(places);
+    if ('place' in wanted) checkPorts(wanted.server, wanted.place, places);
+    return [wanted, places];
+  };
+  const printCosts = (costs: readonly string[]): void => {
+    if (kind !== 'transfer') for (const cost of costs) console.error(cost);
+  };
+  const asUser = async (admin: AdminClient): Promise<string> => {
+    const [wanted] = wantedIn((await found.ask()).rows);
+    const lines = await admin.ask<string[]>('cluster-change', { change: wanted, isTrial: false });
+    printCosts(lines.slice(0, -1));
+    return lines.at(-1) ?? '';
+  };
+  const atPeerPorts = async (): Promise<string> => {
+    const { rows, addresses } = await reachPeerPorts(found);
+    const up = rows.filter((row) => row.up).toSorted((a, b) => b.commitIndex - a.commitIndex);
+    const [wanted, places] = wantedIn(rows);
+    const plan = planChange(wanted, {
+      addresses: places,
+      voters: up[0]?.voters ?? [],
+      variables: joinVariables(found),
+      running: up.map(({ id }) => id),
+      refusals: new Map(up.map(({ id, refusal }) => [id, refusal])),
+      hasSecret: addresses.some(({ secret }) => secret != null),
+      hasTls: addresses.some(({ tls }) => tls != null),
+      isSecure: up.some(isOfSecureCluster),
+    });
+    printCosts(plan.costs);
+    return plan.done(await askServers(plan.change, addresses));
+  };
+  console.log(await administer(found, asUser, atPeerPorts));
 }
 
 /** The member addresses. Throws with the reason if no server reports them. */
@@ -159,38 +184,6 @@ function reportedAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] 
   throw refusing?.up === false
     ? new KvraftError('INVALID_CONFIG', absenceOf('server', refusing))
     : new KvraftError('UNREACHABLE', 'no server reported the member addresses');
-}
-
-/** Throws if other servers on the same host use some of these ports, and suggests options for ports that they do not use. */
-function checkPorts(server: number, wanted: ServerEndpoints, places: readonly KnownAddress[]): void {
-  const taken = takenBy(
-    server,
-    wanted,
-    places.map(({ id, at, to }) => [id, [at, to]] as const),
-  );
-  if (taken === null) return;
-  const portsOf = ({ logPort, clients }: ServerEndpoints): number[] => [logPort, ...clients.map(portOf)];
-  const others = places
-    .flatMap(({ id, at, to }) => (id === server ? [] : [at, to]))
-    .flatMap((other) => (other?.host === wanted.host ? portsOf(other) : []));
-  const used = new Set([...others, ...portsOf(wanted)]);
-  const suggest = (option: string, port: number): string[] => {
-    if (!others.includes(port)) return [];
-    let free = port;
-    while (used.has(free)) free++;
-    used.add(free);
-    return [`${option}${free}`];
-  };
-  const [first = '', ...further] = wanted.clients;
-  const options = [
-    ...suggest('--client-port ', portOf(first)),
-    ...suggest('--log-port ', wanted.logPort),
-    ...further.flatMap((client) => suggest(`--listen ${client.replace(/\d+$/, '')}`, portOf(client))),
-  ];
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    `${taken}: choose other ports, for example with ${options.join(' ')}`,
-  );
 }
 
 /** The variables that name the secret and TLS files for a joining server, or undefined unless all of them are known. */

@@ -1,40 +1,48 @@
-import { KvraftError, messageOf } from '../../common/errors.ts';
-import { parseAddress, type ServerAddress } from '../../client/address.ts';
-import { readConfig } from '../../server/config/config.ts';
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import type { ServerAddress } from '../../client/address.ts';
+import type { Observation } from '../../server/problems/facts.ts';
+import { withoutSuperseded } from '../../server/recovery/superseded.ts';
 import type { Members } from '../../server/status/description.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { monitorAddress, serverAddress } from '../../server/config/addresses.ts';
-import { openClusterKeys } from '../../server/security/cluster-secret.ts';
+import { openClusterKeys, openSecret } from '../../server/security/cluster-secret.ts';
 import { secretOfEnvironment } from '../../server/config/security.ts';
 import { askAt, statusRow } from '../../server/peers/admin-client.ts';
 import { absenceOf } from '../../server/status/status.ts';
 import { namesTlsFault } from '../../common/tls/tls-faults.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
-import { askDescription, type Described } from './ask-description.ts';
-import { findCredentials, tryLogin } from '../client/credentials.ts';
-import { findCluster, findConfig, tlsOf, type ServerOptions } from '../client/servers.ts';
+import { AdminClient } from './admin-client.ts';
+import type { Described } from './admin-link.ts';
+import { findConfig, readCurrentConfig, tlsOf, type ServerOptions } from '../client/servers.ts';
 import { completesTls, explainRefusal, refusalIn } from './refusals.ts';
 import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 type MemberAddress = Address & { readonly id: number };
 
+interface Statuses {
+  readonly rows: readonly StatusRow[];
+  readonly monitors: readonly MonitorRow[];
+}
+
 /** The members of a cluster, as discovered by an administrative command. */
 export interface FoundMembers extends Members, ClusterKeys {
   /** The configuration file, or null if the members were discovered through a client port. */
   readonly file: string | null;
+  /** Null if the command uses the configuration's certificate and secret instead of a user's credentials. */
+  readonly admin: AdminClient | null;
   /** Returns the LogPort addresses of all servers, preferring the addresses that the servers report. */
   locate(rows: readonly StatusRow[]): readonly MemberAddress[];
   /** Requests the status of all servers and monitors. */
-  ask(): Promise<{ readonly rows: readonly StatusRow[]; readonly monitors: readonly MonitorRow[] }>;
+  ask(): Promise<Statuses>;
 }
 
 /** Discovers the members of a cluster from a configuration file, or by querying the specified servers. */
 export async function findMembers(options: ServerOptions): Promise<FoundMembers> {
   const file = findConfig(options, process.env);
   if (file === null) return askNamed(options);
-  const config = readConfig(file, { environment: process.env });
+  const config = readCurrentConfig(file, process.env);
   const keys = await openClusterKeys({ ...config, ...tlsOf(options, config.tls) });
-  return found({ ...config, file }, keys, async () => {
+  return found({ ...config, file, admin: null }, keys, async () => {
     const rows = await askStatus(config.servers, keys);
     return askMoved(rows, config.servers, keys);
   });
@@ -62,16 +70,21 @@ const OUTAGES = ['UNREACHABLE', 'TIMEOUT'];
 
 /** Discovers the members through the specified servers, at least one of which must respond. */
 async function askNamed(options: ServerOptions): Promise<FoundMembers> {
-  const location = findCluster(options, process.env);
-  const given = location.servers.map(parseAddress);
-  const secret = secretOfEnvironment(process.env);
-  const keys = await openClusterKeys({ tls: location.tls ?? null, secret });
-  const credentials = await findCredentials(location.servers, process.env);
-  const ask = (address: ServerAddress): Promise<Described> =>
-    tryLogin(credentials, (login) => askDescription(address, keys.tls, login));
+  const admin = await AdminClient.of(options);
+  const given = admin.addresses;
+  const keys = { tls: admin.tls, secret: openSecret(secretOfEnvironment(process.env)) };
+  const ask = (address: ServerAddress): Promise<Described> => admin.describe(address);
   const answers = await Promise.allSettled(given.map(ask));
   const described = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
-  const [first] = described;
+  // A server that has been removed or replaced may still respond, with the members of its time.
+  const current = withoutSuperseded(described.map(({ status }) => status));
+  const [first] = described
+    .filter(({ status }) => current.includes(status))
+    .toSorted(
+      (a, b) =>
+        Number(b.status.leaderId !== null) - Number(a.status.leaderId !== null) ||
+        b.status.term - a.status.term,
+    );
   if (first === undefined) {
     const attempt = { addresses: given, usesTls: outgoingTls(keys.tls) !== null };
     const reasons = await Promise.all(
@@ -82,13 +95,53 @@ async function askNamed(options: ServerOptions): Promise<FoundMembers> {
     const refusal = reasons.find((reason) => reason instanceof KvraftError && !OUTAGES.includes(reason.code));
     throw refusal ?? new KvraftError('UNREACHABLE', reasons.map(messageOf).join('; '), { retryable: true });
   }
-  return found({ ...first.members, file: null }, keys, () =>
+  const addressOf = (wanted: (answer: Described) => boolean): ServerAddress[] =>
+    given.filter((_, at) => answers[at]?.status === 'fulfilled' && wanted(answers[at].value));
+  admin.addresses = [...addressOf((answer) => answer === first), ...addressOf((answer) => answer !== first)];
+  const members = found({ ...first.members, file: null, admin }, keys, () =>
     Promise.all(first.members.servers.map((server) => askServer(server, { first, described, keys, ask }))),
   );
+  return { ...members, ask: async () => withRelayed(await members.ask(), admin) };
+}
+
+/**
+ * Asks a server for the members that give a client no status: monitors, and servers that refuse all clients. One that is healthy
+ * by its own account keeps the failure, because clients cannot reach it.
+ */
+async function withRelayed({ rows, monitors }: Statuses, admin: AdminClient): Promise<Statuses> {
+  if ([...rows, ...monitors].every((row) => row.up || row.reason === undefined)) return { rows, monitors };
+  const relayed = await admin.ask<Observation>('cluster-members').catch(() => null);
+  const refusesClients = (row: StatusRow): boolean =>
+    row.up && (row.waiting !== '' || (row.closed ?? '') !== '' || row.integrity?.isQuarantined === true);
+  const better = <Row extends StatusRow | MonitorRow>(row: Row, others: readonly Row[] = []): Row =>
+    row.up ? row : (others.find(({ id }) => id === row.id) ?? row);
+  return {
+    rows: rows.map((row) => better(row, relayed?.servers.filter(refusesClients))),
+    monitors: monitors.map((row) => better(row, relayed?.monitors)),
+  };
+}
+
+/**
+ * Runs an administrative command as the user. The peer ports serve a command that has a server's configuration, and one that has the
+ * cluster secret instead of a permission, or meets servers before version 0.5.0.
+ */
+export async function administer<Result>(
+  { admin }: FoundMembers,
+  asUser: (admin: AdminClient) => Promise<Result>,
+  atPeerPorts: () => Promise<Result>,
+): Promise<Result> {
+  if (admin === null) return atPeerPorts();
+  try {
+    return await asUser(admin);
+  } catch (error) {
+    if (hasCode(error, 'UNSUPPORTED_VERSION')) return atPeerPorts();
+    if (hasCode(error, 'PERMISSION_DENIED')) return atPeerPorts().catch(() => Promise.reject(error as Error));
+    throw error;
+  }
 }
 
 const found = (
-  members: Members & Pick<FoundMembers, 'file'>,
+  members: Members & Pick<FoundMembers, 'file' | 'admin'>,
   keys: ClusterKeys,
   askServers: () => Promise<StatusRow[]>,
 ): FoundMembers => ({
@@ -136,7 +189,7 @@ const markRefusals = <Row extends StatusRow | MonitorRow>(
  */
 export async function reachPeerPorts(
   members: FoundMembers,
-): Promise<Awaited<ReturnType<FoundMembers['ask']>> & { readonly addresses: readonly MemberAddress[] }> {
+): Promise<Statuses & { readonly addresses: readonly MemberAddress[] }> {
   const { rows, monitors } = await members.ask();
   const addresses = members.locate(rows);
   const atPeerPorts =
@@ -179,7 +232,7 @@ async function askServer(
   server: Members['servers'][number],
   { first, described, keys, ask }: Asked,
 ): Promise<StatusRow> {
-  const known = described.find(({ status }) => status.id === server.id);
+  const known = [first, ...described].find(({ status }) => status.id === server.id);
   if (known !== undefined) return { ...known.status, up: true };
   const address = first.clientAddresses.find(({ id }) => id === server.id);
   const response = address && (await ask(address).catch((error: unknown) => messageOf(error)));

@@ -2,13 +2,12 @@ import type { Command } from 'commander';
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { monitorAddress } from '../../server/config/addresses.ts';
-import { askToFinish } from '../../server/peers/admin-client.ts';
+import { askToFinish, type FinishResponse } from '../../server/peers/admin-client.ts';
 import { programVersion } from '../../common/program-version.ts';
-import type { Address } from '../../replication/net/tcp-sockets.ts';
 import type { ServerOptions } from '../client/servers.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { findMembers, reachPeerPorts } from './members.ts';
+import { administer, findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
 import { addClusterOptions } from '../program/options.ts';
 import { absenceExitCode, leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 import { outdatedLeader, programOf, releaseLine, upgradeBlockers } from './upgrade-check.ts';
@@ -17,8 +16,6 @@ interface UpgradeOptions extends ServerOptions {
   readonly check?: true;
   readonly finish?: true;
 }
-
-const FINISH_MS_MAX = 15_000;
 
 export function registerUpgrade(program: Command): void {
   addClusterOptions(
@@ -40,20 +37,15 @@ export function registerUpgrade(program: Command): void {
       const members = await findMembers(options);
       if (options.finish) {
         const { monitors } = members;
-        const status = await reachPeerPorts(members);
+        const status = await members.ask();
         const leader = leaderOf(status.rows);
         if (leader?.up === true && leader.program === undefined) {
           const message = `the leader runs kvraft ${programOf(leader)}, which is too old to finish an upgrade: first upgrade all servers to ${versionFor(RELEASE)}`;
           throw new KvraftError('UNSUPPORTED_VERSION', message);
         }
         // The monitors of the primary-backup engine form a separate cluster.
-        if (monitors.length > 0)
-          await finish(
-            'the monitor cluster',
-            monitors.map((monitor) => monitorAddress(monitor, members)),
-            status.monitors,
-          );
-        return finish('the cluster', status.addresses, status.rows);
+        if (monitors.length > 0) await finish('the monitor cluster', members, status.monitors);
+        return finish('the cluster', members, status.rows);
       }
       const { rows, monitors } = await members.ask();
       for (const row of rows) if (row.up) console.log(`server ${row.id} runs kvraft ${programOf(row)}`);
@@ -71,11 +63,21 @@ export function registerUpgrade(program: Command): void {
 }
 
 async function finish(
-  what: string,
-  members: readonly Address[],
+  what: 'the cluster' | 'the monitor cluster',
+  members: FoundMembers,
   rows: readonly (StatusRow | MonitorRow)[],
 ): Promise<void> {
-  const response = await askToFinish(members, FINISH_MS_MAX);
+  const ofMonitors = what === 'the monitor cluster';
+  const response = await administer(
+    members,
+    (admin) => admin.ask<FinishResponse | null>('cluster-finish-upgrade', { ofMonitors }),
+    async () => {
+      const { addresses } = await reachPeerPorts(members);
+      return askToFinish(
+        ofMonitors ? members.monitors.map((monitor) => monitorAddress(monitor, members)) : addresses,
+      );
+    },
+  );
   if (response === null) {
     const message = `no leader of ${what} can finish the upgrade: all servers must be running kvraft ${versionFor(RELEASE)} or newer`;
     throw new KvraftError('UNREACHABLE', message, { retryable: true });

@@ -13,6 +13,7 @@ const { 'put-hash': _check, ...data } = dataCommands;
 
 /** The access control commands. */
 export const accessCommands: Readonly<Record<string, Load>> = {
+  context: async (program) => (await import('./context-command.ts')).registerContext(program),
   user: ofClient(async () => (await import('../access/user-command.ts')).registerUser),
   role: ofClient(async () => (await import('../access/role-command.ts')).registerRole),
   token: ofClient(async () => (await import('../access/token-command.ts')).registerToken),

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { parseAddress } from '../../client/address.ts';
 import type { Client, ConnectOptions, ServerAddress } from '../../client/index.ts';
+import { KvClient } from '../../client/kv-client.ts';
 import { reportError, reportNotice } from '../program/errors.ts';
 import { exitCodeOf, exitCodes } from '../program/exit-codes.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
@@ -11,7 +12,8 @@ import { explainRefusal } from '../admin/refusals.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
 import { printable } from '../terminal/terminal.ts';
 import { findCredentials, logIn } from './credentials.ts';
-import { findCluster, type ServerOptions } from './servers.ts';
+import { environmentFor } from './contexts.ts';
+import { findCluster, rememberMembers, type ServerOptions } from './servers.ts';
 import type { ClientAction, ClientSession, RunOptions } from './session.ts';
 
 interface ConnectionOptions extends ServerOptions {
@@ -32,6 +34,15 @@ export const addConnectionOptions = (command: Command): Command =>
     ),
   );
 
+/** A command that keeps running also remembers later changes of the members. */
+async function connectAndRemember(options: ServerOptions, given: ConnectOptions): Promise<Client> {
+  const client = await logIn(given);
+  const { servers } = KvClient.partsOf(client).core;
+  servers.onMembers = () => rememberMembers(options, process.env, servers.members);
+  servers.onMembers();
+  return client;
+}
+
 /** Connects to one specific server, using the command's options. */
 export async function connectTo(
   server: ServerAddress,
@@ -40,8 +51,8 @@ export async function connectTo(
 ): Promise<Client> {
   const { timeout, ...named } = command.opts<ConnectionOptions>();
   const location = findCluster(named, process.env);
-  const credentials = await findCredentials(location.servers, process.env);
-  return logIn({
+  const credentials = await findCredentials(location.servers, environmentFor(named, process.env));
+  return connectAndRemember(named, {
     ...location,
     ...credentials,
     ...options,
@@ -63,7 +74,7 @@ export async function connectBy(
   const location = findCluster(options, process.env);
   const given = {
     ...location,
-    ...(isAnonymous ? null : await findCredentials(location.servers, process.env)),
+    ...(isAnonymous ? null : await findCredentials(location.servers, environmentFor(options, process.env))),
     ...(only !== undefined && { servers: only, learnServers: false }),
     ...(options.clientName !== undefined && { name: options.clientName }),
     timeout,
@@ -71,7 +82,7 @@ export async function connectBy(
   };
   const attempt = { addresses: given.servers.map(parseAddress), usesTls: location.tls !== undefined };
   const connectWithin = (connectTimeout: number): Promise<Client> =>
-    logIn({ ...given, connectTimeout }).catch(async (error: unknown) => {
+    connectAndRemember(options, { ...given, connectTimeout }).catch(async (error: unknown) => {
       throw await explainRefusal(error, attempt);
     });
   let connectTimeout = timeout;

@@ -4,12 +4,15 @@ import { KvraftError } from '../../common/errors.ts';
 import { splitList } from '../../common/input/words.ts';
 import { clientFiles } from '../../server/config/security.ts';
 import type { Environment } from '../../server/config/fields.ts';
-import { readConfig } from '../../server/config/config.ts';
+import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
 import { FIRST_PORTS } from '../../server/config/plain-config.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import { printNotice } from '../program/errors.ts';
 import { imageConfig } from '../image/layout.ts';
 import { DEFAULT_CONFIG } from '../program/options.ts';
+import { withCurrentMembers } from '../../server/members/cluster-record.ts';
+import { environmentFor, namedContext, type ClusterOptions } from './contexts.ts';
+import { KnownMembers } from './known-members.ts';
 import { hasCredentials } from './credentials.ts';
 
 /** The address of `kvraft dev` and of the first server of a local cluster. */
@@ -19,9 +22,7 @@ const DEFAULT_SERVER = `localhost:${FIRST_PORTS.ClientPort}`;
 let isDefaultMentioned = false;
 
 /** The command-line options that locate the cluster. */
-export interface ServerOptions extends TlsFiles {
-  readonly servers?: string;
-  readonly config?: string;
+export interface ServerOptions extends ClusterOptions, TlsFiles {
   readonly json?: true;
 }
 
@@ -33,19 +34,46 @@ export interface ClusterLocation {
 }
 
 /**
- * Finds the servers in `--servers`, `--config`, KVRAFT_SERVERS, KVRAFT_CONFIG or ./config.json, in that
- * order, and otherwise uses localhost:8000. The TLS files come from the command line, or else from the same source as the servers.
+ * Finds the servers in `--servers`, `--config`, a named context, KVRAFT_SERVERS, KVRAFT_CONFIG, ./config.json or the current context,
+ * in that order, and otherwise uses localhost:8000. The TLS files come from the command line, or else from the same source as the servers.
  */
 export function findCluster(options: ServerOptions, environment: Environment): ClusterLocation {
-  const location = findServers(options, environment);
+  const location = configuredCluster(options, environment);
+  return { ...location, servers: knownMembers(options, location)?.servers ?? location.servers };
+}
+
+/** Makes later commands with the same options try these members too. */
+export function rememberMembers(
+  options: ServerOptions,
+  environment: Environment,
+  members: readonly ServerAddress[],
+): void {
+  try {
+    knownMembers(options, configuredCluster(options, environment))?.remember(members);
+  } catch (error) {
+    // The files that located the cluster can change while a command runs.
+    if (!(error instanceof KvraftError)) throw error;
+  }
+}
+
+const knownMembers = (options: ServerOptions, { servers, tls }: ClusterLocation): KnownMembers | null =>
+  options.servers === undefined && tls?.ca !== undefined ? new KnownMembers(servers, tls.ca) : null;
+
+function configuredCluster(options: ServerOptions, environment: Environment): ClusterLocation {
+  const location = findServers(options, environmentFor(options, environment));
   return { ...location, ...tlsOf(options, location.tls) };
 }
 
+/** Reads a server's configuration, with the members that it knows today. */
+export const readCurrentConfig = (file: string, environment: Environment): ClusterConfig =>
+  withCurrentMembers(readConfig(file, { environment }));
+
 /** Returns the configuration file to use, or null if the servers are specified directly or there is no file. */
-export function findConfig({ servers, config }: ServerOptions, environment: Environment): string | null {
+export function findConfig(options: ServerOptions, environment: Environment): string | null {
+  const { servers, config } = options;
   if (servers !== undefined || config !== undefined) return config ?? null;
   const { KVRAFT_SERVERS = '', KVRAFT_CONFIG = '' } = environment;
-  if (KVRAFT_SERVERS !== '') return null;
+  if (KVRAFT_SERVERS !== '' || namedContext(options, environment) !== null) return null;
   if (KVRAFT_CONFIG !== '') return KVRAFT_CONFIG;
   return imageConfig(environment) ?? (existsSync(DEFAULT_CONFIG) ? DEFAULT_CONFIG : null);
 }
@@ -80,7 +108,7 @@ function splitServers(text: string, where: string): string[] {
 }
 
 function configuredServers(file: string, environment: Environment): ClusterLocation {
-  const { servers, tls } = readConfig(file, { environment });
+  const { servers, tls } = readCurrentConfig(file, environment);
   const addresses = servers.map(({ hostname, clientPort, listeners }) => {
     const port = listeners.find(({ protocol }) => protocol === 'rpc')?.port ?? clientPort;
     return { host: hostname, port };

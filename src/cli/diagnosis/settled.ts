@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../common/errors.ts';
 import { factsOf, type Observation } from '../../server/problems/facts.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
+import { isOfClosedServer } from '../admin/admin-client.ts';
 
 const POLL_MS = 500;
 
@@ -26,10 +27,8 @@ const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
 const isSettled = (observation: Observation): boolean =>
   findProblems(observation).every(({ code, severity }) => severity !== 'critical' && !UNSETTLED.has(code));
 
-/** A new secure cluster rejects all credentials until it has created its users. */
 const isTemporary = (error: unknown): boolean =>
-  error instanceof KvraftError &&
-  (error.retryable || error.message.includes('waiting for the leader to create the'));
+  error instanceof KvraftError && (error.retryable || isOfClosedServer(error));
 
 /**
  * Returns an observation of a settled cluster, or null after the timeout. A lag takes seconds to become a problem, so each member

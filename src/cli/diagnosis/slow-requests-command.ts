@@ -20,7 +20,7 @@ import {
 } from '../../server/cluster/slow-requests.ts';
 import { namedKey } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
-import { AdminLink } from '../admin/admin-link.ts';
+import type { AdminClient } from '../admin/admin-client.ts';
 import { databaseOption, type DatabaseOptions } from '../client/key-naming.ts';
 import { jsonBytes } from '../client/output.ts';
 import { clientText, keyText } from './request-text.ts';
@@ -28,7 +28,7 @@ import { tableOf } from '../terminal/table.ts';
 import type { ServerOptions } from '../client/servers.ts';
 import { coloured } from '../terminal/colours.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { findMembers, reachPeerPorts, type FoundMembers } from '../admin/members.ts';
+import { administer, findMembers, reachPeerPorts, type FoundMembers } from '../admin/members.ts';
 import { addClusterOptions, parseCount } from '../program/options.ts';
 
 const SHOWN = 5;
@@ -88,26 +88,16 @@ function inDatabase(
     .filter(({ database }) => database === db);
 }
 
-/**
- * Collects the slow requests of all servers. Their peer ports need no login, and work with earlier releases. A user who cannot reach
- * those gets what their permissions allow from a client port.
- */
 async function collect(options: ServerOptions): Promise<readonly ExplainedRequest[]> {
   const members = await findMembers(options);
-  const { requests, silent } = await askPeerPorts(members).catch(async (error: unknown) => {
-    if (members.file !== null) throw error;
-    return askClientPort(options).catch((other: unknown) => {
-      throw other instanceof KvraftError && other.code !== 'UNSUPPORTED_VERSION' ? other : error;
-    });
-  });
+  const { requests, silent } = await administer(members, askClientPort, () => askPeerPorts(members));
   for (const { server, why } of silent)
     console.error(`server ${server} ${why}: its requests are not included`);
   return requests;
 }
 
-async function askClientPort(options: ServerOptions): Promise<SlowRequests> {
-  const [{ requests, silent }, link] = await AdminLink.ask<SlowRequests>(options, 'cluster-slow', {});
-  using _ = link;
+async function askClientPort(admin: AdminClient): Promise<SlowRequests> {
+  const { requests, silent } = await admin.ask<SlowRequests>('cluster-slow');
   const unescaped = ({ key, ...request }: ExplainedRequest): ExplainedRequest =>
     key === undefined ? request : { ...request, key: unescapeBytes(key) };
   return { requests: requests.map(unescaped), silent };

@@ -7,7 +7,7 @@ import { bytesText } from '../../common/input/parse-bytes.ts';
 import { durationText } from '../../replication/replica/traces/slow-request.ts';
 import { mapKeys, TOP_ROWS_MAX } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
-import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
+import { addAdminOptions, AdminClient, type AdminOptions } from '../admin/admin-client.ts';
 import { databaseOption, type DatabaseOptions } from '../client/key-naming.ts';
 import { jsonBytes } from '../client/output.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
@@ -74,7 +74,7 @@ async function top(options: TopOptions): Promise<void> {
 async function read(options: TopOptions): Promise<Top> {
   const { sort, since } = options;
   const request = { limit: TOP_ROWS_MAX, sort, seconds: Math.max(1, Math.round(since / 1_000)) };
-  const [result, link] = await AdminLink.ask<Top>(options, 'cluster-top', request);
+  const [result, link] = await (await AdminClient.of(options)).open<Top>('cluster-top', request);
   using _ = link;
   return inDatabase(result, options);
 }

@@ -6,6 +6,7 @@ import type { Reporter } from '../../common/reporter.ts';
 import { readConfig } from '../../server/config/config.ts';
 import { clientFiles } from '../../server/config/security.ts';
 import { CLIENT_TLS, refusalIn } from '../admin/refusals.ts';
+import { environmentFor } from '../client/contexts.ts';
 import { findCredentials } from '../client/credentials.ts';
 import { findConfig } from '../client/servers.ts';
 import { refuseItself, type Identity } from '../../migration/etcd/ends.ts';
@@ -81,9 +82,10 @@ async function kvraftConnection(
   { flag, endpoints: named }: PortsOption,
   options: ConnectionOptions,
 ): Promise<EtcdConnection> {
+  const environment = environmentFor(options, process.env);
   const file = findConfig(options, process.env);
   const config = file === null ? null : readConfig(file, { environment: process.env });
-  const { KVRAFT_CA, KVRAFT_CERT, KVRAFT_KEY } = process.env;
+  const { KVRAFT_CA, KVRAFT_CERT, KVRAFT_KEY } = environment;
   const files =
     config === null
       ? { ca: KVRAFT_CA, cert: KVRAFT_CERT, key: KVRAFT_KEY }
@@ -100,7 +102,7 @@ async function kvraftConnection(
   }
   const endpoints = endpointsOf(named ?? ports.join(','), config?.tls != null || ca !== undefined);
   const servers = endpoints.map((endpoint) => endpoint.replace(/^https?:\/\//, ''));
-  const credentials = await findCredentials(servers, process.env);
+  const credentials = await findCredentials(servers, environment);
   return {
     endpoints,
     tls: tlsFiles({ ca, cert, key }),

@@ -1,4 +1,5 @@
 import { Argument, Option, type Command } from 'commander';
+import { environmentFor } from '../client/contexts.ts';
 import { findCredentials, logIn } from '../client/credentials.ts';
 import { itemsOf, SEPARATORS } from '../client/folders.ts';
 import { KeyNaming, parseDatabase } from '../client/key-naming.ts';
@@ -46,7 +47,7 @@ const findKeys: FindKeys = async (prefix, options) => {
   try {
     const naming = new KeyNaming(options['db'] === undefined ? undefined : parseDatabase(options['db']));
     const location = findCluster(options, process.env);
-    const credentials = await findCredentials(location.servers, process.env);
+    const credentials = await findCredentials(location.servers, environmentFor(options, process.env));
     const client = await logIn({ ...location, ...credentials, signal });
     for await (const { name } of itemsOf(client, naming.stored(prefix), { signal }, SEPARATORS.store)) {
       const text = Buffer.from(naming.nameOf(name)).toString();

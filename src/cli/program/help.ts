@@ -64,7 +64,7 @@ function overview(program: Command, help: Help, firstSteps: string): string {
   const groups = help.groupItems(listed, listed, (command) => command.helpGroup());
   const cell = (command: Command): string =>
     help.styleSubcommandText(command.name().padEnd(NAME_WIDTH)) + command.summary().padEnd(SUMMARY_WIDTH);
-  const lines = [`${help.styleTitle('Usage:')} kvraft <command> [options]`, program.description(), ''];
+  const lines = [`${help.styleTitle('Usage:')} kvraft <command> [options]`, program.description()];
   for (const [heading, commands] of groups) {
     lines.push(help.styleTitle(heading));
     for (let at = 0; at < commands.length; at += 2)
@@ -75,7 +75,7 @@ function overview(program: Command, help: Help, firstSteps: string): string {
           .join('  ')}`.trimEnd(),
       );
   }
-  lines.push('', firstSteps, 'kvraft <command> --help shows options and exit codes, kvraft -v the version.');
+  lines.push(firstSteps, 'kvraft <command> --help shows options and exit codes, kvraft -v the version.');
   return `${lines.join('\n')}\n`;
 }
 

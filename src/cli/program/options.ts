@@ -23,7 +23,12 @@ export const addClusterOptions = (command: Command): Command =>
     )
     .option(
       '-c, --config <file>',
-      'cluster configuration file (default: KVRAFT_SERVERS, then KVRAFT_CONFIG, then config.json)',
+      'cluster configuration file (default: KVRAFT_SERVERS, then KVRAFT_CONFIG, then config.json, then the current context)',
+    )
+    .addOption(
+      new Option('--context <name>', "context, or a client's directory (env: KVRAFT_CONTEXT)").conflicts(
+        'config',
+      ),
     )
     .option('--ca <file>', 'CA certificate for TLS (env: KVRAFT_CA)')
     .option('--cert <file>', 'client certificate, if the servers require one (env: KVRAFT_CERT)')

@@ -4,6 +4,7 @@ import { coloured, hasColours } from '../terminal/colours.ts';
 import { asksForJson, reportError } from './errors.ts';
 import { configureHelp } from './help.ts';
 import type { LoadCommands } from './load-commands.ts';
+import { nameCluster } from './name-cluster.ts';
 import { noticePatterns } from './patterns.ts';
 import { prepareSignals } from './signals.ts';
 import { escapeConsole, printable } from '../terminal/terminal.ts';
@@ -42,6 +43,7 @@ export async function run(
     .showHelpAfterError('(run "kvraft --help" for a list of commands)')
     .exitOverride()
     .hook('preAction', noticePatterns)
+    .hook('preAction', nameCluster)
     .configureOutput({
       getOutHasColors: () => hasColours(process.stdout),
       getErrHasColors: () => hasColours(process.stderr),

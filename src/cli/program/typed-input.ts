@@ -19,6 +19,7 @@ const VARIABLES: Readonly<Record<string, Clean>> = {
   KVRAFT_KEY: commandPath,
   KVRAFT_S3_PATH_STYLE: trimWord,
   KVRAFT_SERVERS: trimWord,
+  KVRAFT_CONTEXT: trimWord,
   KVRAFT_ID: trimWord,
   KVRAFT_TIMEOUT: trimWord,
   KVRAFT_LOG_LEVEL: trimWord,

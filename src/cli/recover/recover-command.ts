@@ -5,6 +5,9 @@ import { fatalText, type FatalRequest } from '../../common/fatal-request.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
+import type { Environment } from '../../server/config/fields.ts';
+import { isSecure, withCurrentMembers } from '../../server/members/cluster-record.ts';
+import { localServer } from '../install/installation.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { joinedConfig } from '../serve/join.ts';
 import { configOption, DEFAULT_CONFIG, parseServerId } from '../program/options.ts';
@@ -44,21 +47,23 @@ export function registerRecover(program: Command): void {
     )
     .option('-y, --yes', 'do not ask for confirmation')
     .option('--dry-run', 'run the checks and show what may be lost, but do not recover')
-    .action(async (given: number | undefined, options: RecoverOptions) => {
-      const config = configOf(given, options.config);
+    .action(async (given: number | undefined, options: RecoverOptions, command: Command) => {
+      const { file, environment } = localServer(
+        options.config,
+        command.getOptionValueSource('config') === 'default',
+      );
+      const config = withCurrentMembers(configOf(given, file, environment));
       const cluster = { config, keys: await openClusterKeys(config) };
-      const local = (): number => given ?? ownId('server', config.servers);
+      const local = (): number => given ?? ownId('server', config.servers, environment);
       if (options.skipEntry) await skipFatalRequests(cluster, { ...options, given, local });
       else await withTarget(cluster, local(), (target) => recover(cluster, target, options));
     });
 }
 
 /** A server that joined without a configuration file uses the configuration that it received. */
-function configOf(id: number | undefined, file: string): ClusterConfig {
+function configOf(id: number | undefined, file: string, environment: Environment): ClusterConfig {
   const mayHaveJoined = id !== undefined && file === DEFAULT_CONFIG && !existsSync(file);
-  return (
-    (mayHaveJoined ? joinedConfig(id, process.env) : null) ?? readConfig(file, { environment: process.env })
-  );
+  return (mayHaveJoined ? joinedConfig(id, environment) : null) ?? readConfig(file, { environment });
 }
 
 async function recover(cluster: Cluster, target: Target, options: RecoverOptions): Promise<void> {
@@ -137,6 +142,11 @@ function nextSteps({ config }: Cluster, { survivor, isRunning }: Target): string
     'Next:',
     ...(isRunning ? [] : [`- Start server ${serverOf(survivor.member)} as usual.`]),
     ...(config.engine === 'raft' ? [] : ['- Start every monitor once with --rebuild.']),
-    '- Start the other servers. If a server still has its old data, start it once with --rebuild.',
+    ...(isSecure(config) && config.tls !== null
+      ? [
+          '- Start the other servers. One without data joins by itself. On one with its old data, run: sudo kvraft install --rebuild',
+          '- For each machine that is lost, run: kvraft member replace <id> <host>',
+        ]
+      : ['- Start the other servers. If a server still has its old data, start it once with --rebuild.']),
   ].join('\n');
 }

@@ -2,7 +2,7 @@ import { Option, type Command } from 'commander';
 import type { Compaction, CompactRequest } from '../../api/http/usage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
-import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
+import { addAdminOptions, AdminClient, type AdminOptions } from '../admin/admin-client.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
@@ -48,7 +48,9 @@ async function compact(options: CompactOptions): Promise<void> {
     keepMs: keep === undefined ? undefined : Math.round(keep),
     version: keepHistory ? 0 : to,
   };
-  const [plan, link] = await AdminLink.ask<Compaction>(options, 'cluster-compact', {
+  const [plan, link] = await (
+    await AdminClient.of(options)
+  ).open<Compaction>('cluster-compact', {
     ...request,
     isTrial: true,
   });

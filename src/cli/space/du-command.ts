@@ -4,7 +4,7 @@ import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { USAGE_DEFAULTS } from '../../server/space/requests.ts';
-import { addAdminOptions, AdminLink, type AdminOptions } from '../admin/admin-link.ts';
+import { addAdminOptions, AdminClient, type AdminOptions } from '../admin/admin-client.ts';
 import { databaseOption, type DatabaseOptions } from '../client/key-naming.ts';
 import { keyText } from '../diagnosis/request-text.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
@@ -46,7 +46,7 @@ export function registerDu(program: Command): void {
 async function du(prefix = '', options: DuOptions): Promise<void> {
   const { db: database, depth, limit, since, json } = options;
   const request = { prefix: encodeUtf8(prefix), database, depth, limit, sinceMs: Math.round(since) };
-  const [usage, link] = await AdminLink.ask<KeyUsage>(options, 'cluster-usage', request);
+  const [usage, link] = await (await AdminClient.of(options)).open<KeyUsage>('cluster-usage', request);
   using _ = link;
   const disks = await link.request<ClusterDisks>('cluster-disks', {});
   if (json) return console.log(JSON.stringify({ ...usage, ...disks }));

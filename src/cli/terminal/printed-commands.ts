@@ -11,8 +11,8 @@ export const configText = (file: string): string =>
   file === DEFAULT_CONFIG ? '' : ` --config ${shellWord(file)}`;
 
 /** The options, each with a leading space, that another command needs to reach the same cluster as this one. */
-export const clusterOptionsText = ({ servers, config, ca, cert, key }: ServerOptions): string =>
-  Object.entries({ servers, config, ca, cert, key })
+export const clusterOptionsText = ({ servers, config, context, ca, cert, key }: ServerOptions): string =>
+  Object.entries({ servers, config, context, ca, cert, key })
     .map(([name, value]) => (value === undefined ? '' : ` --${name} ${shellWord(value)}`))
     .join('');
 

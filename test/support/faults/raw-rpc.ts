@@ -1,6 +1,7 @@
 import type { RpcRequest } from '#dist/api/rpc/rpc-requests.js';
-import { linkOptions } from '#dist/cli/admin/ask-description.js';
+import { nodeClock } from '#dist/base/node-clock.js';
 import { Link } from '#dist/client/link.js';
+import { tcpDial } from '#dist/client/tcp-dial.js';
 import { KvraftError } from '#dist/common/errors.js';
 import type { FaultCluster } from './fault-cluster.ts';
 
@@ -22,8 +23,10 @@ export function connectRaw(cluster: FaultCluster): Promise<RawRpc> {
           else reject(reply.kind === 'error' ? reply.error : new Error('the connection was lost'));
         });
       });
+    const address = { host: '127.0.0.1', port: cluster.servers.address(0).ClientPort };
     const link = new Link({
-      ...linkOptions({ host: '127.0.0.1', port: cluster.servers.address(0).ClientPort }, null, null),
+      server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
+      ...{ dial: tcpDial(null), clock: nodeClock, clusterId: '', credentials: null },
       handler: {
         welcomed: () => welcomed({ send, close }),
         closed: (_, error) => failed(error),

@@ -237,6 +237,10 @@ const entries: Readonly<
     withoutTimes(await rpc.send(admin('cluster-usage', { prefix }))),
   ),
   'admin, compact': request('admin', ['alone', 'totals'], () => admin('cluster-compact', { version: 0 })),
+  'admin, members': request('login', ['totals'], () => admin('cluster-members', {})),
+  'admin, change': request('admin', ['alone', 'totals'], () =>
+    admin('cluster-change', { change: { kind: 'transfer', server: 0 }, isTrial: false }),
+  ),
   get: request('read', READS, ({ key }) => ({ type: 'get', stale: false, keys: [key] })),
   'get, past': request('read', READS, ({ key, version }) => ({
     type: 'get',
