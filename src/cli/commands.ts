@@ -18,7 +18,9 @@ export const loadCommands: LoadCommands = commandsOf({
   'Cluster:': {
     dev: async (program) => (await import('./serve/dev-command.ts')).registerDev(program),
     init: async (program) => (await import('./init/init-command.ts')).registerInit(program),
+    install: async (program) => (await import('./install/install-command.ts')).registerInstall(program),
     cert: async (program) => (await import('./secure/cert-command.ts')).registerCert(program),
+    secret: async (program) => (await import('./secure/secret-command.ts')).registerSecret(program),
     cluster: async (program) => (await import('./serve/cluster-command.ts')).registerCluster(program),
     server: async (program) => (await import('./serve/server-command.ts')).registerServer(program),
     pod: async (program) => (await import('./serve/pod-command.ts')).registerPod(program),
@@ -40,7 +42,14 @@ export const loadCommands: LoadCommands = commandsOf({
     'check-store': async (program) =>
       (await import('./diagnosis/check-store-command.ts')).registerCheckStore(program),
   },
-  'Access control:': accessCommands,
+  'Access control:': {
+    app: async (program) => (await import('./secure/app-command.ts')).registerApp(program),
+    ...accessCommands,
+    async token(program) {
+      await accessCommands['token']?.(program);
+      (await import('./secure/token-recovery.ts')).registerTokenRecovery(program);
+    },
+  },
   'Tools:': {
     wal: async (program) => (await import('./diagnosis/wal-command.ts')).registerWal(program),
     check: async (program) => (await import('./verify/check-command.ts')).registerCheck(program),

@@ -126,6 +126,7 @@ export const invocations: readonly Invocation[] = [
   local('init', '--secure kv-0.example --dir {volume}/secure'),
   local('cert server', 'kv-0.example --dir {volume}/secure'),
   local('cert client', 'reports --dir {volume}/secure'),
+  local('context list'),
   local('dev', '', { env: { KVRAFT_PATH: '{volume}/dev' }, until: /Ctrl-C/ }),
   local('cluster', '--config {clusterConfig}', { until: /Ctrl-C/ }),
   local('recover', '--config {clusterConfig} --yes'),
@@ -145,6 +146,12 @@ export const invocations: readonly Invocation[] = [
   local('sim'),
   local('soak', '--seeds 1 --first-seed 1 --workers 1'),
   local('completion', 'bash'),
+];
+
+/** The commands that need a home directory, systemd or a cluster from `init --secure`. `test/process/docs/` runs them. */
+export const productionCommands = [
+  ...['context add', 'context use', 'context remove', 'install', 'member replace', 'app add'],
+  ...['cert renew', 'cert rotate-ca', 'secret rotate', 'token recover'],
 ];
 
 /** All commands that have no subcommands, by their full names. */

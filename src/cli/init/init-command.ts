@@ -13,11 +13,12 @@ import { configText } from '../terminal/printed-commands.ts';
 import { checkedHost, checkReachable } from '../secure/hosts.ts';
 import { altNameOption, daysOption, directoryOption, type IssueOptions } from '../secure/options.ts';
 
-const SECURE_OPTIONS = ['dir', 'altName', 'days'];
+const SECURE_OPTIONS = ['dir', 'altName', 'days', 'restore'];
 const PLAIN_OPTIONS = ['config', 'force'];
 
 interface InitOptions extends IssueOptions {
   readonly secure?: true;
+  readonly restore?: true;
   readonly config: string;
   readonly servers?: number;
   readonly sentinel?: true;
@@ -41,6 +42,10 @@ export function registerInit(program: Command): void {
       '--secure',
       'write a directory for each server, with TLS, users and a systemd unit, and the credentials of clients',
     )
+    .option(
+      '--restore',
+      "with --secure, after all servers are lost: write new servers into the cluster's directory, which wait for a restore",
+    )
     .addOption(directoryOption('with --secure, the directory to create'))
     .addOption(altNameOption())
     .addOption(daysOption())
@@ -56,6 +61,12 @@ export function registerInit(program: Command): void {
       const entries = options.sentinel ? plain.map(withSentinel) : plain;
       if (options.secure) {
         checkReachable(hosts);
+        if (options.restore) {
+          const { dir, days, altName = [] } = options;
+          const { provisionAll } = await import('../secure/provision.ts');
+          const isNamed = command.getOptionValueSource('dir') === 'cli';
+          return console.log(await provisionAll(entries, { days, altName, ...(isNamed && { dir }) }));
+        }
         const { createCluster } = await import('../secure/create-cluster.ts');
         return console.log(await createCluster(entries, options));
       }

@@ -14,6 +14,7 @@ import {
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { GENERATED_CA_NAME } from '../../common/tls/certificates.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const CURVE = 'prime256v1';
@@ -39,10 +40,6 @@ export const readKey = (file: string): KeyObject => readPem(file, 'private key',
 export const readCertificate = (file: string): X509Certificate =>
   readPem(file, 'certificate', (text) => new X509Certificate(text));
 
-/** The host names and addresses for which a certificate is valid. */
-export const hostsOf = ({ subjectAltName = '' }: X509Certificate): string[] =>
-  Array.from(subjectAltName.matchAll(/(?:DNS|IP Address):([^,]+)/g), ([, host = '']) => host);
-
 export class Authority {
   readonly key: KeyObject;
   readonly #certificate: x509.X509Certificate;
@@ -55,7 +52,7 @@ export class Authority {
   static async create(): Promise<Authority> {
     const key = newKey();
     // The name is unique, so that a file can hold an old and a new CA while one replaces the other.
-    const subject = nameOf(`kvraft CA ${randomBytes(4).toString('hex')}`);
+    const subject = nameOf(`${GENERATED_CA_NAME} ${randomBytes(4).toString('hex')}`);
     const certificate = await x509.X509CertificateGenerator.create({
       ...(await commonFields(key, key)),
       subject,

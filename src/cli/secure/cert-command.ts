@@ -1,19 +1,44 @@
 import type { Command } from 'commander';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { altNameOption, daysOption, directoryOption, type IssueOptions } from './options.ts';
+import type { RenewalOptions } from './renewal.ts';
+import {
+  addManagedOptions,
+  altNameOption,
+  daysOption,
+  directoryOption,
+  type IssueOptions,
+} from './options.ts';
 
 export function registerCert(program: Command): void {
   const cert = program
     .command('cert')
-    .summary('issue a certificate')
-    .description('issue or renew a certificate with the CA that kvraft init --secure created');
+    .summary('renew certificates')
+    .description(
+      'issue and renew certificates with the CA that kvraft init --secure created, or replace that CA',
+    );
   const subcommand = (name: string): Command =>
     withExitCodes(cert.command(name), basicExitCodes)
       .addOption(directoryOption('directory that kvraft init --secure wrote'))
       .addOption(daysOption());
 
+  addManagedOptions(cert.command('renew'))
+    .description('renew the certificates of all servers and clients, without a restart')
+    .addOption(daysOption())
+    .addOption(altNameOption())
+    .action(async (options: RenewalOptions) => (await import('./renewal.ts')).renewAll(options));
+
+  addManagedOptions(cert.command('rotate-ca'))
+    .description(
+      'replace the CA without a restart: first make everything trust a new one, then update the clients, then --finish',
+    )
+    .option('--finish', 'give the servers new keys and certificates, and withdraw the old CA')
+    .addOption(daysOption())
+    .action(async (options: RenewalOptions) => (await import('./renewal.ts')).rotateAuthority(options));
+
   subcommand('server')
-    .description("renew a server's certificate, or write the directory of a new server")
+    .description(
+      "without contacting the cluster, renew a server's certificate or write the directory of a new server",
+    )
     .argument('<host>', 'host of the server, as in config.json')
     .option('--new', 'write the directory of a new server on this host')
     .addOption(altNameOption())

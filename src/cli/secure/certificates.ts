@@ -1,29 +1,32 @@
 /** `kvraft cert`. Each function returns the instructions for the user. */
 import type { KeyObject } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyEdits, modify } from 'jsonc-parser';
 import { checkedName } from '../../api/wire/access-changes.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { hostsOf } from '../../common/tls/certificates.ts';
 import { parseConfig, readConfig, type ServerConfig } from '../../server/config/config.ts';
 import { plainServers, withSentinel, type PlainServer } from '../../server/config/plain-config.ts';
 import { shellWord } from '../terminal/printed-commands.ts';
-import { Authority, hostsOf, keyText, newKey, readCertificate, readKey } from './authority.ts';
+import { RECORD_FILE } from '../../server/members/cluster-record.ts';
+import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
+import { Authorities } from './authorities.ts';
+import { bundleIds, newestBundle, nextVersion, recordFor, replaceKeys } from './bundles.ts';
+import { keyText, newKey, readCertificate, readKey } from './authority.ts';
 import {
-  authorityDirectory,
   clientDirectory,
   replace,
   serverCertificate,
   serverDirectory,
   serverFiles,
   SHARED_FILES,
-  unitName,
   withAllPorts,
   writeNew,
   type Files,
 } from './cluster-directory.ts';
 import { checkedHost, checkReachable } from './hosts.ts';
-import { startStep } from './instructions.ts';
+import { installStep } from './instructions.ts';
 import type { IssueOptions } from './options.ts';
 
 /** The limit of X.509. */
@@ -37,28 +40,26 @@ export async function renewServers(
   { dir: root, altName = [], days }: IssueOptions,
 ): Promise<string> {
   const host = checkedHost(given);
-  const authority = readAuthority(root);
+  const authority = new Authorities(root).issuer;
   const { servers, shared } = readNewestServer(root);
   const found = servers.filter(({ hostname }) => hostname.toLowerCase() === host);
   if (found.length === 0) {
     const hosts = [...new Set(servers.map(({ hostname }) => hostname))].join(', ');
-    throw invalid(`no server in ${root} has the host ${host}, only ${hosts}: to add a server, use --new`);
+    throw invalid(
+      `no server in ${root} has the host ${host}, only ${hosts}: to add a server, use --new; to replace one, use kvraft member replace <id> ${host}`,
+    );
   }
   const steps: string[] = [];
   for (const server of found) {
     const directory = serverDirectory(root, server.id);
     const file = join(directory, 'server.pem');
-    const altNames = [...(existsSync(file) ? hostsOf(readCertificate(file)).map(canonical) : []), ...altName];
-    const hasKey = existsSync(join(directory, 'server.key'));
+    const altNames = [...(existsSync(file) ? hostsOf(readCertificate(file)) : []), ...altName];
     if (existsSync(directory)) {
       const key = keyIn(directory, 'server.key');
-      replace(directory, 'server.pem', await serverCertificate(authority, server, key, { altNames, days }));
+      const certificate = await serverCertificate(authority, server, key, { altNames, days });
+      replaceKeys(directory, { 'server.pem': certificate }, nextVersion(root));
     } else writeNew(directory, await serverFiles(authority, server, servers, shared, { altNames, days }));
-    const unit = unitName(server, servers);
-    steps.push(
-      `${issued(file)} Copy it${hasKey ? '' : ' and the new server.key'} to /etc/${unit} on ${host}, and run there:`,
-      `  sudo systemctl restart ${unit}`,
-    );
+    steps.push(`${issued(file)} Install it:`, `  ${installStep(directory, host)}`);
   }
   return steps.join('\n');
 }
@@ -69,9 +70,9 @@ export async function addServer(
   { dir: root, altName = [], days }: IssueOptions,
 ): Promise<string> {
   const host = checkedHost(given);
-  const authority = readAuthority(root);
+  const authority = new Authorities(root).issuer;
   const { servers: earlier, shared } = readNewestServer(root);
-  const entry = nextEntry(earlier, host, Math.max(...serverIds(root), ...earlier.map(({ id }) => id)) + 1);
+  const entry = nextEntry(earlier, host, Math.max(...bundleIds(root), ...earlier.map(({ id }) => id)) + 1);
   const before = shared['config.json'] ?? '';
   const formattingOptions = { insertSpaces: true, tabSize: 2 };
   const text = applyEdits(before, modify(before, ['servers', -1], entry, { formattingOptions }));
@@ -86,11 +87,12 @@ export async function addServer(
   const ports = Object.entries(entry).flatMap(([name, port]) =>
     name.endsWith('Port') ? `--${name.slice(0, -'Port'.length).toLowerCase()}-port ${port}` : [],
   );
-  const config = shellWord(join(serverDirectory(root, newestId(root, server.id)), 'config.json'));
+  const config = shellWord(join(newestBundle(root, server.id), 'config.json'));
   return [
     `Created ${directory}. Add the server to the cluster:`,
     `  kvraft member add ${server.id} ${host} ${ports.join(' ')} --config ${config}`,
-    startStep(root, server, servers),
+    'Then install it:',
+    `  ${installStep(directory, host)}`,
   ].join('\n');
 }
 
@@ -100,27 +102,20 @@ export async function issueClient(user: string, { dir: root, days }: IssueOption
     throw invalid(
       `the user of a certificate needs a name of up to ${COMMON_NAME_CHARS_MAX} characters that can be the name of a directory`,
     );
-  const authority = readAuthority(root);
+  const authorities = new Authorities(root);
   const directory = clientDirectory(root, user);
   const key = keyIn(directory, 'client.key');
-  replace(directory, 'client.pem', await authority.issue({ commonName: user, hosts: [], key, days }));
-  if (!existsSync(join(directory, 'ca.pem'))) writeNew(directory, { 'ca.pem': authority.certificateText });
+  replace(
+    directory,
+    'client.pem',
+    await authorities.clientIssuer.issue({ commonName: user, hosts: [], key, days }),
+  );
+  if (!existsSync(join(directory, 'ca.pem'))) writeNew(directory, { 'ca.pem': authorities.trusted });
   return `${issued(join(directory, 'client.pem'))} With client.key, it logs in as ${user} at servers that set tls.clientCertAuth.`;
 }
 
 const issued = (file: string): string =>
   `Issued ${file}, valid until ${new Date(readCertificate(file).validTo).toISOString().slice(0, 10)}.`;
-
-/** Certificates spell IPv6 addresses in full. */
-const canonical = (host: string): string => (host.includes(':') ? checkedHost(host) : host);
-
-function readAuthority(root: string): Authority {
-  const directory = authorityDirectory(root);
-  if (existsSync(directory)) return Authority.read(join(directory, 'ca.pem'), join(directory, 'ca.key'));
-  throw invalid(
-    `${directory} does not exist: use --dir to name the directory that kvraft init --secure wrote`,
-  );
-}
 
 /** Reads a key, or creates it if the file does not exist. */
 function keyIn(directory: string, name: string): KeyObject {
@@ -129,24 +124,23 @@ function keyIn(directory: string, name: string): KeyObject {
   return readKey(file);
 }
 
-const serverIds = (root: string): number[] =>
-  readdirSync(root).flatMap((name) => /^server-(0|[1-9]\d*)$/.exec(name)?.slice(1).map(Number) ?? []);
-
-function newestId(root: string, below = Infinity): number {
-  const ids = serverIds(root).filter((id) => id < below);
-  if (ids.length > 0) return Math.max(...ids);
-  throw invalid(`${root} has no server's directory: copy one back from its machine, as server-<id>`);
-}
-
 /** The configuration of the server that was added last lists all the others. */
 function readNewestServer(root: string): {
   readonly servers: readonly ServerConfig[];
   readonly shared: Files;
 } {
-  const directory = serverDirectory(root, newestId(root));
+  const directory = newestBundle(root);
   const { servers } = readConfig(join(directory, 'config.json'));
   const shared = SHARED_FILES.map((name) => [name, readFileSync(join(directory, name), 'utf8')] as const);
-  return { servers, shared: Object.fromEntries(shared) };
+  const hasRecord = existsSync(join(directory, RECORD_FILE));
+  return {
+    servers,
+    shared: {
+      ...Object.fromEntries(shared),
+      ...(hasRecord && { [RECORD_FILE]: recordFor(root) }),
+      [KEYS_VERSION_FILE]: `${nextVersion(root)}\n`,
+    },
+  };
 }
 
 function nextEntry(earlier: readonly ServerConfig[], host: string, id: number): PlainServer {

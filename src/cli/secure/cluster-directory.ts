@@ -8,19 +8,30 @@
  * No file names an absolute path, so each subdirectory works wherever it is copied.
  */
 import type { KeyObject } from 'node:crypto';
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/config/plain-config.ts';
+import { replaceFile } from '../../base/replace-file.ts';
+import { addressText } from '../../client/address.ts';
+import type { NamedServer } from '../../server/config/configured-address.ts';
+import { rpcAddress } from '../../server/config/listeners.ts';
+import { INSTALLING_UNIT } from '../install/units.ts';
 import { keyText, newKey, type Authority } from './authority.ts';
 import { LOOPBACK_HOSTS } from './hosts.ts';
-import { serverUnit } from './units.ts';
 
 /** File contents by name. */
 export type Files = Readonly<Record<string, string>>;
 
-/** The files that are the same in the directories of all servers, apart from `ca.pem`. */
-export const SHARED_FILES = ['config.json', 'cluster-secret', 'users.json'] as const;
+/** The files that are the same in the directories of all servers. */
+export const SHARED_FILES = ['config.json', 'cluster-secret', 'users.json', 'ca.pem'] as const;
+
+/** The Redis commands with which an application could harm itself or others by accident. */
+export const DENIED_COMMANDS = ['flushall', 'flushdb', 'keys', 'script|flush'];
+
+/** Each further server's certificate expires earlier by this share of its lifetime, so that a missed renewal first costs one server. */
+const STAGGER = 0.01;
+const STAGGERED_SERVERS = 9;
 
 export interface Server {
   readonly id: number;
@@ -57,7 +68,7 @@ export const serverCertificate = (
     commonName: `kvraft server ${id}`,
     hosts: [...new Set([hostname, ...altNames, ...LOOPBACK_HOSTS])],
     key,
-    days,
+    days: days * (1 - STAGGER * (id % STAGGERED_SERVERS)),
   });
 
 /** The contents of a server's directory, with a new key. `shared` has the `SHARED_FILES`. */
@@ -70,17 +81,30 @@ export async function serverFiles(
 ): Promise<Files> {
   const key = newKey();
   const files = {
-    ...shared,
     'ca.pem': authority.certificateText,
+    ...shared,
     'server.pem': await serverCertificate(authority, server, key, options),
     'server.key': keyText(key),
   };
-  const name = unitName(server, all);
-  return { ...files, [`${name}.service`]: serverUnit(name, server.id, Object.keys(files)) };
+  return {
+    ...files,
+    environment: `KVRAFT_ID=${server.id}\n`,
+    [`${unitName(server, all)}.service`]: INSTALLING_UNIT,
+  };
 }
 
-const modeOf = (name: string): number =>
-  /\.(?:pem|service)$|^config\.json$/.test(name) ? 0o644 : PRIVATE_FILE;
+export const serversText = (servers: readonly NamedServer[]): string =>
+  servers.map((server) => addressText(rpcAddress(server))).join(',');
+
+/** The contents of a client's directory. */
+export const clientFiles = (token: string, servers: readonly NamedServer[], ca: string): Files => ({
+  'ca.pem': ca,
+  token,
+  environment: `KVRAFT_SERVERS=${serversText(servers)}\nKVRAFT_CA=ca.pem\nKVRAFT_TOKEN=${token}\n`,
+});
+
+export const modeOf = (name: string): number =>
+  /\.(?:pem|service)$|^config\.json$|^keys-version$/.test(name) ? 0o644 : PRIVATE_FILE;
 
 /** Creates the directory if needed. Fails instead of overwriting a file. */
 export function writeNew(directory: string, files: Files): void {
@@ -91,8 +115,5 @@ export function writeNew(directory: string, files: Files): void {
 
 /** Creates or replaces a file in one step, because a running server may be reading it. */
 export function replace(directory: string, name: string, text: string): void {
-  const temporary = `.new-${name}`;
-  rmSync(join(directory, temporary), { force: true });
-  writeNew(directory, { [temporary]: text });
-  renameSync(join(directory, temporary), join(directory, name));
+  replaceFile(join(directory, name), text, modeOf(name));
 }

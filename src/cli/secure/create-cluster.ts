@@ -2,14 +2,18 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { KvraftError } from '../../common/errors.ts';
 import { makeToken, type NewToken } from '../../common/token.ts';
-import { addressText } from '../../client/address.ts';
 import { parseConfig } from '../../server/config/config.ts';
 import type { PlainServer } from '../../server/config/plain-config.ts';
 import { configFileText, newSecret } from '../init/new-config.ts';
+import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
+import { BACKUP_UNIT } from '../install/installation.ts';
+import { INSTALLING_UNIT } from '../install/units.ts';
 import { Authority, keyText } from './authority.ts';
 import {
   authorityDirectory,
   clientDirectory,
+  clientFiles,
+  DENIED_COMMANDS,
   serverDirectory,
   serverFiles,
   withAllPorts,
@@ -18,7 +22,6 @@ import {
 } from './cluster-directory.ts';
 import { firstSteps } from './instructions.ts';
 import type { IssueOptions } from './options.ts';
-import { BACKUP_UNIT, backupUnit } from './units.ts';
 
 const SETTINGS = {
   initialUsersFile: 'users.json',
@@ -28,7 +31,7 @@ const SETTINGS = {
 /** Each user has the role of the same name. */
 const USERS = ['admin', 'app', 'backup'] as const;
 const ROLES = [
-  { name: 'app', read: [], write: [''], deny: ['flushall', 'flushdb', 'keys', 'script|flush'] },
+  { name: 'app', read: [], write: [''], deny: DENIED_COMMANDS },
   { name: 'backup', read: [], write: [], backup: true },
 ];
 
@@ -44,30 +47,27 @@ export async function createCluster(
   const authority = await Authority.create();
   const tokens = new Map(USERS.map((user) => [user, makeToken()]));
   const shared = { 'config.json': text, 'cluster-secret': newSecret(), 'users.json': usersText(tokens) };
-  const ca = { 'ca.pem': authority.certificateText };
+  const version = { [KEYS_VERSION_FILE]: `${Date.now()}\n` };
   const directories = new Map<string, Files>([
-    [authorityDirectory(root), { ...ca, 'ca.key': keyText(authority.key) }],
+    [authorityDirectory(root), { 'ca.pem': authority.certificateText, 'ca.key': keyText(authority.key) }],
   ]);
   for (const server of servers) {
     const files = await serverFiles(authority, server, servers, shared, { altNames, days });
-    directories.set(serverDirectory(root, server.id), files);
+    directories.set(serverDirectory(root, server.id), { ...files, ...version });
   }
-  const addresses = servers.map(({ hostname: host, clientPort: port }) => addressText({ host, port }));
   for (const [user, { text: token }] of tokens)
     directories.set(clientDirectory(root, user), {
-      ...ca,
-      token,
-      environment: `KVRAFT_SERVERS=${addresses.join(',')}\nKVRAFT_CA=ca.pem\nKVRAFT_TOKEN=${token}\n`,
-      ...(user === 'backup' && { [`${BACKUP_UNIT}.service`]: backupUnit() }),
+      ...clientFiles(token, servers, authority.certificateText),
+      ...(user === 'backup' && { ...version, [`${BACKUP_UNIT}.service`]: INSTALLING_UNIT }),
     });
   for (const [directory, files] of directories) writeNew(directory, files);
-  return firstSteps(root, complete);
+  return firstSteps(root, servers);
 }
 
 function checkUnused(root: string): void {
   if (!existsSync(root) || (statSync(root).isDirectory() && readdirSync(root).length === 0)) return;
   const advice = existsSync(authorityDirectory(root))
-    ? 'to renew a certificate or add a server, use kvraft cert; for another cluster, use --dir'
+    ? 'to renew certificates, use kvraft cert; if all servers are lost, add --restore; for another cluster, use --dir'
     : 'name a new or empty directory with --dir';
   throw new KvraftError('INVALID_ARGUMENT', `${root} already exists: ${advice}`);
 }

@@ -1,54 +1,57 @@
-/** What `kvraft init --secure` and `kvraft cert` print as the next steps. It names the files with tokens, and shows none. */
+/** What the commands that write directories print as the next steps. It names the files with tokens, and shows none. */
+import { counted } from '../../base/counted.ts';
 import { addressText } from '../../client/address.ts';
 import { REDIS_MASTER_NAME } from '../../server/config/config.ts';
-import type { PlainServer } from '../../server/config/plain-config.ts';
-import { counted } from '../../base/counted.ts';
+import type { NamedServer } from '../../server/config/configured-address.ts';
+import type { Protocol } from '../../server/config/listeners.ts';
 import { shellWord } from '../terminal/printed-commands.ts';
-import {
-  authorityDirectory,
-  clientDirectory,
-  serverDirectory,
-  unitName,
-  type Server,
-} from './cluster-directory.ts';
-import { BACKUP_UNIT } from './units.ts';
+import { authorityDirectory, clientDirectory, serverDirectory, serversText } from './cluster-directory.ts';
 
-const enable = (unit: string): string => `sudo systemctl enable --now /etc/${unit}/${unit}.service`;
+/** The command that installs a bundle on a machine. */
+export const installStep = (directory: string, host: string): string =>
+  `tar -cC ${shellWord(directory)} . | ssh ${host} sudo kvraft install -`;
 
-/** How to start a server on its machine. */
-export function startStep(root: string, server: Server, all: readonly Server[]): string {
-  const unit = unitName(server, all);
-  return `Copy ${serverDirectory(root, server.id)} to ${server.hostname} as /etc/${unit}, and run there:\n  ${enable(unit)}`;
+export const firstSteps = (root: string, servers: readonly NamedServer[]): string =>
+  `Created ${root} for ${counted(servers.length, 'server')} with TLS and the users admin, app and backup.
+Keep it, and keep ${authorityDirectory(root)} off the servers: its key can issue certificates for any of them.
+
+Install the servers, and the backup on any machine:
+${servers.map(({ id, hostname }) => `  ${installStep(serverDirectory(root, id), hostname)}`).join('\n')}
+  ${installStep(clientDirectory(root, 'backup'), '<host>')}
+
+To run commands as the administrator, from any directory:
+  kvraft context add production ${shellWord(root)}
+  kvraft status --wait
+
+Give applications the files in ${clientDirectory(root, 'app')}, or their own from kvraft app add. In that directory, they connect as follows.
+
+${connectionSettings(servers, { user: 'app' })}`;
+
+interface Application {
+  readonly user: string;
+  /** The keys to which it is confined. */
+  readonly db?: number | undefined;
+  readonly prefix?: string;
 }
 
-export function firstSteps(root: string, entries: readonly PlainServer[]): string {
-  const servers = entries.map(({ Id: id, Hostname: hostname }) => ({ id, hostname }));
-  return `Created ${root} for ${counted(servers.length, 'server')} with TLS and the users admin, app and backup.
-Keep ${authorityDirectory(root)} off the servers: its key can issue certificates for any of them.
-
-${servers.map((server) => startStep(root, server, servers)).join('\n')}
-Copy ${clientDirectory(root, 'backup')} to the machine for backups as /etc/${BACKUP_UNIT}, and run there:
-  ${enable(BACKUP_UNIT)}
-
-To run commands as the administrator:
-  cd ${shellWord(clientDirectory(root, 'admin'))} && set -a && . ./environment && set +a
-  kvraft status
-
-Give applications the files in ${clientDirectory(root, 'app')}. In that directory, they connect as follows.
-
-${connectionSettings(entries)}`;
-}
-
-function connectionSettings(entries: readonly PlainServer[]): string {
-  const addresses = (name: 'ClientPort' | 'EtcdPort' | 'RedisPort'): string[] =>
-    entries.map((entry) => addressText({ host: entry.Hostname, port: entry[name] ?? 0 }));
-  const sentinels = entries.map(
-    ({ Hostname, RedisPort, SentinelPort = RedisPort }) =>
-      `      { host: '${Hostname}', port: ${SentinelPort} },`,
+/** The settings for the kinds of clients that can reach the application's keys. */
+export function connectionSettings(
+  servers: readonly NamedServer[],
+  { user, db, prefix = '' }: Application,
+): string {
+  const addresses = (...protocols: Protocol[]): { readonly host: string; readonly port: number }[] =>
+    servers.flatMap(({ hostname: host, listeners }) =>
+      protocols
+        .flatMap((wanted) => listeners.filter(({ protocol }) => protocol === wanted))
+        .slice(0, 1)
+        .map(({ port }) => ({ host, port })),
+    );
+  const sentinels = addresses('sentinel', 'redis').map(
+    ({ host, port }) => `      { host: '${host}', port: ${port} },`,
   );
-  const endpoints = addresses('EtcdPort').map((address) => `https://${address}`);
-  const [{ Hostname: host, RedisPort: port }] = entries as [PlainServer];
-  return `BullMQ and ioredis:
+  const endpoints = addresses('etcd').map((address) => `https://${addressText(address)}`);
+  const [{ host, port } = { host: '<host>', port: '<RedisPort>' }] = addresses('redis');
+  const redis = `BullMQ and ioredis:
   const token = readFileSync('token', 'utf8');
   const tls = { ca: readFileSync('ca.pem') };
   const connection = {
@@ -56,21 +59,22 @@ function connectionSettings(entries: readonly PlainServer[]): string {
     sentinels: [
 ${sentinels.join('\n')}
     ],
-    username: 'app', password: token, tls,
-    sentinelUsername: 'app', sentinelPassword: token, sentinelTLS: tls,
+    username: '${user}', password: token, tls,${db === undefined ? '' : ` db: ${db},`}
+    sentinelUsername: '${user}', sentinelPassword: token, sentinelTLS: tls,
     enableTLSForSentinelMode: true, failoverDetector: true, sentinelCommandTimeout: 1000,
   };
 
 Other Redis clients, at any server:
-  REDISCLI_AUTH="$(cat token)" redis-cli -h ${host} -p ${port} --tls --cacert ca.pem --user app ping
-
-etcd clients:
-  ETCDCTL_USER="app:$(cat token)" etcdctl --endpoints ${shellWord(endpoints.join(','))} --cacert ca.pem get greeting
+  REDISCLI_AUTH="$(cat token)" redis-cli -h ${host} -p ${port} --tls --cacert ca.pem --user ${user}${db === undefined ? '' : ` -n ${db}`} ping`;
+  const others = `etcd clients:
+  ETCDCTL_USER="${user}:$(cat token)" etcdctl --endpoints ${shellWord(endpoints.join(','))} --cacert ca.pem get ${shellWord(`${prefix}greeting`)}
 
 The typed client:
   const db = await connect({
-    servers: '${addresses('ClientPort').join(',')}',
+    servers: '${serversText(servers)}',
     tls: { ca: 'ca.pem' },
     token: readFileSync('token', 'utf8'),
   });`;
+  if (db !== undefined) return redis;
+  return prefix === '' ? `${redis}\n\n${others}` : others;
 }

@@ -1,9 +1,10 @@
-/** The options that `init --secure` and `cert` share. This file does not load the X.509 library. */
-import { InvalidArgumentError, Option } from 'commander';
+/** The options of the commands that use a cluster's directory. This file does not load the X.509 library. */
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { addClusterOptions } from '../program/options.ts';
 import { checkedAltName } from './hosts.ts';
 
 export const DEFAULT_DIRECTORY = 'kvraft-cluster';
-const DEFAULT_DAYS = 365;
+export const DEFAULT_DAYS = 365;
 
 export interface IssueOptions {
   readonly dir: string;
@@ -13,6 +14,16 @@ export interface IssueOptions {
 
 export const directoryOption = (description: string): Option =>
   new Option('--dir <directory>', description).default(DEFAULT_DIRECTORY);
+
+export const clusterDirectoryOption = (): Option =>
+  new Option(
+    '--dir <directory>',
+    `directory that kvraft init --secure wrote (default: ${DEFAULT_DIRECTORY}, or that of the context)`,
+  );
+
+/** Adds the options of a command that changes a running cluster together with its directory. */
+export const addManagedOptions = (command: Command): Command =>
+  addClusterOptions(command).addOption(clusterDirectoryOption());
 
 export const altNameOption = (): Option =>
   new Option(

@@ -8,7 +8,12 @@ import { after, test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'kvraft/client';
 import { Authority } from '../../support/common/tls/authority.ts';
-import { allCommands, invocations, type Invocation } from '../../support/command-table.ts';
+import {
+  allCommands,
+  invocations,
+  productionCommands,
+  type Invocation,
+} from '../../support/command-table.ts';
 import { kvraft } from '../../support/command.ts';
 import { inProcess } from '../../support/in-process.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -131,7 +136,7 @@ async function faultsOf(check: () => Promise<string | null>): Promise<string[]> 
 }
 
 test('the table of invocations has every command, and none that does not exist', async () => {
-  const names = new Set(invocations.map(({ name }) => name));
+  const names = new Set([...invocations.map(({ name }) => name), ...productionCommands]);
   assert.deepEqual([...names].sort(), [...(await allCommands()).keys()].sort());
 });
 
@@ -297,8 +302,13 @@ for (const [what, env, reason] of [
   const refusal = { server: secure, reason, env: { ...login, ...env, ...tlsVariables(trusted) } };
   test(`every command says that the cluster secret is ${what}, with a configuration`, (t) =>
     assertRefused(t, { ...refusal, location: byConfig, affects: onPorts('status', 'peer', 'join') }));
-  test(`every command says that the cluster secret is ${what}, with --servers`, (t) =>
-    assertRefused(t, { ...refusal, location: byOptions(secure, trusted), affects: onPorts('peer') }));
+  test(`an administrator's command succeeds with --servers if the cluster secret is ${what}`, async (t) => {
+    const run = inProcess(t, { HOME: directory, ...refusal.env });
+    for (const line of ['leader transfer 0', 'upgrade --finish', 'slow-requests']) {
+      const { code, output } = await run([...line.split(' '), ...byOptions(secure, trusted)], '');
+      assert.equal(code ?? 0, 0, output);
+    }
+  });
 }
 
 for (const [what, env, reason] of [

@@ -61,7 +61,7 @@ test('cert renews one file, adds a server, and issues a certificate that only a 
   await run(0, 'cert server FD00:0::1 --days 9999');
   assert.deepEqual(
     [...contents()].flatMap(([name, text]) => (before.get(name) === text ? [] : name)),
-    ['server-1/server.pem'],
+    ['server-1/keys-version', 'server-1/server.pem'],
   );
   const [renewed, ca] = [certificate('server-1/server.pem'), certificate('ca/ca.pem')];
   assert.deepEqual([renewed.subjectAltName, renewed.validTo], [old.subjectAltName, ca.validTo]);
@@ -75,7 +75,8 @@ test('cert renews one file, adds a server, and issues a certificate that only a 
     /member add 2 a --client-port 8001 .*--sentinel-port 26380/,
   );
   assert.equal(readConfig(file('server-2/config.json')).servers.length, 3);
-  assert.match(read('server-2/kvraft-2.service'), /^StateDirectory=kvraft-2$/m);
+  assert.match(read('server-2/kvraft-2.service'), /^ExecStart=.* kvraft install %Y$/m);
+  assert.equal(read('server-2/environment'), 'KVRAFT_ID=2\n');
 
   await run(0, 'cert client #änn,O=x');
   const client = certificate('clients/#änn,O=x/client.pem');

@@ -359,13 +359,13 @@ async function assertStops(machine: Container, unit: string): Promise<void> {
   assert.equal(shown, '0\nsuccess\n', await sh(machine, `journalctl --unit ${unit}`));
 }
 
-test('systemd runs the units in deploy', { skip }, async () => {
+test('systemd runs a cluster from plain init, and the backup unit in deploy', { skip }, async () => {
   await using docker = new Docker(store);
   await docker.shell(`${localKvraft()} kvraft init kv-0 kv-1 kv-2; cp -r ${join(root, 'deploy')} .`);
   const machines = await boot(docker, 'kv-0', 'kv-1', 'kv-2');
   const [first, second, third] = machines as [Container, Container, Container];
   for (const [id, machine] of machines.entries())
-    await sh(machine, block('useradd').replace('ID=0', `ID=${id}`));
+    await sh(machine, block('install . --id').replace('id 0', `id ${id}`));
   const config = '--config /etc/kvraft/config.json';
   await eventually(first, `${hasVoters(3, config)}; kvraft put greeting hello ${config}`);
 
@@ -388,10 +388,9 @@ test('systemd runs the units in deploy', { skip }, async () => {
   await sh(second, 'systemctl stop kvraft');
   await assertStops(third, 'kvraft');
   await sh(third, 'rm -r /var/lib/kvraft/*');
-  const recover = block('sudo -u kvraft').trim();
-  await eventually(first, `${recover} --yes`);
+  await eventually(first, 'cd /; sudo kvraft recover --yes');
   await sh(third, 'systemctl start kvraft');
-  await rebuild(second, recover.replace('recover 0', 'server 1 --rebuild'));
+  await rebuild(second, block('sudo -u kvraft').trim().replace('server 0', 'server 1'));
   await sh(second, 'systemctl start kvraft');
   await eventually(second, `${hasVoters(3, config)}; kvraft get last ${config}`);
 });
@@ -402,48 +401,3 @@ const rebuild = (machine: Container, command: string): Promise<string> =>
     machine,
     `${command} > /tmp/log 2>&1 & until grep -qs listening /tmp/log; do kill -0 $!; sleep 0.1; done; kill $!; wait $!`,
   );
-
-test('systemd runs the units of init --secure', { skip }, async () => {
-  await using docker = new Docker(store);
-  const machines = await boot(docker, 'kv-0', 'kv-1', 'kv-2');
-  const [first, second, third] = machines as [Container, Container, Container];
-  await sh(first, 'kvraft init --secure kv-0 kv-1 kv-2');
-  for (const [id, machine] of machines.entries())
-    await sh(
-      machine,
-      `cp -rp kvraft-cluster/server-${id} /etc/kvraft\n${block('/etc/kvraft/kvraft.service')}`,
-    );
-  const admin = `cd /mnt; ${lines('clients/admin')[0]}`;
-  await eventually(first, `${admin}; kvraft status`);
-  await sh(
-    third,
-    `cp -rp kvraft-cluster/clients/backup /etc/kvraft-backup\n${block('kvraft-backup/kvraft-backup.service')}`,
-  );
-  await sh(first, `${admin}; kvraft put last saved`);
-  await eventually(
-    third,
-    `${admin}; kvraft restore /var/lib/kvraft-backups --prefix last --into copy; kvraft get copy`,
-  );
-  await assertStops(third, 'kvraft-backup');
-
-  const [restart = ''] = /sudo systemctl restart .*/.exec(await sh(first, 'kvraft cert server kv-1')) ?? [];
-  await sh(second, `cp kvraft-cluster/server-1/server.pem /etc/kvraft/; ${restart}`);
-  // `status` already succeeds while only the other two servers are up.
-  await eventually(second, 'kvraft probe --config /etc/kvraft/config.json');
-  await eventually(first, `${admin}; kvraft status`);
-  const fingerprint = 'openssl x509 -noout -fingerprint';
-  assert.equal(
-    await docker.shell(`openssl s_client -connect ${second.address}:6379 </dev/null | ${fingerprint}`),
-    await docker.shell(`${fingerprint} -in kvraft-cluster/server-1/server.pem`),
-  );
-
-  for (const machine of machines) await assertStops(machine, 'kvraft');
-  await sh(third, 'rm -r /var/lib/kvraft/*');
-  const [recover = '', giveBack = ''] = lines('--reference');
-  await sh(first, `${recover} --yes; ${giveBack}; systemctl start kvraft`);
-  await eventually(first, 'kvraft probe --config /etc/kvraft/config.json');
-  await sh(third, 'systemctl start kvraft');
-  await rebuild(second, recover.replace('recover 0', 'server 1 --rebuild'));
-  await sh(second, `${giveBack}; systemctl start kvraft`);
-  await eventually(second, `${admin}; ${hasVoters(3, '--config /etc/kvraft/config.json')}; kvraft get last`);
-});

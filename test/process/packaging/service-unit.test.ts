@@ -3,6 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { installationOf } from '#dist/cli/install/installation.js';
+import { unitText } from '#dist/cli/install/units.js';
 import { exitCodes } from '#dist/cli/program/exit-codes.js';
 import { root } from '../../support/root.ts';
 
@@ -10,6 +12,10 @@ const file = join(root, 'deploy', 'kvraft.service');
 const unit = readFileSync(file, 'utf8');
 
 const setting = (name: string): string | undefined => new RegExp(`^${name}=(.*)$`, 'm').exec(unit)?.[1];
+
+test('the unit in deploy is the one that kvraft install writes', () => {
+  assert.equal(unit, unitText(installationOf('kvraft')));
+});
 
 test('the systemd unit restarts a server after any failure that may be transient', () => {
   assert.equal(setting('Restart'), 'always');

@@ -1,0 +1,48 @@
+/** The programs of the operating system that `kvraft install` uses. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import type { FileOwner } from '../../base/replace-file.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+
+/** A failure that the operator has to look into. Its exit code is 1. */
+export const failure = (message: string): KvraftError =>
+  new KvraftError('INVALID_CONFIG', message, { retryable: true });
+
+/** sudo and ssh may leave out the directory of `useradd`. */
+const environment = (): NodeJS.ProcessEnv => ({
+  ...process.env,
+  PATH: `${process.env['PATH'] ?? ''}:/usr/sbin:/sbin`,
+});
+
+/** Returns the output of a program, or null if it fails. */
+export function outputOf(program: string, ...args: string[]): string | null {
+  const { status, stdout } = spawnSync(program, args, { encoding: 'utf8', env: environment() });
+  return status === 0 ? stdout.trim() : null;
+}
+
+export function run(program: string, ...args: string[]): void {
+  const { status, stderr, error } = spawnSync(program, args, { encoding: 'utf8', env: environment() });
+  if (status !== 0)
+    throw failure(
+      `${program} ${args.join(' ')} failed: ${error === undefined ? stderr.trim() : messageOf(error)}`,
+    );
+}
+
+/** The properties of a unit. Empty if systemd is not running. */
+export const propertiesOf = (unit: string): Readonly<Record<string, string>> =>
+  Object.fromEntries(
+    (outputOf('systemctl', 'show', unit, '--property=SubState,DynamicUser,UnitFileState,MainPID') ?? '')
+      .split('\n')
+      .map((line) => line.split(/=(.*)/, 2) as [string, string]),
+  );
+
+/** Returns null if there is no such user. */
+export function userNamed(name: string): FileOwner | null {
+  const [, , uid, gid] = outputOf('getent', 'passwd', name)?.split(':') ?? [];
+  return uid === undefined ? null : { uid: Number(uid), gid: Number(gid) };
+}
+
+export const isMountPoint = (path: string): boolean =>
+  readFileSync('/proc/self/mountinfo', 'utf8')
+    .split('\n')
+    .some((line) => line.split(' ')[4] === path);

@@ -1,0 +1,133 @@
+/** `kvraft cert renew` and `kvraft cert rotate-ca`. */
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { KvraftError } from '../../common/errors.ts';
+import { hostsOf } from '../../common/tls/certificates.ts';
+import type { NamedServer } from '../../server/config/configured-address.ts';
+import { Authorities } from './authorities.ts';
+import { keyText, newKey, readCertificate, readKey } from './authority.ts';
+import { clientDirectories, nextVersion, readText, replaceKeys } from './bundles.ts';
+import { clientDirectory, replace, serverCertificate, serverDirectory } from './cluster-directory.ts';
+import { installStep } from './instructions.ts';
+import { ManagedCluster, type ManagedOptions } from './managed-cluster.ts';
+
+export interface RenewalOptions extends ManagedOptions {
+  readonly days: number;
+  readonly altName?: readonly string[];
+}
+
+const refused = (reason: string): KvraftError =>
+  new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
+
+/** The certificate that a server uses, or else the one in its bundle. */
+function certificateOf(cluster: ManagedCluster, { id }: NamedServer): X509Certificate {
+  const report = cluster.reportOf(id);
+  return report === null
+    ? readCertificate(join(serverDirectory(cluster.root, id), 'server.pem'))
+    : new X509Certificate(report.certificate);
+}
+
+/** Issues a certificate with the names of the current one. */
+async function issue(
+  cluster: ManagedCluster,
+  server: NamedServer,
+  { days, altName = [] }: RenewalOptions,
+  hasNewKey: boolean,
+): Promise<void> {
+  const { root } = cluster;
+  const directory = serverDirectory(root, server.id);
+  const key =
+    hasNewKey || !existsSync(join(directory, 'server.key'))
+      ? newKey()
+      : readKey(join(directory, 'server.key'));
+  const altNames = [...hostsOf(certificateOf(cluster, server)), ...altName];
+  const certificate = await serverCertificate(new Authorities(root).issuer, server, key, { altNames, days });
+  replaceKeys(directory, { 'server.key': keyText(key), 'server.pem': certificate }, nextVersion(root));
+}
+
+/** Issues the certificates of clients again. Returns their directories. */
+async function issueClients(root: string, days: number): Promise<string[]> {
+  const issuer = new Authorities(root).clientIssuer;
+  const directories = clientDirectories(root).filter((each) => existsSync(join(each, 'client.key')));
+  for (const directory of directories) {
+    const key = readKey(join(directory, 'client.key'));
+    replace(
+      directory,
+      'client.pem',
+      await issuer.issue({ commonName: basename(directory), hosts: [], key, days }),
+    );
+  }
+  return directories;
+}
+
+export async function renewAll(options: RenewalOptions): Promise<void> {
+  const cluster = await ManagedCluster.open(options, true);
+  const authorities = new Authorities(cluster.root);
+  cluster.requireBundles();
+  const own = cluster.servers.filter((server) => authorities.hasIssued(certificateOf(cluster, server)));
+  for (const { id } of cluster.servers.filter((server) => !own.includes(server)))
+    console.log(`server ${id} keeps its certificate, because another CA has issued it`);
+  for (const server of own) await issue(cluster, server, options, false);
+  for (const directory of await issueClients(cluster.root, options.days))
+    console.log(`renewed ${join(directory, 'client.pem')}: give it to its client`);
+  const failed = await cluster.push(['certificate'], 'uses its new certificate', own);
+  if (failed.length > 0) throw cluster.unfinished(failed, 'kvraft cert renew');
+}
+
+/** Writes the CAs that servers and clients must trust, and returns the servers that do not yet. */
+function trust(cluster: ManagedCluster, pem: string, done: string): Promise<NamedServer[]> {
+  const { root, servers } = cluster;
+  const directories = [...servers.map(({ id }) => serverDirectory(root, id)), ...clientDirectories(root)];
+  const version = nextVersion(root);
+  for (const directory of directories)
+    if (!existsSync(join(directory, 'ca.pem')) || readText(directory, 'ca.pem') !== pem)
+      replaceKeys(directory, { 'ca.pem': pem }, version);
+  return cluster.push(['ca'], done);
+}
+
+const clientSteps = (root: string): string =>
+  `Give every client its directory from ${join(root, 'clients')}, and restart it. For the backup:\n  ${installStep(clientDirectory(root, 'backup'), '<host>')}`;
+
+/** The first command creates a CA that everything trusts. The second issues certificates with it, and withdraws the old one. */
+export async function rotateAuthority(options: RenewalOptions & { readonly finish?: true }): Promise<void> {
+  const cluster = await ManagedCluster.open(options, true);
+  const { root, servers } = cluster;
+  const authorities = new Authorities(root);
+  cluster.requireBundles();
+  const foreign = servers.find((server) => !authorities.hasIssued(certificateOf(cluster, server)));
+  if (foreign !== undefined)
+    throw refused(
+      `another CA has issued the certificate of server ${foreign.id}: see docs/tls.md#your-own-ca`,
+    );
+  const command = `kvraft cert rotate-ca${options.finish ? ' --finish' : ''}`;
+  const require = (failed: readonly NamedServer[]): void => {
+    if (failed.length > 0) throw cluster.unfinished(failed, command);
+  };
+  if (authorities.phase === 'single' && options.finish)
+    throw refused('no rotation is in progress: start one with kvraft cert rotate-ca');
+  if (authorities.phase === 'switched' && !options.finish)
+    throw refused('a rotation is being finished: run kvraft cert rotate-ca --finish');
+  if (authorities.phase === 'single') await authorities.announce();
+  if (authorities.phase === 'announced') {
+    require(await trust(cluster, authorities.trusted, 'trusts the old and the new CA'));
+    if (!options.finish) {
+      await issueClients(root, options.days);
+      return console.log(
+        `\n${clientSteps(root)}\nA client that misses this cannot connect after the next step:\n  kvraft cert rotate-ca --finish`,
+      );
+    }
+    authorities.switch();
+  }
+  const isNew = (certificate: X509Certificate): boolean =>
+    authorities.hasIssued(certificate, authorities.current);
+  for (const server of servers)
+    if (!isNew(readCertificate(join(serverDirectory(root, server.id), 'server.pem'))))
+      await issue(cluster, server, options, true);
+  require(await cluster.push(['certificate'], 'uses a certificate from the new CA'));
+  require(await trust(cluster, authorities.current, 'no longer trusts the old CA'));
+  authorities.retire();
+  console.log(
+    `\nThe CA is replaced. Clients still trust the old one too; if its key was stolen, update them once more.\n${clientSteps(root)}`,
+  );
+}
