@@ -42,13 +42,13 @@ function parse(args: readonly string[]) {
 
 type Options = ReturnType<typeof parse>['options'];
 
-const bind = (source: string, destination: string, mode = 'rw') => ({
+export const bind = (source: string, destination: string, mode = 'rw') => ({
   type: 'bind',
   source,
   destination,
   options: ['rbind', mode],
 });
-const system = (type: string, destination: string, ...options: string[]) => ({
+export const system = (type: string, destination: string, ...options: string[]) => ({
   type,
   source: type,
   destination,
@@ -56,7 +56,7 @@ const system = (type: string, destination: string, ...options: string[]) => ({
 });
 
 /** Docker's default capabilities that systemd uses, and those with which it creates the sandbox of a unit. */
-const SYSTEMD_CAPABILITIES =
+export const SYSTEMD_CAPABILITIES =
   'CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD SETGID SETUID SETPCAP SYS_CHROOT AUDIT_WRITE SYS_ADMIN'
     .split(' ')
     .map((name) => `CAP_${name}`);
@@ -67,7 +67,7 @@ export class Container {
   /** The container's file system, without its volumes. */
   readonly files: string;
   readonly main: Program;
-  readonly #config: ImageConfig;
+  readonly #config: Pick<ImageConfig, 'Healthcheck'> | null;
   readonly #runc: (args: readonly string[], input?: string | Uint8Array) => Program;
   readonly #forwarder: Program | null;
 
@@ -76,7 +76,7 @@ export class Container {
     address: string;
     files: string;
     bundle: string;
-    config: ImageConfig;
+    config: Pick<ImageConfig, 'Healthcheck'> | null;
     forwarder: Program | null;
   }) {
     ({ id: this.id, address: this.address, files: this.files } = parts);
@@ -103,7 +103,7 @@ export class Container {
 
   /** Runs the image's health check once. */
   async isHealthy(): Promise<boolean> {
-    const [form, ...command] = this.#config.Healthcheck.Test;
+    const [form, ...command] = this.#config?.Healthcheck.Test ?? [];
     assert.equal(form, 'CMD');
     return (await this.exec(command)).code === 0;
   }

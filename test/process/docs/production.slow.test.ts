@@ -1,101 +1,18 @@
-/** Runs docs/production.md from an installed package, with a network namespace for each machine. */
+/** Runs docs/production.md on machines with a real systemd. `aging.slow.test.ts` continues with its procedures. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { chmodSync, cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { after, before, test } from 'node:test';
-import { addressText } from '#dist/client/address.js';
-import { install, pack, run } from '../../support/installed.ts';
-import { Network, whyNoNamespaces } from '../../support/namespaces.ts';
+import { test } from 'node:test';
 import { blocks } from '../../support/pages.ts';
-import { platforms, skipWithout } from '../../support/platforms.ts';
-import { until } from '../../support/processes.ts';
+import { platforms } from '../../support/platforms.ts';
 import { programFile, whyWithout } from '../../support/programs.ts';
-import { Unit } from '../../support/systemd.ts';
+import { withoutBullMq } from '../../support/queue-application.ts';
+import { root } from '../../support/root.ts';
+import { printedSteps, procedure, section } from '../../support/site/manual.ts';
+import { Site, whyNoSite } from '../../support/site/site.ts';
 
-const PAGE = 'docs/production.md';
-const [init = '', startServer = '', startBackup = '', status = '', certificates = ''] = blocks('sh', PAGE);
-const [application = ''] = blocks('js', PAGE);
-
-const skip =
-  whyNoNamespaces() ||
-  (spawnSync('systemd-analyze', ['--version']).status !== 0 && 'systemd is not installed') ||
-  skipWithout(join(platforms, 'node_modules', 'bullmq')) ||
-  whyWithout('etcdctl', 'redis-server');
-
-let [folder, project, path] = ['', '', ''];
-
-before(async () => {
-  if (skip) return;
-  folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
-  // The units run without privileges.
-  chmodSync(folder, 0o755);
-  project = await install(folder, 'installed', (await pack(folder)).whole);
-  symlinkSync(join(platforms, 'node_modules', 'bullmq'), join(project, 'node_modules', 'bullmq'));
-  const bin = join(project, 'node_modules', '.bin');
-  cpSync(process.execPath, join(bin, 'node'));
-  path = [
-    bin,
-    dirname(programFile('etcdctl')),
-    dirname(realpathSync(programFile('redis-server'))),
-    '/usr/bin',
-    '/bin',
-  ].join(':');
-});
-
-after(() => folder !== '' && rmSync(folder, { recursive: true }));
-
-/** The machines, and the administrator's own. The page's addresses begin with `10.0.0.`, which `subnet` replaces. */
-function createSite(subnet: string) {
-  const network = new Network();
-  const home = mkdtempSync(join(project, 'home-'));
-  const cluster = join(home, 'kvraft-cluster');
-  const units = new Map<string, Unit>();
-  const address = (last: number): string => `${subnet}${last}`;
-  const rootOf = (last: number): string => join(folder, `${subnet.replace(/\W/g, '')}-${last}`);
-  const onOwn = (directory: string, ...command: string[]): Promise<string> =>
-    run(join(home, directory), 'ip', network.on(address(1), ['env', `PATH=${path}`, ...command]));
-  for (const last of [1, 10, 11, 12, 13]) network.add(address(last));
-  return {
-    rootOf,
-    stop: (last: number, command: string) => units.get(`${last}${command}`)?.stop('SIGTERM'),
-    shell: (script: string, directory = ''): Promise<string> =>
-      onOwn(directory, 'sh', '-ec', script.replaceAll('10.0.0.', subnet)),
-    node: (source: string): Promise<string> =>
-      onOwn(
-        'kvraft-cluster/clients/app',
-        'node',
-        '--input-type=module',
-        '--eval',
-        source.replaceAll('10.0.0.', subnet),
-      ),
-    copy(source: string, last: number, target: string): void {
-      mkdirSync(join(rootOf(last), 'etc'), { recursive: true });
-      cpSync(join(cluster, source), join(rootOf(last), target), { recursive: true });
-    },
-    /** Does what the page's systemctl command does. */
-    enable(last: number, command: string): void {
-      const [, unit = ''] = /^sudo systemctl enable --now (\S+)\n$/.exec(command) ?? assert.fail(command);
-      const file = join(rootOf(last), unit);
-      const verified = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
-      assert.deepEqual([verified.status, verified.stdout + verified.stderr], [0, '']);
-      units.set(
-        `${last}${command}`,
-        new Unit(file, rootOf(last), path, (words) => network.on(address(last), words)),
-      );
-    },
-    logs: (): string => Array.from(units.values(), ({ log }) => log).join('\n'),
-    async [Symbol.asyncDispose](): Promise<void> {
-      await Promise.all(Array.from(units.values(), (unit) => unit.stop('SIGKILL')));
-      network[Symbol.dispose]();
-    },
-  };
-}
-
-/** The indented lines below a heading in the output of a command. */
-const section = (output: string, heading: string): string =>
-  /^(?: {2}.*\n)+/m.exec(output.slice(output.indexOf(heading)))?.[0] ?? assert.fail(heading);
+const [application = ''] = blocks('js', 'docs/production.md');
+const skip = whyNoSite() || withoutBullMq || whyWithout('etcdctl', 'redis-server');
 
 const WORKER = `
   const worker = new Worker('mail', async (job) => job.data.to, { connection });
@@ -104,66 +21,87 @@ const WORKER = `
 
 const IMPORTS = `import { readFileSync } from 'node:fs'; import { Worker } from 'bullmq'; import { connect } from 'kvraft/client';`;
 
+function createSite(own: string): Site {
+  const path = [dirname(programFile('etcdctl')), dirname(realpathSync(programFile('redis-server')))];
+  const site = new Site(own, { path });
+  mkdirSync(join(site.home, 'node_modules'));
+  symlinkSync(root, join(site.home, 'node_modules', 'kvraft'));
+  symlinkSync(join(platforms, 'node_modules', 'bullmq'), join(site.home, 'node_modules', 'bullmq'));
+  return site;
+}
+
 for (const [family, subnet] of [
   ['IPv4', '10.0.0.'],
   ['IPv6', 'fd00::'],
 ] as const)
-  test(`the page gives a secure cluster with backups, over ${family}`, { skip }, async (t) => {
-    await using site = createSite(subnet);
-    const asAdmin = (command: string): Promise<string> =>
-      site.shell(status.replace('kvraft status', command));
-    const eventually = (command: string, wanted: RegExp): Promise<boolean> =>
-      until(`${command} prints ${wanted}`, async () =>
-        wanted.test(await asAdmin(command).catch(String)),
-      ).catch(async (error: unknown) => {
-        t.diagnostic(`${await asAdmin(command).catch(String)}\n${site.logs()}`);
-        throw error;
-      });
+  test(`the page gives a secure cluster with backups, over ${family}`, { skip }, async () => {
+    await using site = createSite(`${subnet}1`);
+    const here = (text: string): string => text.replaceAll('10.0.0.', subnet);
+    const node = (source: string, user = 'app'): Promise<string> => {
+      writeFileSync(join(site.home, 'program.mjs'), here(source));
+      return site.run('node ~/program.mjs', `kvraft-cluster/clients/${user}`);
+    };
+    await Promise.all([10, 11, 12, 13, 20].map((last) => site.boot(`${subnet}${last}`)));
 
-    const printed = await site.shell(init);
-    for (const command of [startServer, startBackup, ...status.split('\n')])
-      assert.ok(printed.includes(command), command);
-    for (const id of [0, 1, 2]) {
-      site.copy(`server-${id}`, 10 + id, 'etc/kvraft');
-      site.enable(10 + id, startServer);
-    }
-    site.copy('clients/backup', 12, 'etc/kvraft-backup');
-    site.enable(12, startBackup);
-    await eventually('kvraft status && echo healthy', /^healthy$/m);
+    const [setUp, check] = [here(procedure(/init --secure 10/)), procedure(/context add/)];
+    const printed = await site.run(setUp);
+    const steps = printedSteps(printed).map((step) => step.replace('<host>', `${subnet}20`));
+    assert.deepEqual(steps, (setUp + check).trim().split('\n').slice(1));
+    await site.run(check);
+    const [server, backup] = [site.machine(`${subnet}10`), site.machine(`${subnet}20`)];
+    assert.equal(await server.run('systemd-analyze verify kvraft.service 2>&1'), '');
+    assert.equal(await backup.run('systemd-analyze verify kvraft-backup.service 2>&1'), '');
+    const asServer = (script: string) =>
+      server.try(`setpriv --reuid=kvraft --regid=kvraft --clear-groups ${script}`);
+    for (const file of ['kvraft.service', 'environment'])
+      assert.notEqual((await asServer(`rm -f /etc/kvraft/${file}`)).code, 0, file);
 
-    await site.node(application);
-    assert.equal(await site.node(IMPORTS + section(printed, 'BullMQ') + WORKER), 'ada@example.com\n');
-    await site.node(
+    await node(application);
+    assert.equal(await node(IMPORTS + section(printed, 'BullMQ') + WORKER), 'ada@example.com\n');
+    await node(
       `${IMPORTS}${section(printed, 'The typed client')} await db.put('greeting', 'hello'); await db.close();`,
     );
-    assert.match(await asAdmin('kvraft slow-requests'), /, at server \d/);
-    await site.shell('kvraft cert client reports');
-    await asAdmin('kvraft get greeting --cert ../reports/client.pem --key ../reports/client.key');
-    const asApp = (script: string): Promise<string> => site.shell(script, 'kvraft-cluster/clients/app');
+    assert.match(await site.run('cd /; kvraft slow-requests'), /, at server \d/);
+    await site.run('kvraft cert client reports');
+    await site.run(
+      'kvraft get greeting --cert client.pem --key client.key --ca ca.pem',
+      'kvraft-cluster/clients/reports',
+    );
+    const asApp = (script: string): Promise<string> => site.run(script, 'kvraft-cluster/clients/app');
     assert.equal(await asApp(section(printed, 'etcd clients')), 'greeting\nhello\n');
     const ping = section(printed, 'Other Redis clients');
     assert.equal(await asApp(ping), 'PONG\n');
     assert.match(await asApp(ping.replace('ping', 'flushall')), /^NOPERM User app .* 'flushall' command/);
     assert.match(await asApp(ping.replace(/REDISCLI_AUTH=".*"|--user app/g, '')), /^NOAUTH/);
 
-    const backups = join(site.rootOf(12), 'var/lib/kvraft-backups/');
-    await asAdmin('kvraft put marker saved');
-    await eventually(
-      `kvraft restore ${backups} --prefix marker --into restored; kvraft get restored`,
-      /^saved$/m,
+    const settings = section(await site.run(procedure(/app add/)), 'BullMQ');
+    const add =
+      "const queue = new Queue('mail', { connection }); await queue.add('hi', { to: 'bob' }); await queue.close();";
+    assert.equal(
+      await node(`import { Queue } from 'bullmq';${IMPORTS}${settings}${add}${WORKER}`, 'mail'),
+      'bob\n',
     );
 
-    const steps = await site.shell(certificates);
-    await site.stop(11, startServer);
-    site.copy('server-1/server.pem', 11, 'etc/kvraft/server.pem');
-    site.enable(11, startServer);
-    await eventually('kvraft status && echo healthy', /^healthy$/m);
-    await site.shell(section(steps, 'Add the server'));
-    site.copy('server-3', 13, 'etc/kvraft');
-    site.enable(13, startServer);
-    await eventually('kvraft member list --json', /(?:"votes":true.*){4}/);
-    await eventually(
-      `KVRAFT_SERVERS=${addressText({ host: `${subnet}13`, port: 8_000 })} kvraft get marker`,
-      /^saved$/m,
+    const backups = join(backup.files, 'var/lib/kvraft-backups/');
+    await site.eventually(
+      `kvraft restore ${backups} --prefix greeting --into restored; kvraft get restored`,
+      /^hello$/,
     );
+
+    // The commands of release 4 for a renewal and a fourth server.
+    const output = await site.run(here('kvraft cert server 10.0.0.11; kvraft cert server 10.0.0.13 --new'));
+    for (const step of printedSteps(output)) await site.run(step);
+    await site.eventually('kvraft member list --json', /(?:"votes":true.*){4}/);
   });
+
+test("a script that enables a bundle's own unit gets the same installation", { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot('10.0.0.10');
+  await site.run('kvraft init --secure 10.0.0.10; kvraft context add only kvraft-cluster');
+  await site.enable('server-0', machine.address);
+  await site.enable('clients/backup', machine.address, 'kvraft-backup');
+  await site.eventually('kvraft put greeting hello');
+  await site.eventually('ssh 10.0.0.10 kvraft backup --list /var/lib/kvraft-backups', /\d{4}-\d\d-\d\d/);
+  await machine.run('systemctl enable --now /etc/kvraft/kvraft.service');
+  assert.match(await machine.run('kvraft install'), /^kvraft is up to date.*\nkvraft-backup is up to date/);
+});

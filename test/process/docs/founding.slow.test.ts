@@ -1,0 +1,70 @@
+/** The units of release 4 give a server nowhere to keep a record but its data disk. It must still not found a second cluster. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { RELEASE_4, releasedBuild, whyNotBuildable } from '../../support/released.ts';
+import { root } from '../../support/root.ts';
+import { printedSteps } from '../../support/site/manual.ts';
+import { Site, whyNoSite } from '../../support/site/site.ts';
+
+const skip = whyNoSite() || whyNotBuildable(RELEASE_4);
+
+/** Runs this build under the files and units that release 4 writes. */
+async function start(site: Site, hosts: readonly string[], later: readonly string[] = []): Promise<void> {
+  await Promise.all([...hosts, ...later].map((host) => site.boot(host, { hasDisk: false })));
+  site.installPackage(await releasedBuild(RELEASE_4));
+  await site.run(`kvraft init --secure ${hosts.join(' ')}`);
+  site.installPackage(root);
+  await Promise.all(hosts.map((host, id) => site.enable(`server-${id}`, host)));
+  await site.run('kvraft context add only kvraft-cluster; kvraft status --wait 2m');
+}
+
+const onAll = (site: Site, hosts: readonly string[], script: string): Promise<unknown> =>
+  Promise.all(hosts.map((host) => site.machine(host).run(script)));
+
+const LOSE_DISK = 'systemctl stop kvraft; rm -r /var/lib/kvraft/*';
+
+test('empty servers join a survivor that their files do not list', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const [old, survivor] = [['10.0.0.10', '10.0.0.11'], '10.0.0.12'];
+  await start(site, old, [survivor]);
+  await site.run('kvraft redis SET lock first NX');
+  for (const step of printedSteps(await site.run(`kvraft member add 2 ${survivor}`))) await site.run(step);
+  await site.eventually('kvraft member list', /server 2 votes/);
+  await onAll(site, old, LOSE_DISK);
+  // The servers return before the operator has noticed anything.
+  await onAll(site, old, 'systemctl start kvraft');
+  for (const host of old)
+    await site.eventually(`ssh ${host} journalctl --unit kvraft`, /has found its cluster/);
+  await site.run(`ssh ${survivor} kvraft recover --yes`);
+  await site.eventually('kvraft member list --json', /(?:"votes":true.*){3}/);
+  for (const host of old)
+    assert.match(await site.run(`kvraft redis GET lock --context only --servers ${host}:8000`), /first/);
+  for (const log of await Promise.all(old.map((host) => site.machine(host).run('journalctl --unit kvraft'))))
+    assert.ok((log.match(/created the initial users/g) ?? []).length <= 1, log);
+});
+
+test(
+  'a restore into a cluster from the same files brings back the users of the backup',
+  { skip },
+  async () => {
+    await using site = new Site('10.0.0.1');
+    const hosts = ['10.0.0.10'];
+    await start(site, hosts);
+    const revoked = readFileSync(join(site.home, 'kvraft-cluster/clients/app/token'), 'utf8');
+    const current = (await site.run('kvraft token create app')).trim();
+    await site.run(
+      `kvraft token remove ${revoked.split('_')[1]}; kvraft app add mail --db 1; kvraft put job 1; kvraft backup saved.kvb`,
+    );
+    await onAll(site, hosts, `${LOSE_DISK}; systemctl start kvraft`);
+    await site.run('kvraft status --wait 2m');
+    assert.match(await site.run('kvraft restore saved.kvb --dry-run'), /would restore 4 users/);
+    await site.run('kvraft restore saved.kvb');
+    assert.equal(await site.run(`KVRAFT_TOKEN=${current} kvraft get job`), '1');
+    assert.equal((await site.try(`KVRAFT_TOKEN=${revoked} kvraft get job`)).code, 2);
+    assert.match(await site.run('kvraft user list'), /mail/);
+    const rotation = await site.try('kvraft secret rotate');
+    assert.match(rotation.stdout, /cannot write its files.*sudo kvraft install/);
+  },
+);
