@@ -5,7 +5,7 @@ import type { Observation } from '../../server/problems/facts.ts';
 import { waitUntilSettled } from './settled.ts';
 
 /** A cluster without problems, in which server 1 has applied the log up to `lastApplied`. */
-function observation(commitIndex: number, lastApplied: number): Observation {
+function observation(commitIndex: number, lastApplied: number, status: object = {}): Observation {
   const common = { up: true, term: 1, leaderId: 0, clusterId: 'c', waiting: '', refusal: '', commitIndex };
   const servers = [commitIndex, lastApplied].map((applied, id) => ({
     id,
@@ -13,6 +13,7 @@ function observation(commitIndex: number, lastApplied: number): Observation {
     voters: [0, 1],
     learners: [],
     ...common,
+    ...status,
   }));
   return { engine: 'raft', servers, monitors: [], nowMs: 0, optionsText: '' } as unknown as Observation;
 }
@@ -28,6 +29,17 @@ test('the wait ends once every member has applied what was committed, although w
   const caughtUp = observation(900, 800);
   assert.equal(await waitUntilSettled(inTurn(observation(800, 400), caughtUp), 60_000), caughtUp);
   assert.equal(await waitUntilSettled(inTurn(observation(800, 400)), 0), null);
+});
+
+test('the wait lasts until a server has moved or votes, unless it is a read replica', async () => {
+  const at = { host: 'kv-1' };
+  const isOver = async (place: object, status: object = {}): Promise<boolean> =>
+    (await waitUntilSettled(inTurn(observation(1, 1, { places: [place], ...status })), 0)) !== null;
+  const learner = { voters: [0], learners: [1] };
+  assert.equal(await isOver({ id: 1, at, to: { host: 'kv-9' } }), false);
+  assert.equal(await isOver({ id: 1, at }, learner), false);
+  assert.equal(await isOver({ id: 1, at, copy: true }, learner), true);
+  assert.equal(await isOver({ id: 2, at: null, to: at }), false);
 });
 
 test('the wait outlasts a new cluster that has no users yet, but not wrong credentials', async () => {

@@ -7,7 +7,7 @@ import { isOfClosedServer } from '../admin/admin-client.ts';
 
 const POLL_MS = 500;
 
-/** The warnings that `--wait` waits for, because it is not safe to stop a server while they last. */
+/** The problems that `--wait` waits for, because it is not safe to stop a server while they last. */
 const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
   'connection-refused',
   'server-down',
@@ -20,11 +20,19 @@ const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
   'server-unheard',
   'server-lagging',
   'voter-unlisted',
+  'member-pending',
   'disk-stalled',
   'disk-unwritable',
 ]);
 
+/** Whether a server has yet to become a voter. */
+function hasLearner(observation: Observation): boolean {
+  const { engine, newest: { places = [], learners = [] } = {} } = factsOf(observation);
+  return engine === 'raft' && places.some(({ id, copy }) => learners.includes(id) && copy !== true);
+}
+
 const isSettled = (observation: Observation): boolean =>
+  !hasLearner(observation) &&
   findProblems(observation).every(({ code, severity }) => severity !== 'critical' && !UNSETTLED.has(code));
 
 const isTemporary = (error: unknown): boolean =>
