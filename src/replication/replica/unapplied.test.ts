@@ -7,6 +7,7 @@ const parts = (logBytes: number, dirtyBytes: number, durableIndex: number): Para
     node: { logBytes, commitIndex: 10 },
     wal: { entries: { bytesAfter: (index: number) => 100 * (10 - index) } },
     store: { dirtyBytes, durablePosition: { index: durableIndex } },
+    machine: {},
     options: { logBytesMax: 100, dirtyBytesMax: 100 },
   }) as unknown as Parameters<typeof isFull>[0];
 

@@ -61,6 +61,7 @@ test('a joining server gets every cluster-wide setting but uses its own files', 
   const joined = parseConfig(sent, '/new/config.json', { environment });
   assert.deepEqual(joined, {
     ...config,
+    file: resolve('/new/config.json'),
     path: resolve('/new/data'),
     tls: {
       cert: resolve('b.pem'),

@@ -21,6 +21,7 @@ const STEP = 'a deliberate step';
 const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'cli/image/password.ts': [ADVICE, ADVICE],
   'cli/serve/admin-token.ts': [STEP],
+  'cli/serve/initial-users.ts': ['restore-awaited'],
   'cli/serve/process-lifecycle.ts': ['server-down'],
   'cli/serve/server-command.ts': [ADVICE, STEP],
   'common/tls/key-files.ts': ['certificate-expiring'],
@@ -44,7 +45,7 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/recovery/stopped-member.ts': [STEP],
   'server/runtime/repair.ts': ['data-repaired'],
   'server/runtime/server.ts': ['resource-low', ADVICE, 'server-without-data', 'server-waiting'],
-  'server/runtime/start-server.ts': ['server-waiting'],
+  'server/runtime/start-server.ts': [STEP, STEP, 'server-waiting'],
   'server/runtime/view-server.ts': [ADVICE],
   'server/security/cluster-secret.ts': [ADVICE, ADVICE],
   'server/security/reach.ts': [ADVICE],
