@@ -94,7 +94,7 @@ export async function answerPeer<Host extends Member>(
     response = await row.handle(host, request);
   else response = passedOn === true ? NO_LEADER : await forward(host, { ask, ...request, passedOn: true });
   // Only the server that first received the request writes the audit record.
-  const entry = passedOn === true ? null : row.audit?.(request, response);
+  const entry = passedOn === true && row.leader === true ? null : row.audit?.(request, response);
   if (entry != null) record?.(entry);
   return response;
 }
