@@ -3,6 +3,7 @@ import {
   fchmodSync,
   fchownSync,
   fsyncSync,
+  lstatSync,
   openSync,
   renameSync,
   rmSync,
@@ -15,11 +16,43 @@ export interface FileOwner {
   readonly gid: number;
 }
 
+export interface NewFile {
+  readonly path: string;
+  readonly text: string | Uint8Array;
+  readonly mode: number;
+  readonly owner?: FileOwner | undefined;
+}
+
 /** Creates or replaces a file durably and in one step, so that a reader gets the old contents or the new ones. It follows no link. */
-export function replaceFile(path: string, text: string | Uint8Array, mode: number, owner?: FileOwner): void {
-  const temporary = join(dirname(path), `.new-${process.pid}-${basename(path)}`);
-  rmSync(temporary, { force: true });
-  const file = openSync(temporary, 'wx', mode);
+export const replaceFile = (path: string, text: NewFile['text'], mode: number, owner?: FileOwner): void =>
+  replaceFiles([{ path, text, mode, owner }]);
+
+/** Like `replaceFile`, for files that belong together. If one cannot be written, as on a full disk, none is replaced. */
+export function replaceFiles(files: readonly NewFile[]): void {
+  const temporaryOf = (path: string): string => join(dirname(path), `.new-${process.pid}-${basename(path)}`);
+  try {
+    for (const file of files) write({ ...file, path: temporaryOf(file.path) });
+  } catch (error) {
+    for (const path of files.map((file) => temporaryOf(file.path)))
+      if (lstatSync(path, { throwIfNoEntry: false })?.isFile() === true) rmSync(path);
+    throw error;
+  }
+  for (const { path } of files) renameSync(temporaryOf(path), path);
+  // Windows cannot sync a directory.
+  if (process.platform === 'win32') return;
+  for (const path of new Set(files.map((file) => dirname(file.path)))) {
+    const directory = openSync(path, 'r');
+    try {
+      fsyncSync(directory);
+    } finally {
+      closeSync(directory);
+    }
+  }
+}
+
+function write({ path, text, mode, owner }: NewFile): void {
+  rmSync(path, { force: true });
+  const file = openSync(path, 'wx', mode);
   try {
     fchmodSync(file, mode);
     if (owner !== undefined) fchownSync(file, owner.uid, owner.gid);
@@ -27,14 +60,5 @@ export function replaceFile(path: string, text: string | Uint8Array, mode: numbe
     fsyncSync(file);
   } finally {
     closeSync(file);
-  }
-  renameSync(temporary, path);
-  // Windows cannot sync a directory.
-  if (process.platform === 'win32') return;
-  const directory = openSync(dirname(path), 'r');
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
   }
 }

@@ -3,7 +3,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { lstatSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { replaceFile } from '../../base/replace-file.ts';
+import { replaceFiles } from '../../base/replace-file.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import {
@@ -130,7 +130,7 @@ export class KeyStore {
       if (path === '' || lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true)
         throw refused(`server ${serverId} gets ${path || 'its secret'} from other software: change it there`);
     try {
-      for (const { text, path, mode } of wanted) replaceFile(path, text, mode);
+      replaceFiles(wanted);
     } catch (cause) {
       const advice = hasCode(cause, 'ENOSPC')
         ? 'free some space'
