@@ -1,7 +1,10 @@
 /** Reads a bundle: the directory of a server or of the backup, as `kvraft init` or `kvraft member replace` wrote it. */
 import { spawnSync } from 'node:child_process';
 import {
+  closeSync,
+  constants,
   lstatSync,
+  openSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -58,7 +61,7 @@ export async function readBundle(source: string, id: number | undefined): Promis
       names = visibleIn(directory)
     )
       directory = join(directory, names[0] ?? '');
-    return bundleOf(filesIn(directory, lstatSync), what, id);
+    return bundleOf(ownFilesIn(directory), what, id);
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
@@ -83,19 +86,31 @@ const visibleIn = (directory: string): string[] =>
   readdirSync(directory).filter((name) => !name.startsWith('.'));
 
 /** One character per byte, because an operator may have added files of any kind. */
-export const filesIn = (directory: string, stat: (path: string) => { isFile(): boolean } = statSync): Files =>
+const filesIn = (directory: string, followsLinks = true): Files =>
   Object.fromEntries(
     visibleIn(directory)
-      .filter((name) => stat(join(directory, name)).isFile())
-      .map((name) => [name, readFileSync(join(directory, name), 'latin1')]),
+      .filter((name) => (followsLinks ? statSync : lstatSync)(join(directory, name)).isFile())
+      .map((name) => {
+        const file = openSync(join(directory, name), followsLinks ? 'r' : constants.O_NOFOLLOW);
+        try {
+          return [name, readFileSync(file, 'latin1')];
+        } finally {
+          closeSync(file);
+        }
+      }),
   );
+
+/** Leaves out links. */
+export const ownFilesIn = (directory: string): Files => filesIn(directory, false);
 
 /** Decodes a text file of a bundle. It is empty if there is none. */
 export const textIn = (files: Files, name: string): string =>
   decodeLeniently(name, Buffer.from(files[name] ?? '', 'latin1'));
 
 function bundleOf(all: Files, what: string, given: number | undefined): Bundle {
-  const name = Object.keys(all).flatMap((file) => UNIT_FILE.exec(file)?.[1] ?? [])[0] ?? SERVER_UNIT;
+  const names = Object.keys(all).flatMap((file) => UNIT_FILE.exec(file)?.[1] ?? []);
+  const inPlace = names.find((each) => resolve(what) === installationOf(each).directory);
+  const name = inPlace ?? names[0] ?? SERVER_UNIT;
   const files = Object.fromEntries(Object.entries(all).filter(([file]) => !file.endsWith('.service')));
   const isInPlace = resolve(what) === installationOf(name).directory;
   if ('ca.key' in files) throw invalid(`${what} has the key of the CA, which must stay off the servers`);

@@ -15,6 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../base/logger.ts';
 import { replaceFile, type FileOwner } from '../../base/replace-file.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { withVariables } from '../../common/input/variables.ts';
 import { otherServers } from '../../server/config/addresses.ts';
 import { parseConfig, readConfig, serverDirectory, type ClusterConfig } from '../../server/config/config.ts';
 import { isSecure, withCurrentMembers } from '../../server/members/cluster-record.ts';
@@ -22,10 +23,10 @@ import { moveAside } from '../../server/members/rebuild.ts';
 import { majorityServes } from '../../server/peers/admin-client.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { modeOf, type Files } from '../secure/cluster-directory.ts';
-import { filesIn, textIn, type Bundle } from './bundle.ts';
-import { installationOf, unitVariables, type Installation } from './installation.ts';
+import { ownFilesIn, textIn, type Bundle } from './bundle.ts';
+import { installationOf, unitVariables, variablesToKeep, type Installation } from './installation.ts';
 import { isOfOtherCluster, isOutdated, mergeFiles } from './installed-files.ts';
-import { failure, isMountPoint, outputOf, propertiesOf, run, userNamed } from './system.ts';
+import { asUser, failure, isMountPoint, outputOf, propertiesOf, run, userNamed } from './system.ts';
 import { unitText } from './units.ts';
 
 /** The server can replace its own files, but the sticky bit keeps it from replacing those that systemd reads as root. */
@@ -60,9 +61,10 @@ export async function install(bundle: Bundle, options: InstallOptions): Promise<
   if (process.getuid?.() !== 0 && !options.dryRun) throw refused('this command needs root: run it with sudo');
   if (!existsSync('/run/systemd/system'))
     throw refused('this machine does not run systemd; for containers, see docs/deploying.md');
-  const installed = existsSync(directory) ? filesIn(directory) : {};
+  const installed = existsSync(directory) ? ownFilesIn(directory) : {};
   checkData(installation, installed, bundle, options);
-  const { files, removed, notes } = mergeFiles(installed, bundle);
+  const { files: merged, removed, notes } = mergeFiles(installed, bundle);
+  const files = withKeptVariables(installation, installed, merged);
   for (const note of notes) console.log(`${directory}: ${note}`);
   const unit = { [`${name}.service`]: unitText(installation) };
   const changed = Object.entries({ ...files, ...unit }).filter(
@@ -108,6 +110,15 @@ export async function install(bundle: Bundle, options: InstallOptions): Promise<
 
 const systemctl = (what: string, ...args: string[]): Step => ({ what, run: () => run('systemctl', ...args) });
 
+function withKeptVariables(installation: Installation, installed: Files, files: Files): Files {
+  // The unit that `install` has written has no settings of its own, and the configuration may be what it is about to repair.
+  if (installed[`${installation.name}.service`] === unitText(installation)) return files;
+  const kept = variablesToKeep(installation);
+  if (Object.keys(kept).length === 0) return files;
+  const text = withVariables(textIn({ ...installed, ...files }, 'environment'), kept);
+  return { ...files, environment: Buffer.from(text).toString('latin1') };
+}
+
 /** Refuses to put the files of one server on the data of another. */
 function checkData(
   installation: Installation,
@@ -115,10 +126,15 @@ function checkData(
   bundle: Bundle,
   { rebuild }: InstallOptions,
 ): void {
-  const { state } = installation;
+  const { name, directory, state } = installation;
   if (isMountPoint(`/var/lib/private/${state}`))
     throw refused(
       `a disk is mounted at /var/lib/private/${state}: stop the unit, remove the link /var/lib/${state}, and mount the disk there instead`,
+    );
+  const isForeign = isOfOtherCluster(installed, bundle.files);
+  if (isForeign && isOutdated(installed, bundle))
+    throw refused(
+      `the bundle is older than ${directory} and has another CA, so it is outdated or of another cluster: check the host and the bundle`,
     );
   if (bundle.serverId === null) {
     if (rebuild) throw refused('--rebuild is for servers');
@@ -135,14 +151,9 @@ function checkData(
     throw refused(
       `the bundle is for server ${bundle.serverId}, but this machine has the data of ${other.replace('-', ' ')}: check the host, or first move ${join(path, other)} away`,
     );
-  if (
-    servers.length > 0 &&
-    !rebuild &&
-    !isOutdated(installed, bundle) &&
-    isOfOtherCluster(installed, bundle.files)
-  )
+  if (servers.length > 0 && isForeign)
     throw refused(
-      `the bundle has another CA than the server that has its data in ${path}: check the host, or add --rebuild to replace that data`,
+      `the bundle has another CA than the server that has its data in ${path}: check the host; to use it for another cluster, first stop ${name} and empty ${path}`,
     );
 }
 
@@ -222,9 +233,9 @@ const rebuildStep = (installation: Installation, serverId: number): Step => ({
       throw new KvraftError('UNREACHABLE', message);
     }
     const directory = serverDirectory(config, serverId);
-    if (!existsSync(directory)) return;
-    moveAside(directory, silentLogger);
-    run('chown', '-R', '-h', `${installation.name}:`, directory);
+    asUser(ownerOf(installation.name), () => moveAside(directory, silentLogger));
+    if (existsSync(join(directory, 'identity.json')))
+      throw failure(`the user ${installation.name} cannot reach ${directory}: run kvraft install first`);
   },
 });
 

@@ -1,6 +1,8 @@
 /** Where `kvraft install` puts a server or the backup. */
 import { existsSync, readFileSync } from 'node:fs';
 import { parseVariables } from '../../common/input/variables.ts';
+import { readConfig } from '../../server/config/config.ts';
+import { propertiesOf, variablesOfUnit } from './system.ts';
 import type { Environment } from '../../server/config/fields.ts';
 
 export const SERVER_UNIT = 'kvraft';
@@ -30,13 +32,34 @@ export const idInUnit = (unit: string): string | undefined =>
 const textOf = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
 
 /** The variables with which the unit runs its server. */
-export function unitVariables({ directory, unitFile, state }: Installation): Record<string, string> {
+export function unitVariables({ name, directory, unitFile, state }: Installation): Record<string, string> {
   const id = idInUnit(textOf(unitFile));
   return {
     KVRAFT_PATH: `/var/lib/${state}`,
     ...(id !== undefined && { KVRAFT_ID: id }),
+    ...variablesOfUnit(name),
     ...parseVariables(textOf(`${directory}/environment`)),
   };
+}
+
+/** The settings in a server's unit that is about to be replaced, and the path of its data, as far as the new unit would lose them. */
+export function variablesToKeep(installation: Installation): Record<string, string> {
+  const { name, directory, state } = installation;
+  const unit = textOf(propertiesOf(name)['FragmentPath'] ?? '');
+  const file = `${directory}/config.json`;
+  if (unit === '' || !existsSync(file)) return {};
+  const [assigned, kept] = [variablesOfUnit(name), parseVariables(textOf(`${directory}/environment`))];
+  const { path } = readConfig(file, { environment: { ...assigned, ...kept } });
+  const isElsewhere = path !== `/var/lib/${state}` && existsSync(path);
+  const isLost = (variable: string, value: string): boolean =>
+    variable === 'KVRAFT_PATH'
+      ? isElsewhere && (unit.includes(value) || !(variable in assigned))
+      : variable.startsWith('KVRAFT_') && unit.includes(`${variable}=`);
+  return Object.fromEntries(
+    Object.entries({ ...assigned, KVRAFT_PATH: path }).filter(
+      ([variable, value]) => !(variable in kept) && isLost(variable, value),
+    ),
+  );
 }
 
 /**

@@ -43,6 +43,25 @@ test("the first day's bundle keeps the record of its cluster, and that of anothe
   ]);
 });
 
+test("only a bundle with an unrelated secret replaces a server's own record", () => {
+  const installed = { ...server, 'cluster-secret': 'a'.repeat(32), 'cluster-record.json': 'own' };
+  const recordAfter = (secret: string): string | undefined =>
+    merged(installed, {
+      ...installed,
+      'cluster-secret': secret,
+      'cluster-record.json': 'new',
+      'keys-version': '6',
+    }).files['cluster-record.json'];
+  assert.equal(recordAfter(`${'b'.repeat(32)}\n${'a'.repeat(32)}\n`), undefined);
+  assert.equal(recordAfter('b'.repeat(32)), 'new');
+});
+
+test('a directory that is installed in place gets no copies of its files', () => {
+  assert.deepEqual(Object.keys(merged(server, { ...server, link: 'its target' }, 0, true).files), [
+    'environment',
+  ]);
+});
+
 test('the backup takes a replaced token, unless it is converted in place', () => {
   const files = { environment: 'KVRAFT_TOKEN=old\r\n', token: 'new\n' };
   assert.equal(

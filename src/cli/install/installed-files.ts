@@ -5,6 +5,8 @@ import { parseVariables, withVariables } from '../../common/input/variables.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { certificatesIn } from '../../common/tls/certificates.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
+import { SECRET_FILE } from '../init/new-config.ts';
+import { secretsOf } from '../../server/security/cluster-secret.ts';
 import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
 import type { Files } from '../secure/cluster-directory.ts';
 import { textIn, type Bundle } from './bundle.ts';
@@ -19,6 +21,8 @@ export interface Merged {
 
 const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
 const versionOf = (files: Files): number => Number(files[KEYS_VERSION_FILE]) || 0;
+
+const secretsIn = (files: Files): string[] => secretsOf(textIn(files, SECRET_FILE));
 
 /** Whether both directories have CAs, and none in common. */
 export function isOfOtherCluster(installed: Files, files: Files): boolean {
@@ -58,12 +62,15 @@ export function mergeFiles(installed: Files, bundle: Bundle): Merged {
       !isInPlace && { KVRAFT_TOKEN: trimWord(textIn(files, 'token')) }),
   };
   const environment = bytesOf(withVariables(textIn(installed, 'environment'), variables));
+  // The service user can add links to its directory, whose targets root must not copy.
+  if (isInPlace) return { files: { environment }, removed: [], notes: [] };
   if (serverId === null) return { files: { ...files, environment }, removed: [], notes: [] };
   const isNewCluster = isOfOtherCluster(installed, files);
   const config = isNewCluster || !('config.json' in installed) ? null : mergeConfig(installed, files);
   const { [RECORD_FILE]: record, ...others } = files;
-  // The server keeps its own record up to date.
-  const keepsRecord = RECORD_FILE in installed && !isNewCluster && versionOf(files) === versionOf(installed);
+  // The server keeps its own record up to date. Only the bundles for a restore come with an unrelated secret.
+  const isRestore = secretsIn(files).every((secret) => !secretsIn(installed).includes(secret));
+  const keepsRecord = RECORD_FILE in installed && !isNewCluster && !isRestore;
   return {
     files: {
       ...others,

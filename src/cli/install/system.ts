@@ -31,10 +31,38 @@ export function run(program: string, ...args: string[]): void {
 /** The properties of a unit. Empty if systemd is not running. */
 export const propertiesOf = (unit: string): Readonly<Record<string, string>> =>
   Object.fromEntries(
-    (outputOf('systemctl', 'show', unit, '--property=SubState,DynamicUser,UnitFileState,MainPID') ?? '')
+    (
+      outputOf(
+        'systemctl',
+        'show',
+        unit,
+        '--property=SubState,DynamicUser,UnitFileState,MainPID,FragmentPath,Environment',
+      ) ?? ''
+    )
       .split('\n')
       .map((line) => line.split(/=(.*)/, 2) as [string, string]),
   );
+
+/** The variables that a unit and its drop-ins assign, without those from files. */
+export const variablesOfUnit = (unit: string): Record<string, string> =>
+  Object.fromEntries(
+    Array.from(
+      (propertiesOf(unit)['Environment'] ?? '').matchAll(/"(\w+)=((?:\\.|[^"])*)"|(\w+)=(\S*)/g),
+      (match) => [match[1] ?? match[3], match[2]?.replaceAll(/\\(.)/g, '$1') ?? match[4]],
+    ),
+  ) as Record<string, string>;
+
+/** Runs a function with a user's permissions, so that links in that user's directories lead nowhere else. */
+export function asUser({ uid, gid }: FileOwner, action: () => void): void {
+  process.setegid?.(gid);
+  process.seteuid?.(uid);
+  try {
+    action();
+  } finally {
+    process.seteuid?.(0);
+    process.setegid?.(0);
+  }
+}
 
 /** Returns null if there is no such user. */
 export function userNamed(name: string): FileOwner | null {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { randomInt, X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { createPrng, type Prng } from '#dist/base/prng.js';
@@ -179,19 +179,14 @@ const PROCEDURES: Readonly<Record<string, Procedure>> = {
 };
 
 /** Empties the disks of stopped servers. */
-async function loseDisks(cluster: AgingCluster, ids: readonly number[]): Promise<void> {
-  await Promise.all(
+const loseDisks = (cluster: AgingCluster, ids: readonly number[]): Promise<unknown> =>
+  Promise.all(
     ids.map((id) =>
       cluster
         .server(id)
-        .run(
-          'systemctl kill --signal=STOP kvraft; systemctl kill --signal=KILL kvraft; systemctl stop kvraft',
-        ),
+        .run('systemctl kill --signal=KILL kvraft; systemctl stop kvraft; rm -r /var/lib/kvraft/*'),
     ),
   );
-  for (const { disk } of ids.map((id) => cluster.server(id)))
-    for (const name of readdirSync(disk)) rmSync(join(disk, name), { recursive: true });
-}
 
 const startAll = (cluster: AgingCluster, ids: readonly number[]): Promise<unknown> =>
   Promise.all(ids.map((id) => cluster.server(id).run('systemctl start kvraft')));
@@ -215,8 +210,9 @@ const FINALE: Readonly<Record<string, Procedure>> = {
   async "the first day's bundle changes nothing"(cluster) {
     const install = (id: number): string =>
       `tar -cC first-day/server-${id} . | ssh ${cluster.hosts.get(0)} sudo kvraft install -`;
-    assert.match(await cluster.site.run(install(0)), /newer than the bundle\n.*is up to date/);
-    assert.match((await cluster.site.try(install(1))).stderr, /has the data of server 0/);
+    assert.match((await cluster.site.try(install(0))).stderr, /nothing was changed: the bundle is older/);
+    const wrong = install(1).replace('first-day', 'kvraft-cluster');
+    assert.match((await cluster.site.try(wrong)).stderr, /has the data of server 0/);
   },
   async 'a disk is lost, and a server is rebuilt'(cluster) {
     await loseDisks(cluster, [1]);

@@ -48,8 +48,6 @@ export class Machine {
   readonly address: string;
   /** The host's path of the machine's root directory. */
   readonly files: string;
-  /** The host's path of the data disk, which is mounted at /var/lib/kvraft if the machine has one. */
-  readonly disk: string;
   readonly #local: string;
   readonly #builds: readonly string[];
   readonly #container: Container;
@@ -59,7 +57,7 @@ export class Machine {
     const id = `kvraft-${randomBytes(6).toString('hex')}`;
     this.address = address;
     this.files = join(bundle, 'root');
-    this.disk = join(bundle, 'disk');
+    const disk = join(bundle, 'disk');
     this.#local = join(bundle, 'local');
     this.#builds = site.builds;
     for (const directory of [
@@ -72,7 +70,7 @@ export class Machine {
       'var/tmp',
     ])
       mkdirSync(join(this.files, directory), { recursive: true });
-    mkdirSync(this.disk);
+    mkdirSync(disk);
     for (const name of ['bin', 'sbin', 'lib', 'lib64'].filter((each) => existsSync(`/${each}`)))
       symlinkSync(readlinkSync(`/${name}`), join(this.files, name));
     write(join(this.files, 'etc/passwd'), 'root:x:0:0::/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n');
@@ -105,7 +103,7 @@ export class Machine {
         bind(this.#local, '/usr/local'),
         bind(process.execPath, '/usr/local/bin/node', 'ro'),
         ...site.builds.map((build, at) => bind(build, `/opt/build-${at}`, 'ro')),
-        ...(hasDisk ? [bind(this.disk, '/var/lib/kvraft')] : []),
+        ...(hasDisk ? [bind(disk, '/var/lib/kvraft')] : []),
       ],
       linux: {
         namespaces: [
