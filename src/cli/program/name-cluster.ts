@@ -18,7 +18,7 @@ export function nameCluster(_program: Command, command: Command): void {
   const { parent } = command;
   const name = parent?.parent == null ? command.name() : `${parent.name()} ${command.name()}`;
   if (!DESTRUCTIVE.test(name) || !command.options.some(({ long }) => long === '--context')) return;
-  const options = command.opts<ServerOptions>();
-  const context = findContext(options, process.env);
+  const options = command.opts<ServerOptions & { readonly dir?: string }>();
+  const context = options.dir === undefined ? findContext(options, process.env) : null;
   if (context !== null) announceCluster(context.name, options);
 }

@@ -11,6 +11,8 @@ import { Authority, keyText } from './authority.ts';
 import { readText } from './bundles.ts';
 import { authorityDirectory, replace } from './cluster-directory.ts';
 
+const CLIENTS_READY = 'clients-ready';
+
 export class Authorities {
   readonly #directory: string;
 
@@ -54,9 +56,19 @@ export class Authorities {
   }
 
   async announce(): Promise<void> {
+    rmSync(join(this.#directory, CLIENTS_READY), { force: true });
     const authority = await Authority.create();
     replace(this.#directory, 'next.key', keyText(authority.key));
     replace(this.#directory, 'next.pem', authority.certificateText);
+  }
+
+  /** Whether the operator has been told to update the clients, whose directories are ready for the announced CA. */
+  get areClientsReady(): boolean {
+    return this.#has(CLIENTS_READY);
+  }
+
+  clientsAreReady(): void {
+    replace(this.#directory, CLIENTS_READY, '');
   }
 
   /** Destroys the key of the old CA. */
@@ -67,6 +79,7 @@ export class Authorities {
   }
 
   retire(): void {
+    rmSync(join(this.#directory, CLIENTS_READY), { force: true });
     rmSync(join(this.#directory, 'previous.pem'));
   }
 

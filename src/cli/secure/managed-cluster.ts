@@ -48,6 +48,18 @@ export function findRoot(options: ManagedOptions): string | null {
   return nearby ?? ofContext.find(isRoot) ?? null;
 }
 
+/** Commands that do not need the cluster's directory use the current context, so both must be of the same cluster. */
+function checkContext(root: string, options: ManagedOptions): void {
+  const context = findContext(options, process.env);
+  const authoritiesIn = (directory: string): string[] =>
+    existsSync(join(directory, 'ca.pem')) ? fingerprintsOf(readText(directory, 'ca.pem')) : [];
+  const own = authoritiesIn(newestBundle(root));
+  if (context !== null && !authoritiesIn(context.directory).some((each) => own.includes(each)))
+    throw refused(
+      `the current context is ${context.name}, but ${resolve(root)} belongs to another cluster: choose one with --context or --dir`,
+    );
+}
+
 /** The cluster's directory, and the options that reach its cluster: by default, as its administrator. */
 export function locate(options: ManagedOptions): { readonly root: string; readonly options: ServerOptions } {
   const root = findRoot(options);
@@ -56,6 +68,7 @@ export function locate(options: ManagedOptions): { readonly root: string; readon
       `${root ?? DEFAULT_DIRECTORY} is not a cluster's directory: use --dir or a context to name the one that kvraft init --secure wrote`,
     );
   const named = namedContext(options, process.env);
+  if (options.dir === undefined) checkContext(root, options);
   announceCluster(named?.name ?? resolve(root), options);
   const hasOwnLogin = named !== null || (options.servers ?? process.env['KVRAFT_SERVERS']) !== undefined;
   if (options.config !== undefined)
@@ -192,6 +205,11 @@ export class ManagedCluster {
   }
 
   #checkDirectory(): void {
+    const reports = [...this.#reports.values()];
+    if (reports.every((report) => typeof report === 'string'))
+      throw refused(
+        `no server has confirmed that it belongs to ${this.root}: ${[...new Set(reports)].join('; ')}`,
+      );
     const newest = newestBundle(this.root);
     const secrets = secretNamesIn(readText(newest, 'cluster-secret'));
     for (const { id } of this.servers) {
@@ -236,12 +254,11 @@ export class ManagedCluster {
   }
 }
 
-const fingerprintsOf = (pem: string): string =>
-  certificatesIn(pem)
-    .map(({ fingerprint256 }) => fingerprint256)
-    .join();
+const fingerprintsOf = (pem: string): string[] =>
+  certificatesIn(pem).map(({ fingerprint256 }) => fingerprint256);
 
 const isApplied = ({ cert, ca, secret }: KeyChange, report: KeyReport): boolean =>
-  (cert === undefined || new X509Certificate(cert).fingerprint256 === fingerprintsOf(report.certificate)) &&
-  (ca === undefined || fingerprintsOf(ca) === report.authorities.join()) &&
+  (cert === undefined ||
+    new X509Certificate(cert).fingerprint256 === fingerprintsOf(report.certificate).join()) &&
+  (ca === undefined || fingerprintsOf(ca).join() === report.authorities.join()) &&
   (secret === undefined || secretNamesIn(secret).join() === report.secrets.join());

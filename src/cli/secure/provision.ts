@@ -12,6 +12,8 @@ import type { PlainServer } from '../../server/config/plain-config.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
 import { movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import type { KnownAddress } from '../../server/status/status.ts';
+import { isOfClosedServer } from '../admin/admin-client.ts';
+import { findMembers } from '../admin/members.ts';
 import { checkPorts } from '../admin/member-ports.ts';
 import { configFileText, newSecret, SECRET_FILE } from '../init/new-config.ts';
 import { Authorities } from './authorities.ts';
@@ -155,18 +157,33 @@ export async function provision(
   );
 }
 
+/** Describes a server of the cluster that may still have data. Empty if there is none. */
+async function whatRuns(options: ManagedOptions): Promise<string> {
+  try {
+    const { rows } = await (await findMembers(options)).ask();
+    const server = rows.find((row) => row.up && row.awaitsRestore !== true && row.lastApplied > 0);
+    return server === undefined ? '' : `server ${server.id} is running with data`;
+  } catch (error) {
+    if (!(error instanceof KvraftError)) throw error;
+    const isOwn = error.code === 'UNAUTHENTICATED' || /certificate has expired/.test(error.message);
+    return isOwn && !isOfClosedServer(error)
+      ? `a server is running, and may have data (${error.message})`
+      : '';
+  }
+}
+
 /** `kvraft init --secure --restore`: bundles for servers that wait for a restore. A new secret keeps any old server out. */
 export async function provisionAll(
   entries: readonly PlainServer[],
   options: ProvisionOptions,
 ): Promise<string> {
-  const { root } = locate(options);
+  const { root, options: located } = locate(options);
   const { servers } = parseConfig(configFileText(entries.map(withAllPorts)), 'config.json');
-  const running = await ManagedCluster.open(options).catch(() => null);
-  if (running?.status != null && running.status.awaitsRestore !== true && running.status.lastApplied > 0)
+  const running = await whatRuns(located);
+  if (running !== '')
     throw new KvraftError(
       'INVALID_ARGUMENT',
-      `nothing was changed: server ${running.status.id} is running with data; use kvraft member replace or kvraft recover, or stop all servers first`,
+      `nothing was changed: ${running}; use kvraft member replace or kvraft recover, or stop all servers first`,
     );
   const write = bundleWriter(root, options);
   const files = {

@@ -108,11 +108,14 @@ export async function rotateAuthority(options: RenewalOptions & { readonly finis
     throw refused('no rotation is in progress: start one with kvraft cert rotate-ca');
   if (authorities.phase === 'switched' && !options.finish)
     throw refused('a rotation is being finished: run kvraft cert rotate-ca --finish');
+  if (authorities.phase === 'announced' && options.finish && !authorities.areClientsReady)
+    throw refused('the first step was interrupted: run kvraft cert rotate-ca, and then update the clients');
   if (authorities.phase === 'single') await authorities.announce();
   if (authorities.phase === 'announced') {
     require(await trust(cluster, authorities.trusted, 'trusts the old and the new CA'));
     if (!options.finish) {
       await issueClients(root, options.days);
+      authorities.clientsAreReady();
       return console.log(
         `\n${clientSteps(root)}\nA client that misses this cannot connect after the next step:\n  kvraft cert rotate-ca --finish`,
       );
