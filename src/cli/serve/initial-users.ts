@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { decodeText } from '../../common/input/text.ts';
+import { makeToken } from '../../common/token.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { RECORD_FILE, type Administrator } from '../../server/members/cluster-record.ts';
@@ -53,11 +54,17 @@ async function createInitialUsers(
   }
 }
 
-/** The file's tokens may have been revoked, so it is used only if no administrator is recorded. */
-function awaitingRestore(declared: DeclaredAccess, administrators: readonly Administrator[]): DeclaredAccess {
+/** The file's tokens may have been revoked, so it is used only if no server has recorded the administrators. */
+function awaitingRestore(
+  declared: DeclaredAccess,
+  recorded: readonly Administrator[] | null,
+): DeclaredAccess {
   const marker = { name: AWAITING_RESTORE, read: [], write: [] };
-  const users = administrators.map(({ name, tokens }) => ({ name, roles: [ADMIN], tokens }));
-  const access = users.length === 0 ? declared : { roles: [], users };
+  // If all administrators had passwords, nothing can log in before `kvraft token recover`.
+  const { id, hash } = makeToken();
+  const administrators = recorded?.length === 0 ? [{ name: ADMIN, tokens: [{ id, hash }] }] : recorded;
+  const users = administrators?.map(({ name, tokens }) => ({ name, roles: [ADMIN], tokens }));
+  const access = users === undefined ? declared : { roles: [], users };
   return declaredAccess.read({ ...access, roles: [marker, ...access.roles] }, RECORD_FILE);
 }
 

@@ -1,8 +1,9 @@
-/** The administrative requests about a server's keys, and the one that replaces a lost token. See `requests.ts`. */
+/** The administrative requests about a server's keys, and about the administrators' tokens. See `requests.ts`. */
 import { isAccessName, isBase64, isTokenId, type UserChange } from '../../api/access-change.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { ADMIN } from '../../state/access/access.ts';
 import { flag, optional, text, whole } from '../protocols/http/http-shapes.ts';
+import type { ClusterRecord } from '../members/cluster-record.ts';
 import type { KeyStore } from '../security/key-store.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { ClientRow, Member, PeerRow } from './dispatch.ts';
@@ -12,6 +13,7 @@ export interface KeyHost extends Member {
   readonly serverId: number;
   readonly service: KvService;
   readonly keys: KeyStore;
+  readonly record: ClusterRecord | null;
   /** Applies a change as the server itself. Rejects with a `KvraftError` unless it is applied. */
   readonly changeAccess: (change: UserChange) => Promise<void>;
 }
@@ -77,7 +79,14 @@ const adminToken: PeerRow<KeyHost, TokenRequest, TokenResponse> = {
   },
 };
 
+const administrators: PeerRow<KeyHost, object, unknown> = {
+  needs: 'secret',
+  shape: fields({}),
+  handle: ({ record }) => record?.administrators ?? {},
+};
+
 export const keyRequests = {
+  administrators,
   'admin-token': adminToken,
   'server-keys': client({ needs: 'manage', shape: fields({}), handle: (host) => keysOf(host).report() }),
   'server-configuration': client({

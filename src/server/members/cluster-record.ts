@@ -4,6 +4,7 @@
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
@@ -23,11 +24,16 @@ export interface Administrator {
   readonly tokens: readonly { readonly id: string; readonly hash: string }[];
 }
 
-export interface SavedRecord {
+export interface RecordedAdministrators {
+  readonly administrators: readonly Administrator[];
+  /** The wall-clock time at which a server learned of this list. Absent in a bundle. */
+  readonly changedAtMs?: number;
+}
+
+export interface SavedRecord extends RecordedAdministrators {
   /** The checksum of the configured servers at the time. A later edit of the configuration takes precedence over `members`. */
   readonly configured?: number;
   readonly members?: readonly (ServerEndpoints & { readonly id: number })[];
-  readonly administrators: readonly Administrator[];
 }
 
 /** Whether a cluster is founded only once. */
@@ -80,17 +86,23 @@ export class ClusterRecord {
     return this.#saved !== null;
   }
 
-  get administrators(): readonly Administrator[] {
-    return this.#saved?.administrators ?? [];
+  /** Null if no list is recorded. */
+  get administrators(): RecordedAdministrators | null {
+    const { administrators = [], changedAtMs } = this.#saved ?? {};
+    if (changedAtMs !== undefined) return { administrators, changedAtMs };
+    return administrators.length === 0 ? null : { administrators };
   }
 
   /** Records the current members, and the administrators if they are known. Throws if no file can be written. */
-  update(addresses: readonly KnownAddress[], administrators = this.administrators): void {
+  update(addresses: readonly KnownAddress[], current?: Required<RecordedAdministrators>): void {
     const members = addresses.flatMap(({ id, at, to }) => {
       const endpoints = at ?? to;
       return endpoints === undefined ? [] : { id, ...endpoints };
     });
-    const saved = { configured: checksumOf(this.#configured), members, administrators };
+    const known = this.administrators ?? { administrators: [] };
+    const isSame =
+      known.changedAtMs !== undefined && isDeepStrictEqual(known.administrators, current?.administrators);
+    const saved = { configured: checksumOf(this.#configured), members, ...((!isSame && current) || known) };
     if (this.#isWritten && recordText(saved) === (this.#saved && recordText(this.#saved))) return;
     this.#saved = saved;
     this.#isWritten = false;

@@ -6,22 +6,31 @@ import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { askAt, statusesOf } from '../peers/admin-client.ts';
 import { withoutSuperseded } from '../recovery/superseded.ts';
 import type { ServerStatus } from '../status/status.ts';
-import type { Administrator } from './cluster-record.ts';
+import type { Administrator, ClusterRecord, RecordedAdministrators } from './cluster-record.ts';
 import type { JoinAnswer, NewIncarnation } from './join.ts';
 
 const SEARCH_EVERY_MS = 500;
 /** Within this time, a running member connects to a server that has started, and the search finds it. */
 const DISCOVERY_MS = netLimits.reconnectMsMax + 2 * SEARCH_EVERY_MS;
 
-export type Founding = 'new' | 'undecided' | { readonly administrators: readonly Administrator[] };
+/** For a cluster that replaces a lost one: its last administrators, or null if no server has recorded them. */
+export type Founding = 'new' | 'undecided' | { readonly administrators: readonly Administrator[] | null };
 
-/** Decides from the status of all reachable servers, the leader's first, whether their cluster is the first one of these files. */
-export function foundingOf(
-  statuses: readonly ServerStatus[],
-  administrators: readonly Administrator[],
-): Founding {
-  if (statuses.some(isInUse) || (statuses[0]?.uptimeMs ?? 0) < DISCOVERY_MS) return 'undecided';
-  return statuses.some(({ isFirstStart }) => isFirstStart === false) ? { administrators } : 'new';
+/** Decides on the leader whether its cluster is the first one of these files. */
+export async function foundingOf(
+  own: ServerStatus,
+  record: ClusterRecord,
+  others: readonly Address[],
+): Promise<Founding> {
+  const statuses = [own, ...(await statusesOf<ServerStatus>(others))];
+  if (statuses.some(isInUse) || (own.uptimeMs ?? 0) < DISCOVERY_MS) return 'undecided';
+  if (statuses.every(({ isFirstStart }) => isFirstStart !== false)) return 'new';
+  // A server that was down when a token was revoked still has it in its record.
+  const asked = others.map((address) => askAt(address)({ ask: 'administrators' }).catch(() => null));
+  const [newest] = [record.administrators, ...((await Promise.all(asked)) as RecordedAdministrators[])]
+    .filter((each): each is RecordedAdministrators => Array.isArray(each?.administrators))
+    .toSorted((a, b) => (b.changedAtMs ?? 0) - (a.changedAtMs ?? 0));
+  return { administrators: newest?.administrators ?? null };
 }
 
 export interface Seeker {

@@ -154,7 +154,7 @@ export const restoreAwaited = perCluster((newest, { command }) =>
         severity: 'critical',
         summary:
           'all servers have started without data, so the cluster refuses applications until a backup is restored',
-        nextStep: `run ${command('restore <location>')}; to start without data instead, run ${command(`role remove ${AWAITING_RESTORE}`)}`,
+        nextStep: `run ${command('restore <location>')}; to start without data instead, run ${command(`role remove ${AWAITING_RESTORE}`)}, and create any missing users`,
       }
     : null,
 );

@@ -302,6 +302,7 @@ export class Server implements OpenServer {
       leaseHolders: service.gate.leaseHolders,
       watches: service.watch,
       keys: this.#keys,
+      record: setup.record,
       changeAccess: (change) => changeAccess(service, change, nodeClock.monotonicMs() + OWN_CHANGE_MS_MAX),
       onRecover: setup.onRecover,
       survivor: () => this.#describeSurvivor(parts.attempt),
@@ -362,8 +363,7 @@ export class Server implements OpenServer {
   async founding(): Promise<Founding> {
     const { record } = this.#setup;
     if (record === null || this.#open.machine.version > 0) return 'new';
-    const statuses = [this.status(), ...(await statusesOf<ServerStatus>(this.others))];
-    return foundingOf(statuses, record.administrators);
+    return foundingOf(this.status(), record, this.others);
   }
 
   get clusterId(): string {
@@ -382,7 +382,8 @@ export class Server implements OpenServer {
     if (record === null || !this.isInUse || (record.exists && !this.hearsLeader)) return;
     if (replica.damage.isQuarantined) return;
     try {
-      record.update(this.#directory.addresses, administratorsIn(machine.access));
+      const administrators = administratorsIn(machine.access);
+      record.update(this.#directory.addresses, { administrators, changedAtMs: nodeClock.wallMs() });
       logger.succeeded('record-file');
     } catch (error) {
       logger.failed('record-file', `cannot write ${RECORD_FILE}`, { error: messageOf(error) });

@@ -155,6 +155,7 @@ const place = { host: '127.0.0.1', logPort, clients: ['kvraft:2'] };
 /** A valid request of each kind, none of which changes anything. The type forces an example for every new kind. */
 const examples: Record<PeerRequestName, object> = {
   serving: {},
+  administrators: {},
   'admin-token': { user: '', id: '', hash: '', keeps: true },
   'finish-upgrade': {},
   'change-members': { change: { kind: 'add', server: 0, place, copy: false } },

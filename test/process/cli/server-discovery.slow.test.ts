@@ -84,7 +84,7 @@ test('status without a certificate causes no TLS failure on a server that cannot
   const options = ['--servers', `127.0.0.1:${servers.address(0).ClientPort}`, '--ca', tls.ca];
   await until('status shows the server as running', async () => {
     const { stdout } = await kvraftIn({ env: asAdmin }, 'status', ...options);
-    return stdout.includes('server 2 is not responding: it is running, but');
+    return stdout.includes('server 2 has no data and cannot vote');
   });
   await servers.kill('SIGTERM', 2);
   assert.doesNotMatch(servers.logs.get(2) ?? '', /refused a TLS connection/);

@@ -1,6 +1,15 @@
 /** What a server does with the files of `kvraft init --secure`: the keys that it accepts, and the record of its cluster. */
 import assert from 'node:assert/strict';
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -62,6 +71,28 @@ test('a start is the first only without a record, and within a week of init', as
   );
   record.update([]);
   assert.equal(isFirstStart(new ClusterRecord(config, 0), keys.tls, Date.now()), false);
+});
+
+test('a key that cannot be stored with its certificate leaves the old pair in place', async () => {
+  const { directory, config, keys } = await server();
+  const store = new KeyStore({ config, ...keys, serverId: 0, host: 'b', nowMs: Date.now });
+  const blocked = join(directory, `.new-${process.pid}-keys-version`);
+  mkdirSync(blocked);
+  const [cert, key] = [read('own/server-1/server.pem'), read('own/server-1/server.key')];
+  assert.throws(() => store.change({ version: store.report().version, cert, key }), /cannot write/);
+  rmSync(blocked, { recursive: true });
+  assert.deepEqual(readdirSync(directory), readdirSync(join(folder, 'own/server-0')));
+  assert.equal(readFileSync(join(directory, 'server.key'), 'utf8'), read('own/server-0/server.key'));
+});
+
+test('the record tells when its administrators last changed', async () => {
+  const record = new ClusterRecord((await server()).config, 0);
+  const timeAfter = (names: string[], changedAtMs: number): number | undefined => {
+    record.update([], { administrators: names.map((name) => ({ name, tokens: [] })), changedAtMs });
+    return record.administrators?.changedAtMs;
+  };
+  assert.equal(record.administrators, null);
+  assert.deepEqual([timeAfter([], 1), timeAfter(['ada'], 2), timeAfter(['ada'], 3)], [1, 2, 2]);
 });
 
 test('the recorded members replace the configured ones until those are edited', async () => {

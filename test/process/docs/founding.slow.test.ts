@@ -1,4 +1,4 @@
-/** The units of release 4 give a server nowhere to keep a record but its data disk. It must still not found a second cluster. */
+/** Old or foreign files must not override a cluster, even under the units of release 4, which can write only to the data disk. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -68,3 +68,63 @@ test(
     assert.match(rotation.stdout, /cannot write its files.*sudo kvraft install/);
   },
 );
+
+test('servers that have all lost their data admit only the newest recorded token', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const hosts = ['10.0.0.10', '10.0.0.11', '10.0.0.12'];
+  await Promise.all(hosts.map((host) => site.boot(host)));
+  for (const step of printedSteps(await site.run(`kvraft init --secure ${hosts.join(' ')}`)))
+    if (!step.includes('<host>')) await site.run(step);
+  const revoked = readFileSync(join(site.home, 'kvraft-cluster/clients/admin/token'), 'utf8');
+  await site.run('cp -a kvraft-cluster outdated');
+  await site.run('ssh 10.0.0.10 kvraft token recover > kvraft-cluster/clients/admin/token');
+  const restore = await site.try('kvraft init --secure --restore 10.0.0.30 --dir outdated');
+  assert.match(restore.stderr, /nothing was changed: a server is running/);
+  await onAll(site, hosts, LOSE_DISK);
+  // Whichever server is elected, only one has the record.
+  await onAll(site, hosts.slice(1), 'rm /etc/kvraft/cluster-record.json');
+  await onAll(site, hosts.slice(1), 'systemctl start kvraft');
+  await onAll(site, hosts.slice(0, 1), 'systemctl start kvraft');
+  await site.eventually('! kvraft status', /restore-awaited/);
+  assert.equal((await site.try(`KVRAFT_TOKEN=${revoked} kvraft user list`)).code, 2);
+});
+
+test('a conversion keeps the data directory and the settings of an edited unit', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  await start(site, ['10.0.0.10']);
+  await site.run('kvraft put job 1');
+  const machine = site.machine('10.0.0.10');
+  await machine.run(`systemctl stop kvraft; mv /var/lib/private/kvraft /data; rm /var/lib/kvraft
+    /usr/sbin/useradd --system kvraft; chown -R kvraft /data
+    sed -i 's|^Environment=KVRAFT_PATH.*|Environment=KVRAFT_PATH=/data KVRAFT_LOG_LEVEL=info|' /etc/kvraft/kvraft.service
+    systemctl daemon-reload; kvraft install`);
+  assert.match(await machine.run('cat /etc/kvraft/environment'), /KVRAFT_PATH=\/data\nKVRAFT_LOG_LEVEL=info/);
+  await site.eventually('kvraft get job', /^1$/);
+});
+
+test('the commands refuse the files of another cluster', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  await site.boot('10.0.0.10');
+  const install = (directory: string): string =>
+    `tar -cC ${directory}/server-0 . | ssh 10.0.0.10 kvraft install -`;
+  for (const name of ['older', 'own', 'kvraft-cluster'])
+    await site.run(`kvraft init --secure 10.0.0.10 --dir ${name}`);
+  await site.run(`${install('own')}; kvraft context add own own; kvraft status --wait 2m; kvraft put job 1`);
+  for (const line of [
+    install('older'),
+    `${install('older')} --rebuild`,
+    `${install('kvraft-cluster')} --rebuild`,
+    'kvraft member remove 0',
+    'kvraft app add mail --db 1',
+    'kvraft cert renew --dir older --context own',
+  ])
+    assert.match((await site.try(line)).stderr, /nothing was changed/, line);
+  assert.equal(await site.run('kvraft get job'), '1');
+  await site.run('ssh 10.0.0.10 systemctl stop kvraft');
+  assert.equal((await site.try('kvraft cert rotate-ca --dir own')).code, 4);
+  await site.run('ssh 10.0.0.10 kvraft install');
+  assert.match(
+    (await site.try('kvraft cert rotate-ca --finish --dir own')).stderr,
+    /first step was interrupted/,
+  );
+});
