@@ -89,6 +89,19 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   return { tick, silent, addressBook, recorder, transfers };
 }
 
+test('a silent learner is removed only if its earlier incarnation votes, and no move is pending', () => {
+  const learnersAfter = (entry: ServerEntry, silentMembers: MemberId[], ms: number): readonly MemberId[] => {
+    const { tick, silent } = leader(entry);
+    for (const member of silentMembers) silent.add(member);
+    tick();
+    return tick(ms).learners;
+  };
+  assert.deepEqual(learnersAfter({ at: at('b') }, [NEXT], 30_000), []);
+  assert.deepEqual(learnersAfter({ at: at('b') }, [NEXT], 29_000), [NEXT]);
+  assert.deepEqual(learnersAfter({ at: at('b') }, [NEXT, 1], 60_000), [NEXT]);
+  assert.deepEqual(learnersAfter({ at: at('b'), to: at('c') }, [NEXT], 60_000), [NEXT]);
+});
+
 test('the new incarnation takes over the vote, and the old one is removed shortly after', () => {
   const { tick, addressBook, recorder } = leader({ at: at('b'), to: at('c') });
   recorder.hear(1, at('b'));

@@ -8,6 +8,8 @@ import type { AddressBook } from './address-book.ts';
 
 /** How long an old incarnation stays a learner after losing its vote, so that its clients can move to other servers. */
 const DRAIN_MS = 2_000;
+/** How long a learner can be silent while its earlier incarnation votes, before the leader removes it. */
+const ABANDONED_MS = 30_000;
 const HAND_OVER_EVERY_MS = 1_000;
 /**
  * If all voters have pending moves, each stays the leader for this long, or longer while a learner is catching up from
@@ -41,7 +43,7 @@ export class Moving {
   readonly #options: MovingOptions;
   /** When this leader last saw each member active. */
   readonly #heardMs = new Map<MemberId, number>();
-  /** When this leader first saw each replaced incarnation without a vote. */
+  /** When this leader first saw that a learner was replaced or abandoned. */
   readonly #sinceMs = new Map<MemberId, number>();
   #handedOverMs = -Infinity;
   /** When this server became the leader, or null if it is not the leader. */
@@ -100,14 +102,27 @@ export class Moving {
       .some(({ member, isLearner, recentActive }) => isLearner && recentActive && isLatest(member, conf));
   }
 
+  /** A server that was started on the wrong machine, or whose move was cancelled, leaves such a learner behind. */
+  #isAbandoned(learner: MemberId, { voters }: ConfState): boolean {
+    return (
+      !this.isThere(learner) &&
+      this.#options.addressBook.entryOf(serverOf(learner))?.to === undefined &&
+      voters.some((voter) => isLaterIncarnation(learner, voter) && this.isThere(voter))
+    );
+  }
+
   #dismiss(nowMs: number): void {
     const { node, logTimeMs } = this.#options;
     const conf = node.confState();
     for (const member of conf.learners) {
-      if (!isReplaced(member, conf)) continue;
+      const isAbandoned = this.#isAbandoned(member, conf);
+      if (!isAbandoned && !isReplaced(member, conf)) {
+        this.#sinceMs.delete(member);
+        continue;
+      }
       const sinceMs = this.#sinceMs.get(member) ?? nowMs;
       this.#sinceMs.set(member, sinceMs);
-      if (this.isThere(member) && nowMs - sinceMs < DRAIN_MS) continue;
+      if (nowMs - sinceMs < (isAbandoned ? ABANDONED_MS : this.isThere(member) ? DRAIN_MS : 0)) continue;
       node.proposeConfChange(
         { steps: [{ type: 'remove', member }], context: new Uint8Array(0) },
         logTimeMs(),
