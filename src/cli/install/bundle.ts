@@ -52,8 +52,10 @@ export async function readBundle(source: string, id: number | undefined): Promis
     const { status, stderr, error } = spawnSync('tar', ['-xf', archive, '--no-same-owner', '-C', directory]);
     if (status !== 0)
       throw invalid(
-        `${what} is not a tar archive: ${error === undefined ? String(stderr).trim() : messageOf(error)}`,
+        `${what} is not a complete tar archive: ${error === undefined ? String(stderr).trim() : messageOf(error)}`,
       );
+    if (isCut(readFileSync(archive)))
+      throw invalid(`${what} is not a complete tar archive: its end is missing`);
     // The archive can have the directory itself, below any path.
     for (
       let names = visibleIn(directory);
@@ -66,6 +68,10 @@ export async function readBundle(source: string, id: number | undefined): Promis
     rmSync(scratch, { recursive: true, force: true });
   }
 }
+
+/** tar accepts an archive that is cut between two files, which lacks the two empty blocks at the end. */
+const isCut = (archive: Buffer): boolean =>
+  archive.toString('latin1', 257, 262) === 'ustar' && archive.subarray(-1_024).some((byte) => byte !== 0);
 
 async function readInput(): Promise<Buffer> {
   const example = 'as in: tar -c kvraft-cluster/server-0 | ssh <host> sudo kvraft install -';

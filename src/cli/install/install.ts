@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../base/logger.ts';
 import { replaceFile, type FileOwner } from '../../base/replace-file.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
 import { withVariables } from '../../common/input/variables.ts';
 import { otherServers } from '../../server/config/addresses.ts';
 import { parseConfig, readConfig, serverDirectory, type ClusterConfig } from '../../server/config/config.ts';
@@ -26,7 +26,16 @@ import { modeOf, type Files } from '../secure/cluster-directory.ts';
 import { ownFilesIn, textIn, type Bundle } from './bundle.ts';
 import { installationOf, unitVariables, variablesToKeep, type Installation } from './installation.ts';
 import { isOfOtherCluster, isOutdated, mergeFiles } from './installed-files.ts';
-import { asUser, failure, isMountPoint, outputOf, propertiesOf, run, userNamed } from './system.ts';
+import {
+  asUser,
+  failure,
+  isMountPoint,
+  isOwnHost,
+  outputOf,
+  propertiesOf,
+  run,
+  userNamed,
+} from './system.ts';
 import { unitText } from './units.ts';
 
 /** The server can replace its own files, but the sticky bit keeps it from replacing those that systemd reads as root. */
@@ -63,6 +72,7 @@ export async function install(bundle: Bundle, options: InstallOptions): Promise<
     throw refused('this machine does not run systemd; for containers, see docs/deploying.md');
   const installed = existsSync(directory) ? ownFilesIn(directory) : {};
   checkData(installation, installed, bundle, options);
+  if (!bundle.isInPlace) await checkHost(bundle);
   const { files: merged, removed, notes } = mergeFiles(installed, bundle);
   const files = withKeptVariables(installation, installed, merged);
   for (const note of notes) console.log(`${directory}: ${note}`);
@@ -102,7 +112,12 @@ export async function install(bundle: Bundle, options: InstallOptions): Promise<
   ];
   for (const step of steps) {
     console.log(options.dryRun ? `would ${step.what}` : step.what);
-    if (!options.dryRun) await step.run();
+    try {
+      if (!options.dryRun) await step.run();
+    } catch (error) {
+      if (!isSystemError(error)) throw error;
+      throw failure(`cannot ${step.what} (${messageOf(error)}): correct the cause, and repeat this command`);
+    }
   }
   if (steps.length === 0) console.log(`${name} is up to date and running`);
   else if (!options.dryRun) console.log(`${name} is running; journalctl --unit ${name} shows its log`);
@@ -138,6 +153,10 @@ function checkData(
     );
   if (bundle.serverId === null) {
     if (rebuild) throw refused('--rebuild is for servers');
+    if (isForeign)
+      throw refused(
+        `the bundle has another CA than the installed backup: check the host; to replace that backup, first delete ${directory}/ca.pem`,
+      );
     return;
   }
   if (rebuild && !isSecure(parseConfig(textIn(bundle.files, 'config.json'), 'config.json')))
@@ -155,6 +174,22 @@ function checkData(
     throw refused(
       `the bundle has another CA than the server that has its data in ${path}: check the host; to use it for another cluster, first stop ${name} and empty ${path}`,
     );
+}
+
+/** Behind NAT, a server's address is not one of its machine, so that alone is no error. */
+async function checkHost({ serverId, files }: Bundle): Promise<void> {
+  if (serverId === null) return;
+  const { servers } = parseConfig(textIn(files, 'config.json'), 'config.json');
+  const areHere = await Promise.all(servers.map(({ hostname }) => isOwnHost(hostname)));
+  const here = servers.filter((_, at) => areHere[at]);
+  const { hostname } = servers.find(({ id }) => id === serverId) ?? {};
+  if (here.some(({ id }) => id === serverId)) return;
+  const mismatch = `the bundle is for server ${serverId} at ${hostname}`;
+  if (here[0] !== undefined)
+    throw refused(`${mismatch}, but this machine is ${here[0].hostname}, of server ${here[0].id}`);
+  console.log(
+    `${mismatch}, which is not an address of this machine: check the host, unless it is behind NAT`,
+  );
 }
 
 function createUser({ name, state }: Installation): void {

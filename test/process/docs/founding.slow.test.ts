@@ -109,11 +109,19 @@ test('the commands refuse the files of another cluster', { skip }, async () => {
     `tar -cC ${directory}/server-0 . | ssh 10.0.0.10 kvraft install -`;
   for (const name of ['older', 'own', 'kvraft-cluster'])
     await site.run(`kvraft init --secure 10.0.0.10 --dir ${name}`);
+  await site.run('kvraft init --secure 10.0.0.11 10.0.0.10 --dir pair');
+  assert.match((await site.try(install('pair'))).stderr, /but this machine is 10.0.0.10, of server 1/);
   await site.run(`${install('own')}; kvraft context add own own; kvraft status --wait 2m; kvraft put job 1`);
+  await site.run(install('own').replace('server-0', 'clients/backup'));
+  assert.match(
+    (await site.try(install('own').replace(' | ', ' | head -c 9216 | '))).stderr,
+    /not a complete tar/,
+  );
   for (const line of [
     install('older'),
     `${install('older')} --rebuild`,
     `${install('kvraft-cluster')} --rebuild`,
+    install('kvraft-cluster').replace('server-0', 'clients/backup'),
     'kvraft member remove 0',
     'kvraft app add mail --db 1',
     'kvraft cert renew --dir older --context own',
