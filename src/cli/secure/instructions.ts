@@ -62,7 +62,7 @@ ${sentinels.join('\n')}
     username: '${user}', password: token, tls,${db === undefined ? '' : ` db: ${db},`}
     sentinelUsername: '${user}', sentinelPassword: token, sentinelTLS: tls,
     enableTLSForSentinelMode: true, failoverDetector: true, sentinelCommandTimeout: 1000,
-  };
+  };${db === undefined || prefix === '' ? '' : `\n  const prefix = ${JSON.stringify(`${prefix}bull`)}; // Pass it to each Queue and Worker, beside connection.`}
 
 Other Redis clients, at any server:
   REDISCLI_AUTH="$(cat token)" redis-cli -h ${host} -p ${port} --tls --cacert ca.pem --user ${user}${db === undefined ? '' : ` -n ${db}`} ping`;

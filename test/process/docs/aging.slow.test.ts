@@ -155,6 +155,12 @@ const PROCEDURES: Readonly<Record<string, Procedure>> = {
     await site.run(procedure(/app add/));
     await site.run(procedure(/app add/));
     const asMail = (line: string) => site.try(`kvraft redis ${line} --context kvraft-cluster/clients/mail`);
+    await site.run('kvraft app add chat --db 2 --prefix chat: --channels chat:');
+    const publish = 'kvraft redis --db 2 PUBLISH chat:room hi --context kvraft-cluster/clients/';
+    assert.deepEqual(
+      [(await site.try(`${publish}chat`)).code, (await site.try(`${publish}mail`)).code],
+      [0, 2],
+    );
     assert.deepEqual([(await asMail('--db 1 SET a b')).code, (await asMail('--db 0 GET a')).code], [0, 2]);
   }),
   'change a setting': withoutRestart(async ({ site }) => {
@@ -212,7 +218,7 @@ const FINALE: Readonly<Record<string, Procedure>> = {
       `tar -cC first-day/server-${id} . | ssh ${cluster.hosts.get(0)} sudo kvraft install -`;
     assert.match((await cluster.site.try(install(0))).stderr, /nothing was changed: the bundle is older/);
     const wrong = install(1).replace('first-day', 'kvraft-cluster');
-    assert.match((await cluster.site.try(wrong)).stderr, /has the data of server 0/);
+    assert.match((await cluster.site.try(wrong)).stderr, /nothing was changed: the bundle is for server 1/);
   },
   async 'a disk is lost, and a server is rebuilt'(cluster) {
     await loseDisks(cluster, [1]);
