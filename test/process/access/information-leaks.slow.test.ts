@@ -127,7 +127,7 @@ async function fixtureFor(
 
 /** Matches values that vary between the stores: TTLs, other times, the cluster ID and new session IDs. */
 const VARYING =
-  /("(ttl|since|TTL|cluster_id|ago|at)":"?|\bexp=| t(?=\d)|\[(?=\d+,600000\])|(?<=\bb; ))\d+|(?<=[[,])3\d{6}(?=,)|(?<=^\[\[\[\d+,\d,)\d+/g;
+  /("(ttl|since|TTL|cluster_id|ago|at)":"?|(createdAt|[uU]sedAt)(Ms)?\\?":|\bexp=| t(?=\d)|\[(?=\d+,600000\])|(?<=\bb; ))\d+|(?<=[[,])3\d{6}(?=,)|(?<=^\[\[\[\d+,\d,)\d+/g;
 
 function comparable({ verdict, text }: Reply, { traits }: Entry<Disposable>): string {
   if (traits.includes('totals')) return `${verdict} ${text.includes(MARK) ? text : ''}`;

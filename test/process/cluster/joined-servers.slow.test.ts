@@ -77,7 +77,14 @@ test("joining servers get the cluster's settings, and can start when authenticat
 
   again.process.kill('SIGTERM');
   await again.ended();
-  start(1, null);
+  const bare = start(1, null);
+  await shownToAll(1);
+
+  // The systemd unit names a configuration file, and passes the ID in a variable.
+  bare.process.kill('SIGTERM');
+  await bare.ended();
+  const unit = { cwd: folderOf(1), env: { HOME: folderOf(1), KVRAFT_ID: '1' } };
+  cluster.adopt(commandIn(unit, 'server', '--config', join(folderOf(1), 'config.json')));
   await shownToAll(1);
 
   await expect(2);
