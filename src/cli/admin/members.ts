@@ -105,14 +105,19 @@ async function askNamed(options: ServerOptions): Promise<FoundMembers> {
 }
 
 /**
- * Asks a server for the members that give a client no status: monitors, and servers that refuse all clients. One that is healthy
+ * Asks a server for the members that give a client no status: monitors, servers that refuse all clients, and those whose
+ * disk has kept them from applying a new token. One that is healthy
  * by its own account keeps the failure, because clients cannot reach it.
  */
 async function withRelayed({ rows, monitors }: Statuses, admin: AdminClient): Promise<Statuses> {
   if ([...rows, ...monitors].every((row) => row.up || row.reason === undefined)) return { rows, monitors };
   const relayed = await admin.ask<Observation>('cluster-members').catch(() => null);
   const refusesClients = (row: StatusRow): boolean =>
-    row.up && (row.waiting !== '' || (row.closed ?? '') !== '' || row.integrity?.isQuarantined === true);
+    row.up &&
+    (row.waiting !== '' ||
+      row.refusal !== '' ||
+      (row.closed ?? '') !== '' ||
+      row.integrity?.isQuarantined === true);
   const better = <Row extends StatusRow | MonitorRow>(row: Row, others: readonly Row[] = []): Row =>
     row.up ? row : (others.find(({ id }) => id === row.id) ?? row);
   return {

@@ -111,6 +111,8 @@ export function variablesOf({ name, directory }: Context): Record<string, string
     throw unusable(
       `context ${name}: ${directory} is not the directory of a cluster or a client, because it has no file "environment"`,
     );
+  if (has('token') && trimWord(read('token')) === '')
+    throw unusable(`context ${name}: ${join(directory, 'token')} is empty`);
   const variables = {
     ...(has('client.pem') && { KVRAFT_CERT: 'client.pem', KVRAFT_KEY: 'client.key' }),
     ...parseVariables(read('environment')),

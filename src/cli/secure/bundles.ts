@@ -8,6 +8,7 @@ import { applyEdits, modify, parse } from 'jsonc-parser';
 import { KvraftError } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import { withVariables } from '../../common/input/variables.ts';
+import { trimWord } from '../../common/input/words.ts';
 import { hashOfToken } from '../../common/token.ts';
 import { isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import { parseConfig } from '../../server/config/config.ts';
@@ -103,7 +104,7 @@ export function recordFor(root: string): string {
   return recordText({ administrators: token === null ? [] : [{ name: 'admin', tokens: [token] }] });
 }
 
-/** Writes the members of a running cluster to these bundles, and to the directories of all clients. */
+/** Writes the members of a running cluster to these bundles, and to the variables of all clients, with their current tokens. */
 export function writeMembers(root: string, ids: readonly number[], servers: readonly NamedServer[]): void {
   const update = (directory: string, name: string, change: (text: string) => string): void => {
     const before = existsSync(join(directory, name)) ? readText(directory, name) : '';
@@ -115,5 +116,9 @@ export function writeMembers(root: string, ids: readonly number[], servers: read
     update(serverDirectory(root, id), RECORD_FILE, () => recordFor(root));
   }
   for (const directory of clientDirectories(root).filter((each) => existsSync(join(each, 'environment'))))
-    update(directory, 'environment', (text) => withVariables(text, { KVRAFT_SERVERS: serversText(servers) }));
+    update(directory, 'environment', (text) => {
+      const token = existsSync(join(directory, 'token')) ? trimWord(readText(directory, 'token')) : '';
+      const KVRAFT_SERVERS = serversText(servers);
+      return withVariables(text, { KVRAFT_SERVERS, ...(token !== '' && { KVRAFT_TOKEN: token }) });
+    });
 }

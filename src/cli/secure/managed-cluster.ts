@@ -10,6 +10,7 @@ import { serverAt, type NamedServer } from '../../server/config/configured-addre
 import { rpcAddress } from '../../server/config/listeners.ts';
 import { secretNamesIn } from '../../server/security/cluster-secret.ts';
 import { readKeysVersion, type KeyChange, type KeyReport } from '../../server/security/key-store.ts';
+import { idsOf, listed } from '../../server/problems/facts.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import type { AdminClient } from '../admin/admin-client.ts';
 import { findMembers } from '../admin/members.ts';
@@ -116,6 +117,8 @@ export class ManagedCluster {
     } catch (error) {
       const isDown =
         exitCodeOf(error) === exitCodes.unreachable || /certificate has expired/.test(messageOf(error));
+      if (error instanceof Error && error.message.includes('not from a trusted CA'))
+        error.message += `; if the CA has been replaced, ${root} is an outdated copy`;
       if (!mayBeDown || !isDown) throw error;
       cluster.#unreachable = messageOf(error);
       return cluster;
@@ -161,14 +164,17 @@ export class ManagedCluster {
   /** The error for servers that `push` has returned. `command` resumes the task. */
   unfinished(failed: readonly NamedServer[], command: string): KvraftError {
     console.log(
-      `\nRepeat ${command} once these servers run. If one cannot be reached that way, first install its directory:`,
+      `\nCorrect the cause, or replace a lost machine with kvraft member replace, and repeat ${command}.\nA server that refuses connections, as with an expired certificate, first needs its bundle:`,
     );
     for (const server of failed)
       console.log(`  ${installStep(serverDirectory(this.root, server.id), server.hostname)}`);
-    const ids = failed.map(({ id }) => id).join(', ');
-    return new KvraftError('UNREACHABLE', `${command} is unfinished, because of server ${ids}`, {
-      retryable: true,
-    });
+    return new KvraftError(
+      'UNREACHABLE',
+      `the change is unfinished, because of ${listed('server', idsOf(failed))}`,
+      {
+        retryable: true,
+      },
+    );
   }
 
   async #connect(): Promise<void> {
@@ -217,7 +223,7 @@ export class ManagedCluster {
       if (report === null) continue;
       if (report.version > readKeysVersion(newest) || !report.secrets.some((name) => secrets.includes(name)))
         throw refused(
-          `server ${id} has newer or other keys than ${this.root}: use the current copy of the cluster's directory, or copy /etc/kvraft/cluster-secret and keys-version from that server to ${newest}`,
+          `server ${id} has newer or other keys than ${this.root}: use the current copy of the cluster's directory; if there is none, see docs/production.md#the-clusters-directory`,
         );
     }
   }

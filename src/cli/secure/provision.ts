@@ -147,7 +147,7 @@ export async function provision(
   const before = places.find((each) => each.id === id)?.at?.host;
   console.log(
     [
-      `Wrote ${serverDirectory(root, id)}. Install it, and wait until the server has copied the data:`,
+      `Wrote ${serverDirectory(root, id)}. ${before === host ? 'If the machine is new, install' : 'Install'} it, and wait until the server has copied the data:`,
       `  ${installStep(serverDirectory(root, id), host)}`,
       '  kvraft status --wait 1h',
       ...(before === undefined || before === host

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
 import { makeToken } from '../../common/token.ts';
@@ -17,7 +18,11 @@ const TIMEOUT_MS = 30_000;
 /** Adds `recover` to the command `token`. It needs a server's files, so the client's package does not have it. */
 export function registerTokenRecovery(program: Command): void {
   const group = program.commands.find((command) => command.name() === 'token') as Command;
-  withExitCodes(group.command('recover'), { ...basicExitCodes, 4: 'the server does not respond' })
+  withExitCodes(group.command('recover'), {
+    ...basicExitCodes,
+    4: 'the server does not respond',
+    5: 'the outcome is unknown',
+  })
     .description(
       "replace an administrator's lost token, as root on a server's machine: print a new token, and revoke the user's others",
     )
@@ -26,7 +31,7 @@ export function registerTokenRecovery(program: Command): void {
     .option('--keep', "keep the user's other tokens")
     .addHelpText(
       'after',
-      '\nExample:\n  ssh 10.0.0.10 sudo kvraft token recover > kvraft-cluster/clients/admin/token',
+      '\nExample:\n  ssh 10.0.0.10 sudo kvraft token recover > token &&\n    mv token kvraft-cluster/clients/admin/',
     )
     .action(recover);
 }
@@ -40,6 +45,11 @@ async function recover(
     options.config,
     command.getOptionValueSource('config') === 'default',
   );
+  if (!existsSync(file) && command.getOptionValueSource('config') === 'default')
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      "this machine has no server: run the command on one that has, or name a server's configuration with --config",
+    );
   const config = readConfig(file, { environment });
   const id = ownId('server', config.servers, environment);
   const own = config.servers.find((server) => server.id === id);
@@ -55,6 +65,14 @@ async function recover(
     throw new KvraftError('UNREACHABLE', `server ${id} is starting: repeat the command`, { retryable: true });
   const { refusal = 'it runs a version before 0.5.0: restart it with --admin-token', revoked = [] } =
     response;
+  if (response.isUnknown === true)
+    throw new KvraftError(
+      'TIMEOUT',
+      `server ${id} may have revoked the old tokens: ${refusal}; repeat the command`,
+      {
+        outcome: 'unknown',
+      },
+    );
   if (refusal !== '')
     throw new KvraftError('INVALID_ARGUMENT', `server ${id} has not replaced the token: ${refusal}`);
   console.log(token.text);

@@ -30,6 +30,8 @@ export interface TokenResponse {
   /** Empty if the token is valid. */
   readonly refusal: string;
   readonly revoked: readonly string[];
+  /** True if a change was sent, but not confirmed. */
+  readonly isUnknown?: boolean;
 }
 
 const client = <Request, Response>(row: ClientRow<KeyHost, Request, Response>) => row;
@@ -54,6 +56,8 @@ async function replaceToken(host: KeyHost, { user, id, hash, keeps }: TokenReque
       'without a cluster secret or TLS, the server cannot tell who is asking: restart it with --admin-token',
     );
   if (!isAccessName(user) || !isTokenId(id) || !isBase64(hash)) refuse('invalid user name or token');
+  const { refusal } = host.status() as { readonly refusal: string };
+  if (refusal !== '') refuse(`it rejects writes (${refusal}): run the command on another server`);
   const { access } = host.service.gate;
   if (!access.users.has(user))
     await host.changeAccess({ action: 'set-user', user, when: 'absent', roles: [ADMIN] });
@@ -74,7 +78,7 @@ const adminToken: PeerRow<KeyHost, TokenRequest, TokenResponse> = {
       return { refusal: '', revoked: await replaceToken(host, request) };
     } catch (error) {
       if (!(error instanceof KvraftError)) throw error;
-      return { refusal: error.message, revoked: [] };
+      return { refusal: error.message, revoked: [], isUnknown: error.outcome === 'unknown' };
     }
   },
 };

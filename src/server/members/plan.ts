@@ -68,7 +68,8 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
               : sameAddressAdvice(server, endpoints, running),
         };
       }
-      const bears = describeToleranceWith(voters.filter((id) => running.includes(id)).length, voters.length);
+      const working = voters.filter((id) => running.includes(id) && (members.refusals.get(id) ?? '') === '');
+      const bears = describeToleranceWith(working.length, voters.length);
       return {
         costs: [
           running.includes(server)

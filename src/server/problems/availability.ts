@@ -273,7 +273,7 @@ export const memberPending: Rule = ({ newest, command, running }) =>
           severity: 'notice',
           servers: [id],
           summary: `server ${id} is expected at ${to.host}, but has not joined there yet`,
-          nextStep: `${isSecure({ running }) ? `install it there as ${command(`member replace ${id} ${to.host}`)} says` : 'start it there with `kvraft server --join`'}${at === null ? `, or cancel with ${command(`member remove ${id}`)}` : ''}`,
+          nextStep: `${isSecure({ running }) ? `install its bundle there; ${command(`member replace ${id} ${to.host}`)} prints the command again` : 'start it there with `kvraft server --join`'}${at === null ? `, or cancel with ${command(`member remove ${id}`)}` : ''}`,
         },
   );
 

@@ -55,7 +55,7 @@ const ADVICE: Readonly<Record<Task, Advice>> = {
   'verdict-file': ['cannot record that it distrusts its data', `do not restart it; ${FIX_DIRECTORY}`],
   'address-file': ["cannot save the servers' addresses", FIX_DIRECTORY],
   'record-file': [
-    'cannot record its cluster outside its data',
+    'cannot save the list of members and administrators',
     'check the free space and the permissions of the directories with its configuration and its data',
   ],
   repair: [
