@@ -5,7 +5,7 @@ import { counted } from '../../base/counted.ts';
 import type { AccessInfo, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Restorer } from '../../client/restorer.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { hasCode, KvraftError } from '../../common/errors.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
 import { wallTimeOf } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/namespaces.ts';
@@ -38,7 +38,10 @@ export async function requireEmptyOrResumable(client: Client, signal: AbortSigna
   // The cluster refuses this request during a restore.
   const isServing = await client.access.list({ signal }).then(
     () => true,
-    () => false,
+    (error: unknown) => {
+      if (hasCode(error, 'UNAUTHENTICATED')) throw error;
+      return false;
+    },
   );
   if (isServing) await requireEmpty(client, signal);
 }

@@ -10,7 +10,7 @@ import { findCredentials, tryLogin } from '../client/credentials.ts';
 import { findCluster, rememberMembers, type ServerOptions } from '../client/servers.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
 import { AdminLink, type Described } from './admin-link.ts';
-import { explainRefusal } from './refusals.ts';
+import { explainRefusal, isOfClosedServer } from './refusals.ts';
 
 /** The errors after which the next server is tried. */
 const ELSEWHERE = [
@@ -134,7 +134,3 @@ export class AdminClient {
     if (this.#options !== undefined) rememberMembers(this.#options, process.env, members);
   }
 }
-
-/** A server of a secure cluster rejects all credentials until it has the users. */
-export const isOfClosedServer = ({ message }: Error): boolean =>
-  message.includes('waiting for the leader to create the');

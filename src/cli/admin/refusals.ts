@@ -109,3 +109,7 @@ function probe<T>(socket: Socket, fallback: T, listen: (resolve: (result: T) => 
     socket.on('error', () => undefined).once('close', () => resolve(fallback));
   }).finally(() => socket.destroy());
 }
+
+/** A server of a secure cluster rejects all credentials until it has the users. */
+export const isOfClosedServer = ({ message }: Error): boolean =>
+  message.includes('waiting for the leader to create the');

@@ -8,7 +8,7 @@ import { KvClient } from '../../client/kv-client.ts';
 import { reportError, reportNotice } from '../program/errors.ts';
 import { exitCodeOf, exitCodes } from '../program/exit-codes.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
-import { explainRefusal } from '../admin/refusals.ts';
+import { explainRefusal, isOfClosedServer } from '../admin/refusals.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
 import { printable } from '../terminal/terminal.ts';
 import { findCredentials, logIn } from './credentials.ts';
@@ -111,6 +111,19 @@ export async function connectWhenReachable(command: Command, signal: AbortSignal
   }
 }
 
+/** A new cluster rejects all credentials for a few seconds, until it has created its users. */
+async function onceOpen(command: Command, connect: () => Promise<Client>): Promise<Client> {
+  const deadlineMs = performance.now() + command.opts<ConnectionOptions>().timeout;
+  for (; ; await sleep(RECONNECT_MS)) {
+    try {
+      return await connect();
+    } catch (error) {
+      const isClosed = error instanceof KvraftError && isOfClosedServer(error);
+      if (!isClosed || performance.now() + RECONNECT_MS > deadlineMs) throw error;
+    }
+  }
+}
+
 /** Runs the action with a new client and closes the client afterwards. */
 async function withClient(
   command: Command,
@@ -124,11 +137,13 @@ async function withClient(
   interrupted.addEventListener('abort', giveUp, { once: true });
   let rejection: unknown = null;
   const connect = waitsForCluster ? connectWhenReachable : connectBy;
-  const client = await connect(command, connecting.signal).catch((error: unknown) => {
-    if (!isLoginOptional || !isUnauthenticated(error)) throw error;
-    rejection = error;
-    return connectBy(command, connecting.signal, undefined, true);
-  });
+  const client = await onceOpen(command, () => connect(command, connecting.signal)).catch(
+    (error: unknown) => {
+      if (!isLoginOptional || !isUnauthenticated(error)) throw error;
+      rejection = error;
+      return connectBy(command, connecting.signal, undefined, true);
+    },
+  );
   interrupted.removeEventListener('abort', giveUp);
   const timer = setTimeout(() => void reportLeaderless(command, client), SILENT_MS_MAX);
   try {

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../common/errors.ts';
 import { factsOf, type Observation } from '../../server/problems/facts.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
-import { isOfClosedServer } from '../admin/admin-client.ts';
+import { isOfClosedServer } from '../admin/refusals.ts';
 
 const POLL_MS = 500;
 

@@ -12,7 +12,7 @@ import type { PlainServer } from '../../server/config/plain-config.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
 import { movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import type { KnownAddress } from '../../server/status/status.ts';
-import { isOfClosedServer } from '../admin/admin-client.ts';
+import { isOfClosedServer } from '../admin/refusals.ts';
 import { findMembers } from '../admin/members.ts';
 import { checkPorts } from '../admin/member-ports.ts';
 import { configFileText, newSecret, SECRET_FILE } from '../init/new-config.ts';
