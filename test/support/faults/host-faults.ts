@@ -25,9 +25,9 @@ export const HOST_FAULTS: readonly Fault[] = [
     advice: /`kvraft du.*delete keys/,
     exitCode: 1,
     async plant(cluster) {
+      cluster.disk(0).remount('size=64m');
       const skip = await cluster.startWithClocks();
       const client = await cluster.connect(0);
-      cluster.disk(0).remount('size=64m');
       const put = (): Promise<boolean> => isAccepted(client.put(`bulk/${randomUUID()}`, randomBytes(MIB)));
       // A pending checkpoint counts twice, and stops the writes early.
       do while (await put());

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import { Command, commandIn } from '../command.ts';
 import { flipBit, offsetsOf } from '../damage.ts';
 import { LARGE } from '../damaged-cluster.ts';
+import { until } from '../processes.ts';
 import { printedCommand } from './advice.ts';
 import type { FaultCluster } from './fault-cluster.ts';
 import type { Fault } from './fault.ts';
@@ -114,13 +115,19 @@ export const MEMBER_FAULTS: readonly Fault[] = [
       const client = await cluster.connect(leader);
       for (let key = 0; key < 20; key++) await client.put(`bulk/${key}`, Buffer.alloc(MIB));
       await servers.converged();
+      // A server that is short of space would otherwise free enough of it by cutting its log.
+      disk.resizeToLeave(15 * MIB);
+      await until(
+        'the log is cut',
+        async () => ((await servers.status(follower))?.walBytesOnDisk ?? Infinity) < 4 * MIB,
+      );
       const copy = await copyData(cluster, follower);
       await client.put('newer', 'x');
       await servers.converged();
       await servers.kill('SIGTERM', follower);
       empty(disk.folder);
       await cp(copy, disk.folder, { recursive: true });
-      disk.resizeToLeave(15 * MIB);
+      disk.resizeToLeave(12 * MIB);
       servers.start(follower);
       return { blamed: [follower], unready: [follower], follow: () => disk.remount('size=1g') };
     },
