@@ -26,6 +26,8 @@ export interface RestoredBackup {
   readonly logTimeMs: number;
   /** The wall-clock time at `logTimeMs`. */
   readonly takenAtMs: number;
+  /** The ID of the backup's cluster. */
+  readonly source?: string;
 }
 
 /**
@@ -48,8 +50,8 @@ export class Restorer {
 
   /** Starts or resumes the restore, and reports the next block to send. `attempt` is a random number. */
   begin(attempt: number, done: (outcome: CallOutcome<RpcRestore>) => void): void {
-    const { id: backup, version, logTimeMs, takenAtMs } = this.#backup;
-    this.#ask({ type: 'restore-begin', backup, attempt, version, logTimeMs, takenAtMs }, done);
+    const { id: backup, ...fields } = this.#backup;
+    this.#ask({ type: 'restore-begin', backup, attempt, ...fields }, done);
   }
 
   /** Sends a block; several can be in flight. Success means that the cluster has this block and all earlier ones. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { Packr } from 'msgpackr/pack';
+import { BACKUP_TOPICS } from '../api/backup-notes.ts';
 import { limits } from '../common/limits.ts';
 import { RELEASE } from '../common/releases.ts';
 import type { Command } from './commands.ts';
@@ -89,6 +90,14 @@ const command: fc.Arbitrary<Command> = fc.oneof(
         fc.constant({ command: 'restore-drop' as const }),
         fc.record({ command: fc.constant('note-backup' as const), takenAtMs: uint }),
         fc.record({ command: fc.constant('note-backup' as const), takenAtMs: uint, everyMs: uint }),
+        fc.record({
+          command: fc.constant('restore-begin' as const),
+          ...{ backup, attempt: uint, version: uint, logTimeMs: uint, takenAtMs: uint, source: backup },
+        }),
+        fc.record({
+          command: fc.constant('note-backups' as const),
+          ...{ topic: fc.constantFrom(...BACKUP_TOPICS), number: uint, text: fc.string() },
+        }),
         fc.record({ command: fc.constant('raise-versions' as const), above: uint }),
         fc.record({ command: fc.constant('compact' as const), version: uint }),
       ),

@@ -1,6 +1,7 @@
 import { packer } from '../base/packer.ts';
 import { RELEASE, supports } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
+import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
@@ -33,6 +34,8 @@ type RestoreStep =
       readonly logTimeMs: number;
       /** The wall-clock time at `logTimeMs`, from which the TTLs of Redis keys continue to run. From release 4. */
       readonly takenAtMs?: number;
+      /** The id of the backup's cluster. It needs `takenAtMs`. From release 5. */
+      readonly source?: string;
     }
   /** Carries one block (backup-block.ts). Blocks are numbered from 0. */
   | {
@@ -59,6 +62,8 @@ export type ManagingCommand =
   | (Managing & { readonly command: 'note-backup'; readonly takenAtMs: number; readonly everyMs?: number })
   /** Records the progress of a continuous backup. From release 4. */
   | (Managing & ArchiveProgress & { readonly command: 'note-archive' })
+  /** Its text is a byte string. From release 5. */
+  | (Managing & BackupNote & { readonly command: 'note-backups' })
   /**
    * Makes new versions continue above `above`, if they do not already, before keys from another cluster are imported.
    */
@@ -137,6 +142,9 @@ const CODE = {
   /** Like `keepAlive`, with `lowest`. */
   acknowledge: 31,
   noteTokenUse: 36,
+  /** Like `restoreBeginAt`, with `source`. */
+  restoreBeginFrom: 37,
+  noteBackups: 38,
 } as const;
 
 const BACKUP_ID_BYTES = 16;
@@ -184,8 +192,10 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'note-token-use':
       return packer.pack([CODE.noteTokenUse, ...command.tokens.map(encodeKey)]);
     case 'restore-begin': {
-      const { backup, attempt, version, logTimeMs, takenAtMs } = command;
+      const { backup, attempt, version, logTimeMs, takenAtMs, source } = command;
       const fields = [idBytes(backup), attempt, version, logTimeMs];
+      if (source !== undefined)
+        return encodeManaging(command, CODE.restoreBeginFrom, ...fields, takenAtMs, idBytes(source));
       return takenAtMs === undefined
         ? encodeManaging(command, CODE.restoreBegin, ...fields)
         : encodeManaging(command, CODE.restoreBeginAt, ...fields, takenAtMs);
@@ -208,6 +218,10 @@ export function encodeCommand(command: Command): Uint8Array {
         : encodeManaging(command, CODE.noteScheduledBackup, command.takenAtMs, command.everyMs);
     case 'note-archive':
       return encodeManaging(command, CODE.noteArchive, command.index, command.timeMs);
+    case 'note-backups': {
+      const { topic, number, text } = command;
+      return encodeManaging(command, CODE.noteBackups, BACKUP_TOPICS.indexOf(topic), number, encodeKey(text));
+    }
     case 'raise-versions':
       return encodeManaging(command, CODE.raiseVersions, command.above);
     case 'compact':
@@ -288,6 +302,9 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
   if (command?.command === 'note-archive' && !supports(clusterRelease, 'continuousBackups')) return null;
   if (command?.command === 'note-memory' && !supports(clusterRelease, 'requestMemory')) return null;
   if (command?.command === 'note-token-use' && !supports(clusterRelease, 'tokenDetails')) return null;
+  const isNote =
+    command?.command === 'note-backups' || (command?.command === 'restore-begin' && 'source' in command);
+  if (isNote && !supports(clusterRelease, 'backupNotes')) return null;
   const needsClock =
     command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
   if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
@@ -338,19 +355,8 @@ function parseCommand(fields: readonly unknown[]): Command | null {
       return parseMemory(fields);
     case CODE.noteTokenUse:
       return parseTokenUse(fields);
-    case CODE.restoreBegin:
-    case CODE.restoreBeginAt:
-    case CODE.restoreBlock:
-    case CODE.restoreEnd:
-    case CODE.restoreDrop:
-    case CODE.noteBackup:
-    case CODE.noteScheduledBackup:
-    case CODE.noteArchive:
-    case CODE.raiseVersions:
-    case CODE.compact:
-      return parseManaging(fields);
     default:
-      return null;
+      return managingFields.has(fields[0]) ? parseManaging(fields) : null;
   }
 }
 
@@ -400,12 +406,14 @@ function parseClock([
 const managingFields: ReadonlyMap<unknown, number> = new Map([
   [CODE.restoreBegin, 4],
   [CODE.restoreBeginAt, 5],
+  [CODE.restoreBeginFrom, 6],
   [CODE.restoreBlock, 3],
   [CODE.restoreEnd, 2],
   [CODE.restoreDrop, 0],
   [CODE.noteBackup, 1],
   [CODE.noteScheduledBackup, 2],
   [CODE.noteArchive, 2],
+  [CODE.noteBackups, 3],
   [CODE.raiseVersions, 1],
   [CODE.compact, 1],
 ]);
@@ -427,12 +435,13 @@ function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[
       : null;
   if (code === CODE.noteArchive)
     return isUint(first) && isUint(number) ? { command: 'note-archive', index: first, timeMs: number } : null;
+  if (code === CODE.noteBackups) return parseNote(first, number, more[0]);
   if (code === CODE.raiseVersions) return isUint(first) ? { command: 'raise-versions', above: first } : null;
   if (code === CODE.compact) return isUint(first) ? { command: 'compact', version: first } : null;
   if (!isBytes(first) || first.length !== BACKUP_ID_BYTES || !isUint(number)) return null;
   const backup = Buffer.from(first).toString('hex');
   if (code === CODE.restoreEnd) return { command: 'restore-end', backup, blocks: number };
-  const [second, third, takenAtMs] = more;
+  const [second, third, takenAtMs, source] = more;
   if (code === CODE.restoreBlock)
     return isBytes(second) ? { command: 'restore-block', backup, number, block: second } : null;
   if (!isUint(second) || !isUint(third)) return null;
@@ -444,7 +453,17 @@ function parseManaged(code: unknown, [first, number, ...more]: readonly unknown[
     logTimeMs: third,
   } as const;
   if (code === CODE.restoreBegin) return begin;
-  return isUint(takenAtMs) ? { ...begin, takenAtMs } : null;
+  if (!isUint(takenAtMs)) return null;
+  if (code === CODE.restoreBeginAt) return { ...begin, takenAtMs };
+  const isCluster = isBytes(source) && source.length === BACKUP_ID_BYTES;
+  return isCluster ? { ...begin, takenAtMs, source: Buffer.from(source).toString('hex') } : null;
+}
+
+function parseNote(index: unknown, number: unknown, text: unknown): ManagingCommand | null {
+  const topic = isUint(index) ? BACKUP_TOPICS[index] : undefined;
+  if (topic === undefined || !isUint(number) || !isBytes(text) || text.length > 3 * NOTE_CHARS_MAX)
+    return null;
+  return { command: 'note-backups', topic, number, text: Buffer.from(text).toString('latin1') };
 }
 
 /** Parses a `register` command. In older logs it has no fields, because only expired sessions could be evicted then. */

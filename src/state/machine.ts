@@ -1,3 +1,5 @@
+import { withTexts, type BackupReport, type RestoreOrigin } from '../api/backup-notes.ts';
+import { decodeUtf8 } from '../base/byte-strings.ts';
 import { assert } from '../base/assert.ts';
 import { supports, type Feature } from '../common/releases.ts';
 import type { AccessView } from './access/access.ts';
@@ -237,6 +239,16 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The Redis databases that a live import keeps read-only. */
   get importedDatabases(): readonly number[] {
     return this.#parts.liveImport.databases;
+  }
+
+  /** What the backup commands have reported, or null. */
+  get backupReport(): BackupReport | null {
+    const { report } = this.#parts.restore;
+    return report && withTexts(report, decodeUtf8);
+  }
+
+  get restoredFrom(): RestoreOrigin | null {
+    return this.#parts.restore.origin;
   }
 
   /** The progress of the continuous backup, or null if there has been none. */

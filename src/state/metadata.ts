@@ -7,6 +7,7 @@ const names = [
   'alarms',
   'archived',
   'backup',
+  'backupReport',
   'backupSchedule',
   'clock',
   'expiryMigration',
@@ -15,6 +16,7 @@ const names = [
   'redisCompaction',
   'redisImport',
   'restore',
+  'restoredFrom',
   'tombstones',
   'settings',
 ] as const;

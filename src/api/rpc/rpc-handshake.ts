@@ -37,6 +37,8 @@ export const feature = {
   moments: 256,
   /** A keep-alive can acknowledge replies. */
   acknowledgments: 512,
+  /** `backup-note` is supported, and a restore can name the cluster of its backup. */
+  backupNotes: 1_024,
 } as const;
 
 /** Bits in a hello that announce the reply formats, added after the first release, that the client can decode. */

@@ -2,6 +2,7 @@
  * Encodes and decodes requests. A request is an array: its type, an id chosen by the client, and the fields
  * of the type. `docs/rpc-protocol.md` specifies them. Bytes in a decoded request alias its frame.
  */
+import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../backup-notes.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { CLIENT_NAME_RULE, isClientName } from '../../common/client-name.ts';
 import { Fields } from '../../common/fields.ts';
@@ -120,6 +121,8 @@ export type RestoreRequest =
       readonly version: number;
       readonly logTimeMs: number;
       readonly takenAtMs?: number;
+      /** The cluster of the backup. It needs `takenAtMs`. */
+      readonly source?: string;
     }
   | {
       readonly type: 'restore-block';
@@ -166,6 +169,7 @@ export type RpcRequest =
   | { readonly type: 'backup-log'; readonly after: { readonly index: number; readonly term: number } | null }
   /** Records that the log is stored up to this index, and that every write up to this wall-clock time can be restored. */
   | { readonly type: 'backup-progress'; readonly index: number; readonly timeMs: number }
+  | ({ readonly type: 'backup-note' } & BackupNote)
   /** Raises the store's version above `above`, before keys are imported from another cluster. */
   | { readonly type: 'raise-versions'; readonly above: number }
   | RestoreRequest
@@ -373,6 +377,16 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
     encode: ({ index, timeMs }) => [index, timeMs],
     decode: (fields) => ({ type: 'backup-progress', index: fields.uint(), timeMs: fields.uint() }),
   },
+  'backup-note': {
+    code: 33,
+    encode: ({ topic, number, text }) => [BACKUP_TOPICS.indexOf(topic), number, text],
+    decode: (fields) => ({
+      type: 'backup-note',
+      topic: fields.choice(BACKUP_TOPICS),
+      number: fields.uint(),
+      text: fields.text(NOTE_CHARS_MAX),
+    }),
+  },
   'raise-versions': {
     code: 26,
     encode: ({ above }) => [above],
@@ -380,9 +394,12 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
   },
   'restore-begin': {
     code: 21,
-    encode: ({ backup, attempt, version, logTimeMs, takenAtMs }, features) => [
+    encode: ({ backup, attempt, version, logTimeMs, takenAtMs, source }, features) => [
       ...[backup, attempt, version, logTimeMs],
       ...(takenAtMs !== undefined && (features & feature.backupTime) !== 0 ? [takenAtMs] : []),
+      ...(takenAtMs !== undefined && source !== undefined && (features & feature.backupNotes) !== 0
+        ? [source]
+        : []),
     ],
     decode: (fields) => ({
       type: 'restore-begin',
@@ -391,6 +408,7 @@ export const codecs: { readonly [Type in RpcRequestType]: Codec<Extract<RpcReque
       version: fields.uint(),
       logTimeMs: fields.uint(),
       ...(fields.hasMore && { takenAtMs: fields.uint() }),
+      ...(fields.hasMore && { source: fields.hex(32) }),
     }),
   },
   'restore-block': {

@@ -145,6 +145,7 @@ async function restoreAll(
     version,
     logTimeMs,
     takenAtMs: wallTimeOf(file.head),
+    ...(/^[\da-f]{32}$/.test(file.head.clusterId) && { source: file.head.clusterId }),
   });
   const attempt = randomInt(ATTEMPT_MAX);
   const { next: firstBlock } = await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { Problem, Severity } from '../../api/http/problems.ts';
 import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
 import { unreachableLeader } from '../../server/problems/availability.ts';
-import type { Observation } from '../../server/problems/facts.ts';
+import { factsOf, type Observation } from '../../server/problems/facts.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import type { ServerOptions } from '../client/servers.ts';
@@ -58,6 +58,7 @@ export function registerStatus(program: Command): void {
           [
             formatStatus(rows),
             ...formatRelease(rows),
+            ...formatBackup(observation),
             ...formatTlsClients(rows),
             ...formatMonitors(monitors),
             '',
@@ -136,6 +137,16 @@ function formatStatus(rows: readonly StatusRow[]): string {
 function formatRelease(rows: readonly StatusRow[]): string[] {
   const leader = leaderOf(rows);
   return leader?.up === true ? [`the cluster version is ${leader.release ?? 1}`] : [];
+}
+
+function formatBackup(observation: Observation): string[] {
+  const { backupReport: { period, verification } = {}, backupRestorableAt: untilMs } =
+    factsOf(observation).newest ?? {};
+  const time = (atMs: number): string => `${new Date(atMs).toISOString().slice(0, 19)}Z`;
+  const passedAtMs = verification?.passedAtMs ?? null;
+  const verified = `a restore ${passedAtMs === null ? 'has not been verified' : `was last verified at ${time(passedAtMs)}`}`;
+  if (period === undefined || untilMs == null) return verification === undefined ? [] : [verified];
+  return [`the backup can restore ${time(period.fromMs)} to ${time(untilMs)}; ${verified}`];
 }
 
 /** Shows how clients connect to the servers that accept both TLS and plaintext. */

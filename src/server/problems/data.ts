@@ -1,5 +1,6 @@
 /** Rules about lost and damaged data, backups, restores and imports. */
 import { ageText } from '../../base/age-text.ts';
+import { counted } from '../../base/counted.ts';
 import { AWAITING_RESTORE } from '../../state/access/access.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import { isEmptied, isExcluded } from '../status/resilience.ts';
@@ -12,6 +13,7 @@ const REPAIR_SHOWN_MS = 24 * 3_600_000;
 const BACKUP_LAG_MS_MAX = 120_000;
 const BACKUP_AGE_MS_MAX = 26 * 3_600_000;
 
+const VERIFICATION_DELAY_MS_MIN = 3_600_000;
 const FIRST_BACKUP_MS_MAX = 10 * 60_000;
 
 export const isRestoring = ({ waiting }: ServerStatus): boolean => waiting === halfRestored().message;
@@ -187,6 +189,35 @@ export const backupOverdue = perCluster(({ backupSchedule: schedule }, { nowMs, 
     nextStep: `check that \`kvraft backup --every\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
   };
 });
+
+/** A verification can take hours, so it is late only after a further interval. */
+export const backupUnverified = perCluster(({ backupReport }, { nowMs, command }) => {
+  const { everyMs = Infinity, triedAtMs = nowMs, failure = '' } = backupReport?.verification ?? {};
+  if (failure !== '')
+    return {
+      severity: 'warning',
+      summary: `the backup failed its verification ${ageText(nowMs - triedAtMs)} ago: ${failure}`,
+      nextStep:
+        'take a backup to another location now; then run `kvraft backup --verify` on this one, and correct what it reports',
+    };
+  if (nowMs - triedAtMs <= everyMs + Math.max(everyMs, VERIFICATION_DELAY_MS_MIN)) return null;
+  return {
+    severity: 'warning',
+    summary: `the backup was last verified ${ageText(nowMs - triedAtMs)} ago, but the interval is ${ageText(everyMs)}`,
+    nextStep: `check that \`kvraft backup --verify-every\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
+  };
+});
+
+export const backupNotFreed = perCluster(({ backupReport: { garbage } = {} }) =>
+  garbage === undefined
+    ? null
+    : {
+        severity: 'warning',
+        summary: `the backup cannot delete ${counted(garbage.objects, 'old object')}, so its storage keeps growing: ${garbage.cause}`,
+        nextStep:
+          'allow it to delete objects, or keep backups for as long as the storage locks them; it retries by itself',
+      },
+);
 
 /** TLS and several voters distinguish a production cluster from a trial. The delay leaves time to start the backups. */
 export const backupMissing = perCluster(({ lastBackupAt, backupLagMs, tls, voters, keys, uptimeMs }) =>

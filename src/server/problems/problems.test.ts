@@ -88,6 +88,10 @@ const failing = (task: string, peer = 1): Pick<ServerStatus, 'failures'> => ({
   failures: [{ task, peer, cause: 'EIO', count: 3 }],
 });
 
+const verified = (ageMs: number, failure: string) => ({
+  backupReport: { verification: { everyMs: DAY, triedAtMs: NOW - ageMs, passedAtMs: null, failure } },
+});
+
 const schedule = (ageMs: number, everyMs: number): Change => ({
   lastBackupAt: NOW - ageMs,
   backupSchedule: { takenAtMs: NOW - ageMs, everyMs },
@@ -404,6 +408,16 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster(schedule(3 * HOUR, HOUR)), /^warning \[\] .* 3 hours old, but their interval is 60 minutes/],
     [cluster(schedule(27 * HOUR, DAY)), /27 hours old/],
   ],
+  'backup-unverified': [
+    [cluster(verified(HOUR, 'a.log is damaged')), /^warning \[\] .* 60 minutes ago: a.log is damaged/],
+    [cluster(verified(3 * DAY, '')), /last verified 3 days ago/],
+  ],
+  'backup-not-freed': [
+    [
+      cluster({ backupReport: { garbage: { objects: 2, cause: 'denied' } } }),
+      /^warning \[\] .* 2 old objects.*: denied/,
+    ],
+  ],
   'backup-missing': [
     [
       cluster({ lastBackupAt: null, keys: 1, uptimeMs: HOUR, ...mode('require') }, mode('require')),
@@ -503,6 +517,7 @@ test('a healthy cluster has no problems', () => {
     cluster({ voters: [0], learners: [1] }, {}),
     cluster({ lastBackupAt: null, backupLagMs: null, backupSchedule: null, diskSpace: 'ample' }),
     cluster({ backupLagMs: 2 * MINUTE }),
+    cluster(verified(2 * DAY, '')),
     cluster({ lastBackupAt: NOW - 26 * HOUR }),
     cluster(schedule(7 * DAY + HOUR, 7 * DAY)),
     cluster(schedule(MINUTE, 1_000)),

@@ -57,6 +57,8 @@ export const RULES = {
   'logins-failing': maintenance.loginsFailing,
   'backup-lagging': data.backupLagging,
   'backup-overdue': data.backupOverdue,
+  'backup-unverified': data.backupUnverified,
+  'backup-not-freed': data.backupNotFreed,
   'backup-missing': data.backupMissing,
   'backup-old': data.backupOld,
   'clock-skew': maintenance.clockSkew,

@@ -562,6 +562,8 @@ export class Server implements OpenServer {
       backupLagMs: backupLagMs(machine, replica.logTimeMs),
       backupRestorableAt: machine.archived?.timeMs || null,
       backupSchedule: machine.backupSchedule,
+      ...(machine.backupReport && { backupReport: machine.backupReport }),
+      ...(machine.restoredFrom && { restoredFrom: machine.restoredFrom }),
       places: this.#directory.addresses,
       arePlacesReplicated: this.#directory.isReplicated,
       differences: this.#directory.differences,

@@ -728,6 +728,7 @@ function requestOf(command: ClientCommand): AccessRequest {
       return AUTHENTICATED;
     case 'note-backup':
     case 'note-archive':
+    case 'note-backups':
       return { type: 'admin', action: 'backup-taken', target: '', isStep: true };
     default: {
       const name = command.command;

@@ -14,6 +14,7 @@ import type { FatalRequest } from '../../common/fatal-request.ts';
 import type { SpaceLevel } from '../../common/state-machine.ts';
 import type { Validity } from '../../common/tls/key-files.ts';
 import type { BackupSchedule } from '../../state/backup/restore.ts';
+import { withTexts, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { SpaceRemedy } from '../../replication/replica/space-reserve.ts';
 import type { PinnedSpace } from '../../replication/store/store.ts';
@@ -182,6 +183,10 @@ export interface ServerStatus {
    * one, and until its first snapshot is complete. Absent before version 0.5.0.
    */
   readonly backupRestorableAt?: number | null;
+  /** What the backup commands have reported. Absent if nothing, and before version 0.5.0. */
+  readonly backupReport?: BackupReport;
+  /** Absent unless a full restore has filled the cluster at cluster version 5 or later. */
+  readonly restoredFrom?: RestoreOrigin;
   /** The last backup that `kvraft backup --every` has taken, or null. Absent before version 0.4.0. */
   readonly backupSchedule?: BackupSchedule | null;
   /** The addresses of all servers, as known to this server. */
@@ -259,6 +264,9 @@ export const visibleStatus = <S extends ServerStatus>(
         ...status,
         stateHash: '',
         ...withoutCauses(status),
+        ...(status.backupReport && {
+          backupReport: withTexts(status.backupReport, (text) => text && '(hidden)'),
+        }),
         ...(status.failedLogins && { failedLogins: [] }),
         ...(status.tls && { tls: withoutClients(status.tls) }),
         ...(status.nearlyUsedQuotas && {

@@ -1,4 +1,5 @@
 import { DATABASES } from '../../api/collections/commands.ts';
+import { withNote, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { limits } from '../../common/limits.ts';
@@ -119,6 +120,8 @@ export class Restore {
   readonly #lastBackup: MetadataEntry<{ readonly takenAtMs: number }>;
   readonly #archived: MetadataEntry<Archived | null>;
   readonly #schedule: MetadataEntry<BackupSchedule | null>;
+  readonly #report: MetadataEntry<BackupReport | null>;
+  readonly #origin: MetadataEntry<RestoreOrigin | null>;
 
   constructor(parts: RestoredParts) {
     this.#parts = parts;
@@ -126,6 +129,17 @@ export class Restore {
     this.#lastBackup = new MetadataEntry(parts.storage, parts.hash, 'backup');
     this.#archived = new MetadataEntry(parts.storage, parts.hash, 'archived');
     this.#schedule = new MetadataEntry(parts.storage, parts.hash, 'backupSchedule');
+    this.#report = new MetadataEntry(parts.storage, parts.hash, 'backupReport');
+    this.#origin = new MetadataEntry(parts.storage, parts.hash, 'restoredFrom');
+  }
+
+  /** Its texts are byte strings. */
+  get report(): BackupReport | null {
+    return this.#report.value;
+  }
+
+  get origin(): RestoreOrigin | null {
+    return this.#origin.value;
   }
 
   get schedule(): BackupSchedule | null {
@@ -158,6 +172,8 @@ export class Restore {
     this.#lastBackup.load();
     this.#archived.load();
     this.#schedule.load();
+    this.#report.load();
+    this.#origin.load();
   }
 
   run(command: Exclude<ManagingCommand, { command: 'compact' }>, stampMs: number): Reply {
@@ -173,6 +189,9 @@ export class Restore {
         return { status: 'noted' };
       case 'note-archive':
         this.#noteArchive(command, stampMs + (keys.clock.epochMs ?? 0));
+        return { status: 'noted' };
+      case 'note-backups':
+        this.#report.value = withNote(this.report ?? {}, command, stampMs + (keys.clock.epochMs ?? 0));
         return { status: 'noted' };
       case 'raise-versions':
         if (this.isInFlight) return { status: 'half-restored' };
@@ -195,10 +214,18 @@ export class Restore {
       index === 0 ? null : { index, timeMs: Math.min(timeMs || earlierMs, nowMs), startedMs };
     // Retiring also ends a schedule. One that is still running records itself again with its next backup.
     if (index === 0 && this.schedule !== null) this.#schedule.value = null;
+    if (index === 0 && this.report !== null) this.#report.value = null;
   }
 
   #begin(
-    { backup, attempt, version, logTimeMs, takenAtMs }: Extract<RestoreCommand, { command: 'restore-begin' }>,
+    {
+      backup,
+      attempt,
+      version,
+      logTimeMs,
+      takenAtMs,
+      source,
+    }: Extract<RestoreCommand, { command: 'restore-begin' }>,
     stampMs: number,
   ): RestoreReply {
     const { keys, removal, access, quotas, redis, raiseIds } = this.#parts;
@@ -225,6 +252,8 @@ export class Restore {
     if (redis.isOn) redis.turnOn(keys.state, []);
     raiseIds(version);
     const nowMs = stampMs + (keys.clock.epochMs ?? 0);
+    if (source !== undefined || this.origin !== null)
+      this.#origin.value = source === undefined ? null : { clusterId: source, atMs: nowMs };
     this.#metadata.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
       ...{ takesAccess: access.isEmpty, takesQuotas: quotas.isEmpty, access: null },
@@ -297,6 +326,7 @@ export class Restore {
     if (state.collection !== undefined) this.#parts.redis.pages.discard(state.collection, Infinity);
     if (state.takesAccess) this.#parts.access.clear();
     if (state.takesQuotas) this.#parts.quotas.clear();
+    if (this.origin !== null) this.#origin.value = null;
     // Reset `next`, so that a client that is still sending blocks does not mistake this for completion.
     this.#metadata.value = { ...state, next: 0, isOver: true, staged: undefined };
     return this.#reply();

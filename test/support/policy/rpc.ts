@@ -284,6 +284,12 @@ const entries: Readonly<
     index: 1,
     timeMs: 0,
   })),
+  'backup-note': request('admin', ['unaudited', 'backup'], () => ({
+    type: 'backup-note',
+    topic: 'garbage',
+    number: 0,
+    text: '',
+  })),
   'raise-versions': request('admin', [], () => ({ type: 'raise-versions', above: 1 })),
   'restore-begin': request(
     'admin',

@@ -61,6 +61,7 @@ const openToAll: { readonly [Type in RpcRequestType]: boolean } = {
   'backup-snapshot': false,
   'backup-log': false,
   'backup-progress': false,
+  'backup-note': false,
   'raise-versions': false,
   'restore-begin': false,
   'restore-block': false,
@@ -179,6 +180,7 @@ export class RpcExecution {
         return call.answer(encodeReply.done(id));
       case 'backup-taken':
       case 'backup-progress':
+      case 'backup-note':
       case 'raise-versions':
       case 'restore-begin':
       case 'restore-block':

@@ -11,7 +11,10 @@ import type { KvService } from '../../service/kv-service.ts';
 
 type Request =
   | RestoreRequest
-  | Extract<RpcRequest, { readonly type: 'backup-taken' | 'backup-progress' | 'raise-versions' }>;
+  | Extract<
+      RpcRequest,
+      { readonly type: 'backup-taken' | 'backup-progress' | 'backup-note' | 'raise-versions' }
+    >;
 
 /** Executes a step of a restore, or records a backup, through the log. Steps are idempotent. */
 export function restore(service: KvService, principal: Principal, call: RpcCall, request: Request): void {
@@ -25,6 +28,8 @@ export function restore(service: KvService, principal: Principal, call: RpcCall,
     const message = `version ${version} is too high: the limit is ${limits.restoredVersionMax}`;
     return call.fail(new KvraftError('INVALID_ARGUMENT', message));
   }
+  if (request.type === 'backup-note' && !supports(service.store.release, 'backupNotes'))
+    return call.answer(encodeReply.done(call.id));
   service.submit(principal, commandOf(request, service.store.release), call.deadlineMs, (outcome) => {
     if (!outcome.ok) return call.fail(outcome.error);
     const reply = outcome.result;
@@ -43,12 +48,21 @@ function commandOf(request: Request, release: number): ManagingCommand {
     }
     case 'backup-progress':
       return { command: 'note-archive', index: request.index, timeMs: request.timeMs };
+    case 'backup-note': {
+      const { topic, number, text } = request;
+      // An administrator's terminal will show it.
+      const line = Buffer.from(text.replaceAll(/\p{Cc}/gu, ' ')).toString('latin1');
+      return { command: 'note-backups', topic, number, text: line };
+    }
     case 'raise-versions':
       return { command: 'raise-versions', above: request.above };
     case 'restore-begin': {
-      const { type: command, takenAtMs, ...fields } = request;
+      const { type: command, takenAtMs, source, ...fields } = request;
       const hasTime = takenAtMs !== undefined && supports(release, 'clusterClock');
-      return hasTime ? { command, ...fields, takenAtMs } : { command, ...fields };
+      const hasSource = source !== undefined && supports(release, 'backupNotes');
+      return hasTime
+        ? { command, ...fields, takenAtMs, ...(hasSource && { source }) }
+        : { command, ...fields };
     }
     case 'restore-block': {
       const { type: command, ...fields } = request;

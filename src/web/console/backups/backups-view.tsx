@@ -57,6 +57,7 @@ function Records({ state: { servers, at } }: { readonly state: ClusterState }) {
     backupLagMs: lagMs = null,
     backupRestorableAt: restorableAt,
     backupSchedule,
+    backupReport: { period, verification } = {},
   } = newest ?? {};
   // `lastBackupAt` follows a continuous backup that can be restored, so only a schedule then tells of other backups.
   const isRestorable = lagMs !== null && restorableAt !== null;
@@ -70,7 +71,9 @@ function Records({ state: { servers, at } }: { readonly state: ClusterState }) {
     );
   return (
     <>
-      {lagMs !== null && <ContinuousBackup lagMs={lagMs} restorableAt={restorableAt} />}
+      {lagMs !== null && (
+        <ContinuousBackup lagMs={lagMs} restorableAt={restorableAt} fromMs={period?.fromMs} />
+      )}
       {takenAt !== 0 && (
         <LastBackup
           takenAt={takenAt}
@@ -79,6 +82,7 @@ function Records({ state: { servers, at } }: { readonly state: ClusterState }) {
           isScheduled={isRestorable}
         />
       )}
+      <LastVerification passedAt={verification?.passedAtMs ?? null} />
     </>
   );
 }
@@ -87,10 +91,12 @@ interface ContinuousBackupProps {
   readonly lagMs: number;
   /** Undefined if the server is too old to report it. */
   readonly restorableAt: number | null | undefined;
+  /** Undefined before cluster version 5. */
+  readonly fromMs: number | undefined;
 }
 
 /** The cluster knows what the backup has last confirmed, but not whether its process is still running. */
-const ContinuousBackup = ({ lagMs, restorableAt }: ContinuousBackupProps) =>
+const ContinuousBackup = ({ lagMs, restorableAt, fromMs }: ContinuousBackupProps) =>
   restorableAt === null ? (
     <Notice tone="warn">
       <strong>The continuous backup has no complete snapshot yet.</strong> It started {ageText(lagMs)} ago,
@@ -100,6 +106,18 @@ const ContinuousBackup = ({ lagMs, restorableAt }: ContinuousBackupProps) =>
     <Notice tone={toneOf('backup-lagging')}>
       <strong>The continuous backup is {ageText(lagMs)} behind.</strong>{' '}
       {restorableAt !== undefined && `It has confirmed every write up to ${moment.format(restorableAt)}.`}
+      {fromMs !== undefined && ` It can restore any moment since ${moment.format(fromMs)}.`}
+    </Notice>
+  );
+
+const LastVerification = ({ passedAt }: { readonly passedAt: number | null }) =>
+  passedAt === null ? (
+    <p class="quiet">
+      No restore has been verified. <code>kvraft backup --verify-every 7d</code> does that on a schedule.
+    </p>
+  ) : (
+    <Notice tone={toneOf('backup-unverified')}>
+      <strong>A restore was last verified on {moment.format(passedAt)}.</strong>
     </Notice>
   );
 
