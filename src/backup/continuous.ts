@@ -3,26 +3,47 @@ import { parseReply } from '../api/rpc/rpc-replies.ts';
 import type { Client } from '../client/index.ts';
 import { Archiver, type ArchiverOptions } from './archive/archiver.ts';
 import { ClusterFeed, requireContinuousBackups, type Feed } from './archive/cluster-feed.ts';
+import { LocationWriter, type Encryption } from './location-writer.ts';
 import { ask } from './promised.ts';
-import { reconnecting, type Connector } from './servers.ts';
+import type { Connector, Reconnect } from './servers.ts';
 import { openStorage } from './storage/location.ts';
 
-/** Stores snapshots and the log at `location` until it is interrupted. It closes `client`, and opens its own connections. */
+/** After an interruption, the cluster has this long to deliver the last writes, which fits the ten seconds of `docker stop`. */
+const LAST_READ_MS_MAX = 7_000;
+/** The storage has this long to take them, which fits the 90 seconds of systemd. */
+const LAST_WRITE_MS_MAX = 60_000;
+
+/** Stores snapshots and the log at `location` until it is interrupted, and then the last writes. */
 export async function backUpContinuously(
-  client: Client,
   location: string,
-  connector: Connector,
-  options: Omit<ArchiverOptions, 'storage' | 'connect'>,
+  { connector, reconnect }: { readonly connector: Connector; readonly reconnect: Reconnect },
+  options: Omit<ArchiverOptions, 'writer' | 'connect' | 'deadline'> & Encryption,
 ): Promise<void> {
-  const { signal } = options;
-  requireContinuousBackups(client);
-  const storage = await openStorage(location, signal);
-  const reconnect = await reconnecting(client, connector, signal);
-  const connect = async (): Promise<Feed> => new ClusterFeed(await reconnect(), connector, signal);
-  await new Archiver({ ...options, storage, connect }).run();
+  const [reading, writing] = [new AbortController(), new AbortController()];
+  const timers: NodeJS.Timeout[] = [];
+  const startTimers = (): void =>
+    void timers.push(
+      setTimeout(() => reading.abort(), LAST_READ_MS_MAX),
+      setTimeout(() => writing.abort(), LAST_WRITE_MS_MAX),
+    );
+  if (options.signal.aborted) startTimers();
+  options.signal.addEventListener('abort', startTimers, { once: true });
+  try {
+    const writer = new LocationWriter(await openStorage(location, writing.signal), options);
+    const connect = async (signal: AbortSignal): Promise<Feed> =>
+      new ClusterFeed(await reconnect(signal), connector, signal);
+    const archiver = new Archiver({ ...options, writer, connect, deadline: reading.signal });
+    await archiver.run().finally(async () => {
+      for (const controller of [reading, writing]) controller.abort();
+      await archiver.settled();
+    });
+  } finally {
+    options.signal.removeEventListener('abort', startTimers);
+    for (const timer of timers) clearTimeout(timer);
+  }
 }
 
-/** Makes the cluster stop reporting the lag of a continuous or scheduled backup. */
+/** Makes the cluster stop reporting on a continuous or scheduled backup, and on its verification. */
 export async function discontinueBackups(client: Client, signal: AbortSignal): Promise<void> {
   requireContinuousBackups(client);
   await ask(client, signal, { type: 'backup-progress', index: 0, timeMs: 0 }, parseReply.done);

@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { silentReporter } from '../common/reporter.ts';
 import { backupName, timeOf } from './catalog.ts';
-import { keepBackingUp, removeSurplus, surplus } from './schedule.ts';
+import { collect, surplus } from './collector.ts';
+import { LocationWriter } from './location-writer.ts';
+import { keepBackingUp } from './schedule.ts';
 import { DirectoryStorage } from './storage/directory.ts';
 
 const HOUR_MS = 3_600_000;
@@ -46,20 +48,31 @@ const empty = (hour: number): string => at(hour, { isEmpty: true });
 for (const [rule, written, kept, removed] of [
   ['removes only scheduled backups', at(2), ['mine.kvb', 'a.txt'], hourly(2)],
   ['counts encrypted and plain backups together', at(2, { isEncrypted: true }), [], hourly(2)],
-  ['lets empty backups displace only empty ones', empty(3), hourly(2), [empty(2)]],
+  ['lets empty backups displace only empty ones', empty(3), hourly(1), [empty(2)]],
   ['keeps the new backup even if others are dated later', at(1), [at(8), at(9)], [at(0)]],
 ] as const) {
   test(`retention ${rule}`, async (context) => {
     const storage = storageWith(context, [written, ...kept, ...removed]);
-    await removeSurplus(storage, storage.prefix + written, ONE);
+    const retention = { ...ONE, newestMs: timeOf(written) ?? 0 };
+    await collect(storage, { clusterId: 'a', retention, nowMs: START_MS, signal: context.signal });
     assert.deepEqual(readdirSync(storage.prefix).sort(), [written, ...kept].sort());
   });
 }
 
-test('retention removes nothing if the new backup has disappeared', async (context) => {
-  const storage = storageWith(context, hourly(3));
-  await assert.rejects(removeSurplus(storage, storage.prefix + at(3), ONE), /is not listed/);
-  assert.deepEqual(readdirSync(storage.prefix).sort(), hourly(3));
+/** Runs a schedule until it has tried one backup, which fails, and has collected the garbage. */
+async function failOnce(storage: DirectoryStorage, keep: number): Promise<void> {
+  const done = new AbortController();
+  await keepBackingUp(new LocationWriter(storage, { encrypt: null, allowsPlaintext: false }), {
+    ...{ clusterId: 'a', keep, keepDays: 0, everyMs: HOUR_MS, signal: done.signal, reporter: silentReporter },
+    take: () => Promise.reject(new Error('the disk is full')),
+    note: async () => done.abort(),
+  });
+}
+
+test('surplus backups are removed although no new one can be stored', async (context) => {
+  const storage = storageWith(context, hourly(5));
+  await failOnce(storage, 2);
+  assert.deepEqual(readdirSync(storage.prefix).sort(), hourly(5).slice(-2));
 });
 
 test(
@@ -67,18 +80,6 @@ test(
   { timeout: 30_000 },
   async (context) => {
     const storage = storageWith(context, [backupName(Date.now() + HOUR_MS)]);
-    const taken = new AbortController();
-    context.after(() => taken.abort());
-    const take = async (): Promise<string> => {
-      taken.abort();
-      return '';
-    };
-    await keepBackingUp(storage, {
-      ...ONE,
-      everyMs: HOUR_MS,
-      signal: taken.signal,
-      reporter: silentReporter,
-      take,
-    });
+    await failOnce(storage, 1);
   },
 );

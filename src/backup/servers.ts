@@ -26,6 +26,8 @@ export interface Connector {
   notice(message: string): void;
 }
 
+export type Reconnect = (signal?: AbortSignal) => Promise<Client>;
+
 /**
  * Closes the first client of a command that keeps running, and returns a function that connects again. A client is bound to one
  * cluster id, and a restored cluster has a new one.
@@ -34,7 +36,7 @@ export async function reconnecting(
   first: Client,
   connector: Connector,
   defaultSignal: AbortSignal,
-): Promise<(signal?: AbortSignal) => Promise<Client>> {
+): Promise<Reconnect> {
   let members: readonly ClusterServer[] = [];
   let { clusterId } = first;
   const learnMembers = async (client: Client, signal: AbortSignal): Promise<void> => {
@@ -117,7 +119,7 @@ export async function atSomeServer<T>(
 }
 
 /** Errors that every other server would return too. */
-const FINAL = ['ABORTED', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
+const FINAL = ['ABORTED', 'INVALID_ARGUMENT', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 
 /** True if the failure is specific to this server and the target can be restarted. */
 const canRetry = (error: unknown, target: Pick<BackupTarget, 'canRestart'>): boolean =>

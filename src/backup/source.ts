@@ -1,8 +1,10 @@
 import { KvraftError } from '../common/errors.ts';
 import { withSourceFile } from '../common/source-file.ts';
 import { Archive, type ReplayOptions } from './archive/archive.ts';
-import { backupsIn, type ListedBackup } from './catalog.ts';
+import { ownerOf, type ListedBackup } from './catalog.ts';
 import { decrypted, loadIdentities } from './encryption.ts';
+import type { Inventory } from './inventory.ts';
+import { ambiguous } from './lineage.ts';
 import { BackupFile } from './reader.ts';
 import { isDirectory, openLocation, openStorage, parseS3Url } from './storage/location.ts';
 import type { Chunks, Storage } from './storage/storage.ts';
@@ -72,10 +74,14 @@ export async function withSource<T>(
   };
   const useDirectory = async (storage: Storage): Promise<T> => {
     const archive = await Archive.open(storage, decrypter, signal);
-    const newest = isPointInTime ? undefined : await newestIn(storage);
-    if (newest !== undefined && newest.takenAtMs > archive.endMs)
+    const isReplay = (options.to ?? options.skipEntry) !== undefined;
+    const { clusterId, newest } = isReplay
+      ? {}
+      : newestIn(archive.inventory, options.fromCluster, storage.prefix);
+    const { end } = archive.periodsOf(clusterId).findLast((period) => period.end.version > 0) ?? {};
+    if (newest !== undefined && (newest.claims[0]?.timeMs ?? newest.takenAtMs) > (end?.timeMs ?? -Infinity))
       return useStream(storage.prefix + newest.name, () => storage.read(newest.name), true);
-    if (archive.highestVersion === 0 && !isPointInTime) throw withoutBackup(storage);
+    if (end === undefined && !isPointInTime) throw withoutBackup(storage);
     await options.beforeReplay?.();
     await using state = await archive.replay(options);
     return await useStream(state.name, () => state.backup(archive.highestVersion), true);
@@ -102,9 +108,28 @@ export async function withSource<T>(
   }
 }
 
-/** Ignores names that users chose, because a copy of an old backup has a new modification time. */
-const newestIn = async (storage: Storage): Promise<ListedBackup | undefined> =>
-  (await backupsIn(storage)).findLast(({ isGenerated, isEmpty }) => isGenerated && !isEmpty);
+/** The cluster to restore, and its newest single backup. Names that users chose do not count, because a copy has a new time. */
+function newestIn(
+  { backups, lineage }: Inventory,
+  fromCluster: string | undefined,
+  prefix: string,
+): { readonly clusterId?: string | undefined; readonly newest?: ListedBackup | undefined } {
+  const clusterId = fromCluster ?? lineage.requireOneHead(prefix)?.clusterId;
+  const matching = lineage.clusters.filter((each) => each.clusterId.startsWith(fromCluster ?? ''));
+  if (fromCluster !== undefined && matching.length > 1)
+    throw ambiguous(
+      matching.map(({ last }) => last),
+      prefix,
+    );
+  const isOwn = (backup: ListedBackup): boolean =>
+    backup.claims.length === 0
+      ? fromCluster === undefined
+      : ownerOf(backup)?.startsWith(clusterId ?? '') === true;
+  return {
+    clusterId,
+    newest: backups.findLast((backup) => backup.isGenerated && !backup.isEmpty && isOwn(backup)),
+  };
+}
 
 const withoutBackup = ({ prefix }: Storage): KvraftError =>
   new KvraftError(

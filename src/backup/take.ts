@@ -8,6 +8,7 @@ import { messageOf } from '../common/errors.ts';
 import { programVersion } from '../common/program-version.ts';
 import type { BackupHead, BackupTotals } from '../state/backup/format.ts';
 import { BackupWriter } from '../state/backup/writer.ts';
+import { descentOf } from './cluster-notes.ts';
 import { ask, promised } from './promised.ts';
 import { atSomeServer, preferredServers, STEP_MS_MAX, type Connector } from './servers.ts';
 import type { Chunks } from './storage/storage.ts';
@@ -117,7 +118,16 @@ export async function takeBackup(
     // The name of a backup says whether it is empty, and the server's count of keys is only an estimate.
     while (!isComplete && writer.totals.keys === 0 && writer.totals.bytes < LOOKAHEAD_BYTES_MAX)
       await readBlock();
-    const location = await target.write(chunks(), { takenAtMs: Date.parse(takenAt), isEmpty: isComplete });
+    const takenAtMs = Date.parse(takenAt);
+    const timeMs = Math.floor(wallTimeMs ?? takenAtMs);
+    const descent = () => descentOf(client, signal, timeMs);
+    const location = await target.write(chunks(), {
+      takenAtMs,
+      timeMs,
+      version,
+      isEmpty: isComplete,
+      descent,
+    });
     return { location, head, totals: writer.totals };
   } finally {
     reader.close();

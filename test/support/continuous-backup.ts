@@ -1,6 +1,7 @@
 /** Runs `kvraft backup --continuous`, and waits for its progress. */
 import assert from 'node:assert/strict';
-import { periodsOf, timelinesIn, type Period } from '#dist/backup/archive/timelines.js';
+import { periodsOf, type Period } from '#dist/backup/archive/timelines.js';
+import { readInventory } from '#dist/backup/inventory.js';
 import { openStorage } from '#dist/backup/storage/location.js';
 import { Command, kvraft, type CommandResult, type Program } from './command.ts';
 import { until, type ProcessCluster } from './processes.ts';
@@ -12,7 +13,7 @@ export const startBackup = (cluster: ProcessCluster, location: string, ...more: 
 export async function restorable(location: string, version: number): Promise<Period> {
   const storage = await openStorage(location, new AbortController().signal);
   const find = async () =>
-    (await timelinesIn(storage)).flatMap(periodsOf).findLast(({ end }) => end.version >= version);
+    (await readInventory(storage)).timelines.flatMap(periodsOf).findLast(({ end }) => end.version >= version);
   return until(`version ${version} is backed up`, find, 60_000);
 }
 

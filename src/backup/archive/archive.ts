@@ -6,6 +6,7 @@ import { entryIndexOf, skipReportLines, type RequestPosition } from '../../commo
 import type { Progress, Reporter } from '../../common/reporter.ts';
 import { DamagedBackup } from '../blocks.ts';
 import { decrypted, NoMatchingKey } from '../encryption.ts';
+import { readInventory, type Inventory } from '../inventory.ts';
 import type { Chunks, Storage } from '../storage/storage.ts';
 import { DeletionFinder, type Deletion } from './deletions.ts';
 import { decodeObject, type OpenObject } from './object-format.ts';
@@ -23,11 +24,9 @@ import {
   chainAfter,
   missingAfter,
   periodsOf,
-  timelinesIn,
   type ArchiveObject,
   type Period,
   type Segment,
-  type Timeline,
 } from './timelines.ts';
 
 /** The number and total size of the segments that are downloaded ahead. */
@@ -39,6 +38,8 @@ const SILENT_MS = 2_000;
 export interface ReplayOptions extends PointSelection {
   /** Reads all objects of the backup, and fails on any fault that a restore would work around. */
   readonly verify?: true | undefined;
+  /** Only warns if the replayed state differs from the server's. */
+  readonly ignoreStateHash?: true | undefined;
   /** The requests to leave out. */
   readonly skipEntry?: readonly RequestPosition[] | undefined;
   readonly reporter: Reporter;
@@ -53,36 +54,51 @@ export class Archive {
   readonly #storage: Storage;
   readonly #decrypter: Decrypter | null;
   readonly #signal: AbortSignal;
-  #timelines: readonly Timeline[] = [];
+  readonly inventory: Inventory;
 
-  private constructor(storage: Storage, decrypter: Decrypter | null, signal: AbortSignal) {
+  private constructor(
+    storage: Storage,
+    decrypter: Decrypter | null,
+    signal: AbortSignal,
+    inventory: Inventory,
+  ) {
     this.#storage = storage;
     this.#decrypter = decrypter;
     this.#signal = signal;
+    this.inventory = inventory;
   }
 
   static async open(storage: Storage, decrypter: Decrypter | null, signal: AbortSignal): Promise<Archive> {
-    const archive = new Archive(storage, decrypter, signal);
-    archive.#timelines = await timelinesIn(storage);
+    const list = async (): Promise<Archive> =>
+      new Archive(storage, decrypter, signal, await readInventory(storage));
+    const archive = await list();
     // A listing can miss the segments that are merged meanwhile.
-    if (archive.holes.length > 0) archive.#timelines = await timelinesIn(storage);
-    return archive;
+    return archive.holes.length > 0 ? list() : archive;
   }
 
   get periods(): Period[] {
-    return this.#timelines.flatMap(periodsOf);
+    return this.inventory.timelines.flatMap(periodsOf);
+  }
+
+  /** The periods of the clusters whose IDs start with this text. */
+  periodsOf(cluster = ''): Period[] {
+    return this.periods.filter(({ timeline }) => timeline.clusterId.startsWith(cluster));
   }
 
   /** An error for each missing part of the log. */
   get holes(): KvraftError[] {
-    return this.periods.flatMap(({ timeline, end }) => {
+    return this.#holesIn(this.periods);
+  }
+
+  #holesIn(periods: readonly Period[]): KvraftError[] {
+    return periods.flatMap(({ timeline, end }) => {
       const missing = missingAfter(timeline, end.index, this.#storage.prefix);
       return missing === null ? [] : [unrestorable(missing, end)];
     });
   }
 
   get highestVersion(): number {
-    return this.#timelines.reduce((max, { end }) => Math.max(max, end.version), 0);
+    return this.inventory.lineage.clusters.reduce((max, { last }) => Math.max(max, last.version), 0);
   }
 
   /** The last restorable time of a cluster that has ever had keys, or -Infinity. */
@@ -92,7 +108,7 @@ export class Archive {
 
   /** Rebuilds the selected state in a temporary directory. */
   async replay(options: ReplayOptions): Promise<Replay> {
-    const plan = select(this.#timelines, options, this.#storage.prefix);
+    const plan = select(this.inventory, options, this.#storage.prefix);
     const { skipEntry = [], reporter } = options;
     const index = Math.min(...skipEntry.map(entryIndexOf));
     const snapshots = plan.snapshots.filter((snapshot) => snapshot.index < index);
@@ -152,7 +168,7 @@ export class Archive {
     try {
       await this.#install(state, plan, options);
       // This follows the first decryption, so that a wrong key is not reported as damage.
-      if (options.verify) await this.#verifyObjects();
+      if (options.verify) await this.#verifyObjects(this.periodsOf(options.fromCluster));
       await this.#applyLog(state, plan, options);
       return state;
     } catch (error) {
@@ -197,10 +213,11 @@ export class Archive {
         if (hasDiverged || state.matches(segment, object.head.stateHash)) return;
         hasDiverged = true;
         const message = `after ${this.#storage.prefix}${segment.name}, the replayed state differs from the one that the server had`;
-        if (options.verify) throw new KvraftError('LOG_DAMAGED', message);
-        options.reporter.warn(
-          `${message}: either that server or the snapshot was damaged, so check the restored data`,
-        );
+        const cause = `${message}, so that server or the snapshot was damaged`;
+        if (options.ignoreStateHash) return options.reporter.warn(`${cause}: check the restored data`);
+        const advice =
+          'restore an earlier state with --to, or accept this one with kvraft restore --ignore-state-hash';
+        throw new KvraftError('LOG_DAMAGED', `${cause}: ${advice}`);
       });
     } finally {
       progress.end();
@@ -228,10 +245,8 @@ export class Archive {
         if (!isUnusable(error)) throw error;
         failure = causeOf(error);
         unusable.add(next.segment.name);
-        const current = (await timelinesIn(this.#storage)).find(
-          (each) => each.timeline === timeline.timeline,
-        );
-        const segments = current?.segments.filter(({ name }) => !unusable.has(name)) ?? [];
+        const { timelines } = await readInventory(this.#storage, unusable);
+        const { segments = [] } = timelines.find((each) => each.timeline === timeline.timeline) ?? {};
         downloads = this.#download(chainAfter(segments, reader.index));
       }
     }
@@ -252,13 +267,13 @@ export class Archive {
     return undefined;
   }
 
-  async #verifyObjects(): Promise<void> {
-    const [hole] = this.holes;
+  async #verifyObjects(periods: readonly Period[]): Promise<void> {
+    const [hole] = this.#holesIn(periods);
     if (hole !== undefined) throw hole;
     const read = async ({ blocks }: OpenObject): Promise<void> => {
       for await (const _ of blocks) this.#signal.throwIfAborted();
     };
-    for (const period of this.periods) {
+    for (const period of periods) {
       const reader = { index: period.start.index, isDone: false, reached: period.start };
       await this.#readLog(period, reader, async (segment, object) => {
         await read(object);

@@ -1,25 +1,30 @@
 /** `kvraft backup --continuous`. See docs/adr/0044-continuous-backup.md. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { BackupNote } from '../../api/backup-notes.ts';
+import { MARGIN } from '../../api/version-margin.ts';
 import { timerDelay } from '../../base/node-clock.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import { collect, leftoversText } from '../collector.ts';
+import { readInventory } from '../inventory.ts';
+import { EncryptionDropped, type LocationWriter } from '../location-writer.ts';
+import { absoluteLocation } from '../storage/location.ts';
 import { StorageError } from '../storage/storage.ts';
 import type { Feed } from './cluster-feed.ts';
-import { TimelineWriter, type Destination } from './timeline-writer.ts';
+import { TimelineWriter } from './timeline-writer.ts';
 import {
   chainAfter,
-  expiredObjects,
   missingAfter,
-  parseName,
+  periodsOf,
   randomId,
-  timelinesIn,
   timeText,
   type Mark,
   type Timeline,
 } from './timelines.ts';
 
 const MINUTE_MS = 60_000;
-/** The interval at which the log is read and stored. This and the time of an upload bound what a disaster loses. */
+/** The interval at which the log is read. */
 const POLL_MS = 1_000;
 /** An idle cluster gets a progress report, and a segment that extends the restorable period, at these intervals. */
 const IDLE_REPORT_MS = 30_000;
@@ -28,17 +33,23 @@ const IDLE_SEGMENT_MS = 5 * MINUTE_MS;
 const MAINTENANCE_MS = 10 * MINUTE_MS;
 /** To bound the time of a restore, a snapshot is also taken when the log after the last one is larger than it, and than this. */
 const REPLAYED_BYTES_MIN = 64 * 1024 * 1024;
-/** A partial file that nothing has written to for this long belongs to a command that was killed. */
-const PARTIAL_MS_MAX = 60 * MINUTE_MS;
 
-const RETENTION_FAILED = 'old backups remain';
+const COLLECTION_FAILED = 'the removal of old backups failed';
+const LOG_FAILED = 'the log is not being backed up, retrying';
 const REPORT_FAILED = 'the cluster did not record the progress of the backup';
 
-export interface ArchiverOptions extends Destination {
-  readonly connect: () => Promise<Feed>;
+export interface ArchiverOptions {
+  readonly writer: LocationWriter;
+  /** The requests of the connection end with `signal`. */
+  readonly connect: (signal: AbortSignal) => Promise<Feed>;
+  /** This and the time of an upload bound what a disaster loses. */
+  readonly uploadEveryMs: number;
   readonly snapshotEveryMs: number;
   readonly keepMs: number;
+  /** Asks the archiver to store the last writes and end. */
   readonly signal: AbortSignal;
+  /** Ends its attempts to read them. */
+  readonly deadline: AbortSignal;
   readonly reporter: Pick<Reporter, 'info' | 'warn'>;
 }
 
@@ -52,6 +63,11 @@ interface Current {
   /** The time and the writer's `storedBytes` at the last maintenance, and the delay until the next. */
   maintained: { readonly timeMs: number; readonly bytes: number; readonly delayMs: number };
   failures: number;
+  /** The version at which the cluster's descent was recorded, or null. */
+  recordedVersion: number | null;
+  /** The notes that the cluster should have, by topic, and those that it has got. */
+  readonly notes: Map<string, BackupNote>;
+  readonly sent: Map<string, BackupNote>;
 }
 
 /** A step of the cluster's clock in either direction ends a wait. */
@@ -65,6 +81,11 @@ export class Archiver {
   /** When the log was last read, and when a failed write last started retention, on the monotonic clock. */
   #readMs = performance.now();
   #freedMs = -Infinity;
+  /** When the last segment was stored, on the cluster's clock. */
+  #uploadedMs = 0;
+  /** True if the collector must run again, because something has changed since it began. */
+  #needsCollection = false;
+  #hasFailedUpload = false;
   #current: Current | null = null;
   /** The background tasks in progress, by the text that reports their failure. */
   readonly #tasks = new Map<string, Promise<void>>();
@@ -75,16 +96,15 @@ export class Archiver {
     this.#options = options;
   }
 
-  /** Runs until it is interrupted. Throws only if it is misconfigured from the start. */
+  /** Runs until it is interrupted. Throws if it is misconfigured from the start, or cannot store the last writes. */
   async run(): Promise<void> {
     const { signal, reporter } = this.#options;
-    const failure = 'the log is not being backed up, retrying';
     try {
       for (let isFirst = true; !signal.aborted; isFirst = false) {
         const nextMs = performance.now() + POLL_MS;
         try {
           const isCaughtUp = await this.step();
-          if (this.#warnedMs.delete(failure)) reporter.info('the log is being backed up again');
+          if (this.#warnedMs.delete(LOG_FAILED)) reporter.info('the log is being backed up again');
           if (!isCaughtUp) continue;
         } catch (error) {
           // A storage that can be listed but refuses a write may only be full.
@@ -92,58 +112,108 @@ export class Archiver {
             error instanceof StorageError
               ? !error.retryable && this.#current === null
               : hasCode(error, 'PERMISSION_DENIED');
-          if (isFirst && isRefused) throw error;
-          this.#warn(failure, error);
+          if ((isFirst && isRefused) || error instanceof EncryptionDropped) throw error;
+          this.#warn(LOG_FAILED, error);
         }
         await sleep(timerDelay(Math.max(0, nextMs - performance.now())), undefined, { signal }).catch(
           () => undefined,
         );
       }
+      await this.finish();
     } finally {
       await this.#disconnect();
-      await this.settled();
     }
   }
 
   /** Reads and stores at most one segment. Returns whether that has reached the end of the log. */
   async step(): Promise<boolean> {
-    // Store what an earlier step has left first, because the cluster may be gone by now.
-    if (this.#current?.writer.hasWrites === true) await this.#flush(this.#current.writer);
+    const { signal, uploadEveryMs } = this.#options;
+    // Store what a failed step has left first, because the cluster may be gone by now.
+    const left = this.#feed === null || this.#hasFailedUpload ? this.#current?.writer : undefined;
+    if (left?.hasWrites === true) await this.#flush(left);
     const { feed, current, isCaughtUp } = await this.#read().catch(async (error: unknown) => {
       await this.#disconnect();
       throw error;
     });
     const { writer } = current;
-    if (writer.isDue || hasPassed(IDLE_SEGMENT_MS, writer.stored.timeMs, writer.end))
+    // Half a poll earlier is closer to the interval than a whole one later.
+    const isUploadDue =
+      signal.aborted ||
+      uploadEveryMs <= POLL_MS ||
+      hasPassed(uploadEveryMs - POLL_MS / 2, this.#uploadedMs, writer.end);
+    if (
+      writer.isDue ||
+      (writer.hasWrites && isUploadDue) ||
+      hasPassed(IDLE_SEGMENT_MS, writer.stored.timeMs, writer.end)
+    )
       await this.#flush(writer);
-    this.#startTasks(feed, current);
+    if (!signal.aborted) this.#startTasks(feed, current);
     return isCaughtUp;
+  }
+
+  /** After the signal: stores every write that was acknowledged before it. Throws if those cannot be restored. */
+  async finish(): Promise<void> {
+    const { deadline } = this.#options;
+    const incomplete = (cause: string): KvraftError => {
+      const { isRestorable = false, writer } = this.#current ?? {};
+      const state =
+        isRestorable && writer
+          ? `lacks any writes after ${timeText(writer.completeMs)}`
+          : 'may be incomplete';
+      return new KvraftError('UNREACHABLE', `the backup has stopped, and ${state}: ${cause}`);
+    };
+    for (let [isDone, failure] = [false, 'the cluster has not delivered them in time']; !isDone;) {
+      if (deadline.aborted) throw incomplete(failure);
+      isDone = await this.step().catch(async (error: unknown) => {
+        if (error instanceof EncryptionDropped) throw error;
+        if (!deadline.aborted) failure = messageOf(error);
+        await sleep(POLL_MS, undefined, { signal: deadline }).catch(() => undefined);
+        return false;
+      });
+    }
+    const { writer } = this.#current as Current;
+    const timeline = await this.#listTimeline(writer).catch((error: unknown) => {
+      throw incomplete(messageOf(error));
+    });
+    if (reachOf(timeline) < writer.stored.index) {
+      (this.#current as Current).isRestorable = false;
+      throw incomplete('it has no complete snapshot for its latest writes; start it again');
+    }
+    await this.#feed
+      ?.report({ index: writer.stored.index, timeMs: writer.completeMs })
+      .catch(() => undefined);
   }
 
   /** Waits for the background tasks. */
   async settled(): Promise<void> {
-    await Promise.all(this.#tasks.values());
+    while (this.#tasks.size > 0) await Promise.all(this.#tasks.values());
   }
 
-  /** A failure can mean that the storage is full of expired objects. */
   async #flush(writer: TimelineWriter): Promise<void> {
-    await writer.flush().catch((error: unknown) => {
-      if (performance.now() - this.#freedMs >= MAINTENANCE_MS) {
-        this.#freedMs = performance.now();
-        this.#start(RETENTION_FAILED, () => this.#removeExpired(writer));
-      }
-      throw error;
-    });
+    this.#hasFailedUpload = true;
+    await writer.flush().catch((error: unknown) => this.#freeSpace(error));
+    this.#hasFailedUpload = false;
+    this.#uploadedMs = writer.end.timeMs;
+  }
+
+  /** A failed write can mean that the storage is full of expired objects. */
+  #freeSpace(error: unknown): never {
+    if (performance.now() - this.#freedMs >= MAINTENANCE_MS) {
+      this.#freedMs = performance.now();
+      this.#collectGarbage();
+    }
+    throw error;
   }
 
   async #read(): Promise<{ feed: Feed; current: Current; isCaughtUp: boolean }> {
-    const feed = (this.#feed ??= await this.#options.connect());
+    const feed = (this.#feed ??= await this.#options.connect(this.#options.deadline));
     const current =
       this.#current?.writer.id.clusterId === feed.clusterId ? this.#current : await this.#resume(feed);
     const { writer } = current;
     try {
       while (!writer.isFull) {
         const page = await feed.readLog(writer.end);
+        await this.#recordDescent(feed, current, page.state?.version ?? writer.end.version, page.timeMs);
         await writer.add(page);
         this.#readMs = performance.now();
         if (page.state !== null) return { feed, current, isCaughtUp: true };
@@ -155,13 +225,24 @@ export class Archiver {
       this.#options.reporter.warn(
         `the backup has a gap from ${timeText(writer.stored.timeMs)}, because ${messageOf(error)}; starting a new snapshot`,
       );
-      return { feed, current: await this.#begin(feed), isCaughtUp: true };
+      const next = await this.#begin(feed);
+      await this.#recordDescent(feed, next, next.writer.end.version, next.writer.end.timeMs);
+      return { feed, current: next, isCaughtUp: true };
     }
+  }
+
+  /** A restore into the cluster gives it an ancestor, and raises its version. No restored data is stored before that is recorded. */
+  async #recordDescent(feed: Feed, current: Current, version: number, nowMs: number): Promise<void> {
+    if (current.recordedVersion !== null && version < current.recordedVersion + MARGIN) return;
+    const { writer } = this.#options;
+    const [descent, { lineage }] = await Promise.all([feed.descent(nowMs), writer.read(feed.clusterId)]);
+    await writer.record(descent, lineage).catch((error: unknown) => this.#freeSpace(error));
+    current.recordedVersion = version;
   }
 
   /** Continues the newest timeline of the cluster, if it has one. */
   async #resume(feed: Feed): Promise<Current> {
-    const timeline = (await timelinesIn(this.#options.storage)).findLast(
+    const timeline = (await this.#options.writer.read(feed.clusterId)).timelines.findLast(
       ({ clusterId }) => clusterId === feed.clusterId,
     );
     if (timeline === undefined) return this.#begin(feed);
@@ -179,13 +260,13 @@ export class Archiver {
     // The lag counts from here, even if nothing is ever stored.
     this.#start(REPORT_FAILED, () => feed.report({ index, timeMs: 0 }));
     this.#options.reporter.info(
-      `backing up cluster ${feed.clusterId} to ${this.#options.storage.prefix || '.'}`,
+      `backing up cluster ${feed.clusterId} to ${this.#options.writer.storage.prefix || '.'}`,
     );
     return this.#use(feed, randomId(), { index, term, timeMs, version: state?.version ?? 0 });
   }
 
   #use({ clusterId }: Feed, timeline: string, stored: Mark): Current {
-    const writer = new TimelineWriter(this.#options, { clusterId, timeline }, stored);
+    const writer = new TimelineWriter(this.#options.writer, { clusterId, timeline }, stored);
     const maintained = { timeMs: 0, bytes: 0, delayMs: 0 };
     return (this.#current = {
       writer,
@@ -194,6 +275,9 @@ export class Archiver {
       reportedIndex: 0,
       maintained,
       failures: 0,
+      recordedVersion: null,
+      notes: new Map(),
+      sent: new Map(),
     });
   }
 
@@ -209,10 +293,18 @@ export class Archiver {
     if (stored.index !== current.reportedIndex || hasPassed(IDLE_REPORT_MS, current.reportedMs, end))
       this.#start(REPORT_FAILED, () => {
         [current.reportedIndex, current.reportedMs] = [stored.index, end.timeMs];
-        return feed.report({ index: stored.index, timeMs: current.isRestorable ? end.timeMs : 0 });
+        return feed.report({ index: stored.index, timeMs: current.isRestorable ? writer.completeMs : 0 });
+      });
+    const unsent = [...current.notes.values()].filter(
+      (note) => !isDeepStrictEqual(note, current.sent.get(note.topic)),
+    );
+    if (unsent.length > 0)
+      this.#start('the cluster did not record the state of the backup', async () => {
+        for (const note of unsent) await feed.note(note).then(() => current.sent.set(note.topic, note));
       });
     const merge = writer.takeMerge();
-    if (merge !== null) this.#start('small log segments were not merged', merge);
+    if (merge !== null)
+      this.#start('small log segments were not merged', () => merge().finally(() => this.#collectGarbage()));
     if (
       hasPassed(maintained.delayMs, maintained.timeMs, end) ||
       writer.storedBytes - maintained.bytes >= REPLAYED_BYTES_MIN
@@ -241,7 +333,9 @@ export class Archiver {
       current.failures = 0;
       delayMs = this.#options.snapshotEveryMs;
     } finally {
-      await this.#removeExpired(writer).catch((error: unknown) => this.#warn(RETENTION_FAILED, error));
+      this.#collectGarbage();
+      // `--discontinue` clears the notes, and the cluster version can have risen.
+      current.sent.clear();
       current.maintained = {
         timeMs: writer.end.timeMs,
         bytes: writer.storedBytes,
@@ -251,13 +345,10 @@ export class Archiver {
   }
 
   async #needsSnapshot(current: Current): Promise<boolean> {
-    const { storage, snapshotEveryMs, keepMs, reporter } = this.#options;
-    const { id, stored, end } = current.writer;
-    const list = async (): Promise<Timeline | undefined> =>
-      (await timelinesIn(storage)).find(({ timeline }) => timeline === id.timeline);
-    let timeline = await list();
-    // A listing can miss the segments that are merged meanwhile.
-    if (reachOf(timeline) < stored.index) timeline = await list();
+    const { writer, snapshotEveryMs, keepMs, reporter } = this.#options;
+    const { storage } = writer;
+    const { stored, end } = current.writer;
+    const timeline = await this.#listTimeline(current.writer);
     const snapshot = timeline?.snapshots.at(-1);
     if (timeline === undefined || snapshot === undefined || reachOf(timeline) < stored.index) {
       const missing = timeline && snapshot && missingAfter(timeline, reachOf(timeline), storage.prefix);
@@ -274,24 +365,53 @@ export class Archiver {
     );
   }
 
+  async #listTimeline({ id, stored }: TimelineWriter): Promise<Timeline | undefined> {
+    const list = async (): Promise<Timeline | undefined> =>
+      (await readInventory(this.#options.writer.storage)).timelines.find(
+        ({ timeline }) => timeline === id.timeline,
+      );
+    const timeline = await list();
+    // A listing can miss the segments that are merged meanwhile.
+    return reachOf(timeline) < stored.index ? list() : timeline;
+  }
+
   async #takeSnapshot(writer: TimelineWriter): Promise<void> {
-    const { connect, storage, reporter } = this.#options;
-    await using feed = await connect();
+    const { connect, signal, reporter } = this.#options;
+    await using feed = await connect(signal);
     if (feed.clusterId !== writer.id.clusterId)
       throw new KvraftError('WRONG_CLUSTER', 'the cluster has been replaced');
     const name = await feed.readSnapshot((snapshot, chunks) => writer.writeSnapshot(snapshot, chunks));
-    reporter.info(`stored the snapshot ${storage.prefix}${name}`);
+    reporter.info(`stored the snapshot ${this.#options.writer.storage.prefix}${name}`);
   }
 
-  async #removeExpired({ end }: TimelineWriter): Promise<void> {
-    const { storage, keepMs } = this.#options;
+  #collectGarbage(): void {
+    this.#needsCollection = true;
+    this.#start(COLLECTION_FAILED, async () => {
+      while (this.#needsCollection && this.#current !== null && !this.#options.signal.aborted) {
+        this.#needsCollection = false;
+        await this.#collect(this.#current);
+      }
+    });
+  }
+
+  async #collect({ writer: { id, end }, notes }: Current): Promise<void> {
+    const { writer, keepMs, signal, reporter } = this.#options;
     // One wrong clock, the cluster's or this machine's, must not expire everything.
-    const cutoffMs = Math.min(end.timeMs + performance.now() - this.#readMs, Date.now()) - keepMs;
-    for (const { name } of expiredObjects(await timelinesIn(storage), cutoffMs)) await storage.remove(name);
-    for await (const { name, modifiedAtMs } of storage.list()) {
-      const isPartial = name.endsWith('.partial') && parseName(name.slice(0, name.lastIndexOf('.'))) !== null;
-      if (isPartial && modifiedAtMs < Date.now() - PARTIAL_MS_MAX) await storage.remove(name);
-    }
+    const nowMs = Math.min(end.timeMs + performance.now() - this.#readMs, Date.now());
+    const collection = { clusterId: id.clusterId, retention: { cutoffMs: nowMs - keepMs }, nowMs, signal };
+    const { leftovers, inventory, expired } = await collect(writer.storage, collection);
+    if (leftovers.objects > 0) reporter.warn(leftoversText(leftovers));
+    notes.set('garbage', { topic: 'garbage', number: leftovers.objects, text: leftovers.cause });
+    const { timeline, start } =
+      inventory.timelines
+        .filter((each) => each.timeline === id.timeline)
+        .flatMap(periodsOf)
+        .at(-1) ?? {};
+    const first = timeline?.snapshots.find(
+      ({ name, index }) => index >= (start?.index ?? 0) && !expired.has(name),
+    );
+    if (first !== undefined)
+      notes.set('period', { topic: 'period', number: first.timeMs, text: absoluteLocation(writer.storage) });
   }
 
   /** Reports each kind of failure at most once a minute. */

@@ -1,3 +1,4 @@
+import type { BackupNote } from '../../api/backup-notes.ts';
 import { feature } from '../../api/rpc/rpc-handshake.ts';
 import { parseReply, type RpcLogPage, type RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
 import { BackupReader } from '../../client/backup-reader.ts';
@@ -6,6 +7,8 @@ import { KvClient } from '../../client/kv-client.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { EntryId } from '../../replication/replica/log-export.ts';
 import type { ArchiveProgress } from '../../state/commands.ts';
+import { descentOf, sendNote } from '../cluster-notes.ts';
+import type { Descent } from '../lineage.ts';
 import { ask, promised } from '../promised.ts';
 import { atSomeServer, preferredServers, STEP_MS_MAX, type Connector } from '../servers.ts';
 import type { Chunks } from '../storage/storage.ts';
@@ -20,6 +23,8 @@ export interface Feed extends AsyncDisposable {
   /** Passes a current snapshot to `store`, which is called again if its server fails. */
   readSnapshot<T>(store: (snapshot: RpcSnapshot, chunks: Chunks) => Promise<T>): Promise<T>;
   report(progress: ArchiveProgress): Promise<void>;
+  note(note: BackupNote): Promise<void>;
+  descent(nowMs: number): Promise<Descent>;
 }
 
 export function requireContinuousBackups(client: Client): void {
@@ -77,6 +82,14 @@ export class ClusterFeed implements Feed {
   report(progress: ArchiveProgress): Promise<void> {
     const { client, signal } = this.#context;
     return ask(client, signal, { type: 'backup-progress', ...progress }, parseReply.done, REQUEST_MS_MAX);
+  }
+
+  note(note: BackupNote): Promise<void> {
+    return sendNote(this.#context.client, this.#context.signal, note);
+  }
+
+  descent(nowMs: number): Promise<Descent> {
+    return descentOf(this.#context.client, this.#context.signal, nowMs);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

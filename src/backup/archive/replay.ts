@@ -27,9 +27,9 @@ import { damaged } from '../blocks.ts';
 import type { Chunks } from '../storage/storage.ts';
 import type { DeletionFinder } from './deletions.ts';
 import type { OpenObject } from './object-format.ts';
-import { markText, type Plan } from './selection.ts';
+import type { Plan } from './selection.ts';
 import { TemporaryState } from './temporary-state.ts';
-import { timeText, type ArchiveObject, type Mark, type Segment } from './timelines.ts';
+import { markText, timeText, type ArchiveObject, type Mark, type Segment } from './timelines.ts';
 
 export interface ReplaySetup {
   /** The prefix of the storage. */

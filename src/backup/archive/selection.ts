@@ -1,6 +1,9 @@
 /** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
 import { KvraftError } from '../../common/errors.ts';
+import type { Inventory } from '../inventory.ts';
+import { ambiguous } from '../lineage.ts';
 import {
+  markText,
   missingAfter,
   periodsOf,
   timeText,
@@ -32,9 +35,6 @@ export interface Plan {
   readonly snapshots: readonly ArchiveObject[];
 }
 
-export const markText = ({ timeMs, version }: Pick<Mark, 'timeMs' | 'version'>): string =>
-  `${timeText(timeMs)} (version ${version})`;
-
 const pointText = ({ by, value }: Point): string => (by === 'timeMs' ? timeText(value) : `${by} ${value}`);
 
 export const unrestorable = (
@@ -60,13 +60,23 @@ export const endOf = ({ end }: Period): Point => ({ by: 'index', value: end.inde
 
 /** `prefix` is that of the storage. */
 export function select(
-  all: readonly Timeline[],
+  { timelines: all, lineage }: Pick<Inventory, 'timelines' | 'lineage'>,
   { to, fromCluster = '' }: PointSelection,
   prefix: string,
 ): Plan {
-  const timelines = all.filter(({ clusterId }) => clusterId.startsWith(fromCluster));
+  const matching = lineage.clusters.filter(({ clusterId }) => clusterId.startsWith(fromCluster));
+  if (fromCluster !== '' && matching.length > 1)
+    throw ambiguous(
+      matching.map(({ last }) => last),
+      prefix,
+    );
+  // A version belongs to one cluster of a family, but a time does not.
+  const isOpen = fromCluster === '' && (to === undefined || to.by === 'timeMs');
+  const head = isOpen ? lineage.requireOneHead(prefix, to?.value) : undefined;
+  const wanted = (to === undefined && head?.clusterId) || fromCluster;
+  const timelines = all.filter(({ clusterId }) => clusterId.startsWith(wanted));
   if (timelines.length === 0) {
-    const which = fromCluster === '' ? '' : ` of cluster ${fromCluster}`;
+    const which = wanted === '' ? '' : ` of cluster ${wanted}`;
     throw new KvraftError(
       'NOT_FOUND',
       `${prefix || '.'} has no continuous backup${which}: see kvraft backup --list`,
@@ -75,16 +85,8 @@ export function select(
   return to === undefined ? selectNewest(timelines, prefix) : selectPoint(timelines, to, prefix);
 }
 
-/** The backup of a new cluster starts before an operator restores it, so an empty cluster is skipped. */
 function selectNewest(timelines: readonly Timeline[], prefix: string): Plan {
-  const newest = timelines.reduce((best, each) =>
-    each.end.version > 0 || best.end.version === 0 ? each : best,
-  );
-  // A restore raises the version, so a cluster with a lower one does not have the data of its predecessor.
-  const other = timelines.findLast(
-    ({ clusterId, end }) => clusterId !== newest.clusterId && end.version > newest.end.version,
-  );
-  if (other !== undefined) throw ambiguous([other, newest], prefix);
+  const newest = timelines.at(-1) as Timeline;
   const period = periodsOf(newest).at(-1);
   if (period?.end.index === newest.end.index) return planFor(period, endOf(period));
   throw whyUnavailable(timelines, { by: 'timeMs', value: newest.end.timeMs }, prefix);
@@ -97,18 +99,8 @@ function selectPoint(timelines: readonly Timeline[], to: Point, prefix: string):
   const period = periods.at(-1);
   if (period === undefined) throw whyUnavailable(timelines, to, prefix);
   const other = periods.findLast(({ timeline }) => timeline.clusterId !== period.timeline.clusterId);
-  if (other !== undefined) throw ambiguous([other.timeline, period.timeline], prefix);
+  if (other !== undefined) throw ambiguous([other.timeline.end, period.timeline.end], prefix);
   return planFor(period, to);
-}
-
-function ambiguous(timelines: readonly Timeline[], prefix: string): KvraftError {
-  const clusters = timelines
-    .map(({ clusterId, end }) => `${clusterId} until ${markText(end)}`)
-    .join(', and ');
-  return new KvraftError(
-    'INVALID_ARGUMENT',
-    `${prefix || '.'} has backups of several clusters: ${clusters}; select one with --from-cluster`,
-  );
 }
 
 function whyUnavailable(timelines: readonly Timeline[], to: Point, prefix: string): KvraftError {

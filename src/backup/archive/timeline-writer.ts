@@ -19,6 +19,8 @@ const MERGED_BYTES = 8 * 1024 * 1024;
 const HOUSEKEEPING: ReadonlySet<Command['command'] | undefined> = new Set([
   'note-archive',
   'note-backup',
+  'note-backups',
+  'note-token-use',
   'register',
   'keep-alive',
   'end-session',
@@ -27,7 +29,7 @@ const HOUSEKEEPING: ReadonlySet<Command['command'] | undefined> = new Set([
   'resume',
 ] as const);
 
-export interface Destination {
+interface Destination {
   readonly storage: Storage;
   readonly encrypt: Encrypt | null;
 }
@@ -51,18 +53,21 @@ export class TimelineWriter {
   #bufferedBytes = 0;
   #snapshotIndex = 0;
   /** The segments that were stored since the last merge. */
-  #unmerged: (Pages & { readonly name: string })[] = [];
+  #unmerged: Pages[] = [];
   /** The end of the stored log. */
   stored: Mark;
   /** The total size of the segments that `flush` has stored. */
   storedBytes = 0;
   /** Whether the buffer contains a write of a client. */
   hasWrites = false;
+  /** The time up to which every write is stored. */
+  completeMs: number;
 
   constructor(destination: Destination, id: TimelineId, stored: Mark) {
     this.#destination = destination;
     this.id = id;
     this.stored = stored;
+    this.completeMs = stored.timeMs;
     this.#buffer = pagesAfter(stored);
   }
 
@@ -75,9 +80,9 @@ export class TimelineWriter {
     return this.#bufferedBytes >= SEGMENT_BYTES;
   }
 
-  /** Whether the buffer should be stored now. A period continues past a snapshot only once the stored log has reached it. */
+  /** Whether the buffer must be stored before the next upload is due. A period continues past a snapshot only once the stored log has reached it. */
   get isDue(): boolean {
-    return this.hasWrites || this.isFull || this.stored.index < this.#snapshotIndex;
+    return this.isFull || this.stored.index < this.#snapshotIndex;
   }
 
   /** Buffers the page that follows `end`. */
@@ -88,21 +93,24 @@ export class TimelineWriter {
     this.#bufferedBytes += entries.length;
     this.#buffer.end = { index, term, timeMs, version };
     this.#buffer.stateHash = state?.hash;
+    if (!this.hasWrites) this.completeMs = timeMs;
   }
 
   /** Stores the buffer as a segment. */
   async flush(): Promise<void> {
     const pages = this.#buffer;
     if (pages.compressed.length === 0) return;
-    this.#unmerged.push({ ...pages, name: await this.#writeSegment(pages) });
+    await this.#writeSegment(pages);
+    this.#unmerged.push(pages);
     this.stored = pages.end;
     this.storedBytes += bytesOf(pages);
     this.#buffer = pagesAfter(pages.end);
     this.#bufferedBytes = 0;
     this.hasWrites = false;
+    this.completeMs = pages.end.timeMs;
   }
 
-  /** Returns the work that replaces the latest segments by one, if that is due. If it is not run, they stay as they are. */
+  /** Returns the work that stores the latest segments again as one, if that is due. The collector then removes them. */
   takeMerge(): (() => Promise<void>) | null {
     const parts = this.#unmerged;
     const bytes = parts.reduce((sum, part) => sum + bytesOf(part), 0);
@@ -116,7 +124,6 @@ export class TimelineWriter {
         after: first.after,
         compressed: parts.flatMap((part) => part.compressed),
       });
-      for (const { name } of parts) await this.#destination.storage.remove(name);
     };
   }
 

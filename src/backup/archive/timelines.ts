@@ -3,7 +3,6 @@
  * because the command that writes them has no key to read them. See docs/internals/backup-format.md.
  */
 import { randomBytes } from 'node:crypto';
-import type { Storage } from '../storage/storage.ts';
 
 const NAME =
   /^kvraft-(\w+)-([\da-f]{8})-(\d{16})-t(\d+)-v(\d+)-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)-[\da-f]{8}\.(?:snapshot|(\d+)\.log)(?:\.age)?$/;
@@ -54,6 +53,9 @@ export const randomId = (): string => randomBytes(4).toString('hex');
 
 export const timeText = (timeMs: number): string => new Date(timeMs).toISOString();
 
+export const markText = ({ timeMs, version }: Pick<Mark, 'timeMs' | 'version'>): string =>
+  `${timeText(timeMs)} (version ${version})`;
+
 /** The start of the names of all objects that end at this index. */
 export const namePrefix = ({ clusterId, timeline }: TimelineId, index: number): string =>
   `kvraft-${clusterId}-${timeline}-${String(index).padStart(16, '0')}-`;
@@ -89,27 +91,31 @@ export function parseName(name: string, bytes = 0): ArchiveObject | null {
 
 const inLogOrder = (a: Mark, b: Mark): number => a.index - b.index || a.timeMs - b.timeMs;
 
-/** Lists the timelines, ordered by the time at which they end. */
-export async function timelinesIn(storage: Pick<Storage, 'list'>): Promise<Timeline[]> {
-  const groups = new Map<string, ArchiveObject[]>();
-  for await (const { name, bytes } of storage.list()) {
-    const object = parseName(name, bytes);
-    if (object === null) continue;
-    const group = groups.get(object.timeline) ?? [];
-    group.push(object);
-    groups.set(object.timeline, group);
+/** Separates the segments of a timeline whose entries are all in another one. Every command picks the same one of two copies. */
+export function withoutCovered(
+  objects: readonly ArchiveObject[],
+): Record<'kept' | 'covered', ArchiveObject[]> {
+  const result = { kept: objects.filter(({ after }) => after === null), covered: [] as ArchiveObject[] };
+  let reached = -1;
+  for (const segment of objects.filter(isSegment).sort(inChainOrder)) {
+    result[segment.index > reached ? 'kept' : 'covered'].push(segment);
+    reached = Math.max(reached, segment.index);
   }
-  return [...groups.values()].map(timelineOf).sort((a, b) => a.end.timeMs - b.end.timeMs);
+  return result;
 }
 
-function timelineOf(objects: ArchiveObject[]): Timeline {
+const isSegment = (object: ArchiveObject): object is Segment => object.after !== null;
+const inChainOrder = (a: Segment, b: Segment): number =>
+  a.after - b.after || inLogOrder(b, a) || (a.name < b.name ? -1 : 1);
+
+/** The objects must be of one timeline, and there must be some. */
+export function timelineOf(objects: ArchiveObject[]): Timeline {
   const end = objects.sort(inLogOrder).at(-1) as ArchiveObject;
-  const segments = objects.filter((object): object is Segment => object.after !== null);
   return {
     clusterId: end.clusterId,
     timeline: end.timeline,
     snapshots: objects.filter(({ after }) => after === null),
-    segments: segments.sort((a, b) => a.after - b.after || b.index - a.index),
+    segments: objects.filter(isSegment).sort(inChainOrder),
     end,
   };
 }
@@ -150,14 +156,15 @@ export function missingAfter(timeline: Timeline, index: number, prefix: string):
 
 /**
  * Returns the objects that no state from `cutoffMs` on needs, in an order in which removing them leaves no hole. The last state of
- * each cluster that has had keys always stays, because nothing shows whether its successor has all of its data.
+ * each cluster always stays, because nothing shows whether its successor has all of its data.
  */
 export function expiredObjects(timelines: readonly Timeline[], cutoffMs: number): ArchiveObject[] {
   const restorable = timelines.filter(({ snapshots }) => snapshots.length > 0);
   const lastOf = new Map(
     restorable.filter(({ end }) => end.version > 0).map((each) => [each.clusterId, each]),
   );
-  const kept = [restorable.at(-1), ...lastOf.values()];
+  const newestOf = new Map(restorable.map((each) => [each.clusterId, each]));
+  const kept = [...newestOf.values(), ...lastOf.values()];
   return timelines.flatMap((timeline) => {
     const objects = [...timeline.snapshots, ...timeline.segments];
     // An object that a wrong clock has dated back is not older than those before it in the log.

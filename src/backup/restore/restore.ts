@@ -23,6 +23,7 @@ export interface RestoreRequest extends PointSelection {
   readonly into?: string;
   readonly existing?: Existing;
   readonly dryRun?: true;
+  readonly ignoreStateHash?: true;
   /** The requests that the replay of a continuous backup leaves out. */
   readonly skipEntry?: readonly RequestPosition[];
   /** The files with the secret keys of an encrypted backup. */

@@ -19,8 +19,8 @@ export class DirectoryStorage implements Storage {
     this.prefix = directory === '.' ? '' : directory.endsWith(sep) ? directory : directory + sep;
   }
 
-  async *list(): AsyncGenerator<StoredObject> {
-    for (const name of await readdir(this.#directory)) {
+  async *list(after = ''): AsyncGenerator<StoredObject> {
+    for (const name of (await readdir(this.#directory)).filter((each) => each > after).sort()) {
       const stats = statSync(this.prefix + name, { throwIfNoEntry: false });
       if (stats?.isFile()) yield { name, bytes: stats.size, modifiedAtMs: stats.mtimeMs };
     }

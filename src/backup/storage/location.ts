@@ -1,5 +1,5 @@
 import { statSync } from 'node:fs';
-import { basename, dirname } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
 import { DirectoryStorage } from './directory.ts';
 import type { Storage } from './storage.ts';
@@ -22,6 +22,10 @@ export function parseS3Url(text: string): { readonly bucket: string; readonly ke
   );
 }
 
+/** The path or URL of a storage, from any working directory. */
+export const absoluteLocation = ({ prefix }: Storage): string =>
+  prefix.startsWith('s3://') ? prefix : resolve(prefix);
+
 export const isDirectory = (path: string): boolean =>
   statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
@@ -37,11 +41,16 @@ export async function openStorage(text: string, signal: AbortSignal): Promise<St
   return new S3Storage(await createS3Client(), url.bucket, path, signal);
 }
 
-/** Opens a location that is either one object or a directory. In a bucket, a directory ends with a slash. */
+/** In a bucket, a directory ends with a slash. */
+export function isDirectoryLocation(text: string): boolean {
+  const url = parseS3Url(text);
+  return text.endsWith('/') || (url === null ? text !== '-' && isDirectory(text) : url.key === '');
+}
+
+/** Opens a location that is either one object or a directory. */
 export async function openLocation(text: string, signal: AbortSignal): Promise<Location> {
   const url = parseS3Url(text);
-  if (text.endsWith('/') || (url === null ? isDirectory(text) : url.key === ''))
-    return { storage: await openStorage(text, signal), name: null };
+  if (isDirectoryLocation(text)) return { storage: await openStorage(text, signal), name: null };
   if (url === null) return { storage: new DirectoryStorage(dirname(text)), name: basename(text) };
   const nameAt = text.lastIndexOf('/') + 1;
   return { storage: await openStorage(text.slice(0, nameAt), signal), name: text.slice(nameAt) };

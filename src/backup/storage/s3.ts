@@ -75,8 +75,13 @@ export class S3Storage implements Storage {
     this.#options = { abortSignal: signal };
   }
 
-  async *list(): AsyncGenerator<StoredObject> {
-    const query = { Bucket: this.#bucket, Prefix: this.#path, Delimiter: '/' };
+  async *list(after = ''): AsyncGenerator<StoredObject> {
+    const query = {
+      Bucket: this.#bucket,
+      Prefix: this.#path,
+      Delimiter: '/',
+      ...(after !== '' && { StartAfter: this.#path + after }),
+    };
     let token: string | undefined;
     do {
       const request = new ListObjectsV2Command({ ...query, ContinuationToken: token });

@@ -10,7 +10,7 @@ import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption } from '../program/options.ts';
 import { connectorOf } from './connector.ts';
 import { bytesText } from './describe.ts';
-import { loadRecipients, type Encrypt, type RecipientOptions } from '../../backup/encryption.ts';
+import { loadIdentities, loadRecipients, type RecipientOptions } from '../../backup/encryption.ts';
 import { warnOfImport } from './import-warning.ts';
 import { list, listDeletions, verify, type InspectOptions } from './inspect.ts';
 import {
@@ -21,10 +21,15 @@ import {
   recipientsFileOption,
 } from './options.ts';
 import { keepBackingUp } from '../../backup/schedule.ts';
-import { reconnecting } from '../../backup/servers.ts';
+import { requireContinuousBackups } from '../../backup/archive/cluster-feed.ts';
+import { sendNote } from '../../backup/cluster-notes.ts';
+import { LocationWriter, type Encryption } from '../../backup/location-writer.ts';
+import { keepVerifying } from '../../backup/verification.ts';
+import { verifyApart } from './verifier.ts';
+import { reconnecting, type Reconnect } from '../../backup/servers.ts';
 import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
 import { backUpCluster, type TakenBackup } from '../../backup/take.ts';
-import { storageTarget, targetOf, type BackupTarget } from '../../backup/target.ts';
+import { directoryTarget, targetOf, type BackupTarget } from '../../backup/target.ts';
 
 interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly continuous?: true;
@@ -36,11 +41,16 @@ interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly keep?: number;
   readonly keepDays?: number;
   readonly stale?: true;
+  readonly uploadEvery?: number;
+  readonly verifyEvery?: number;
+  readonly unencrypted?: true;
 }
 
 const KEEP = 48;
 const DAY_MS = 24 * 60 * 60 * 1_000;
 const CONTINUOUS_KEEP_DAYS = 7;
+/** The longest interval stays below the lag that `kvraft status` and the alert report. */
+const UPLOAD_MS = { min: 1_000, max: 60_000 };
 
 export function registerBackup(program: Command, session: ClientSession): void {
   session
@@ -87,6 +97,18 @@ export function registerBackup(program: Command, session: ClientSession): void {
         'keep running and take a backup at this interval, such as 1h; with --continuous: the interval of snapshots (default: 24h)',
       ),
     )
+    .addOption(
+      durationOption(
+        '--upload-every <duration>',
+        'with --continuous: the interval of uploads, from 1s to 1m (default: 1s)',
+      ),
+    )
+    .addOption(
+      durationOption(
+        '--verify-every <duration>',
+        'keep running, verify the backups at this interval, and record the result in the cluster',
+      ).conflicts(['list', 'verify', 'deletions', 'discontinue', 'stale']),
+    )
     .option('--keep <count>', `with --every: number of recent backups to keep (default: ${KEEP})`, parseCount)
     .option(
       '--keep-days <count>',
@@ -95,6 +117,7 @@ export function registerBackup(program: Command, session: ClientSession): void {
     )
     .addOption(recipientOption())
     .addOption(recipientsFileOption())
+    .option('--unencrypted', 'write plaintext, although the earlier backups are encrypted')
     .addOption(identityOption())
     .addOption(fromClusterOption())
     .addOption(staleOption())
@@ -113,20 +136,22 @@ export function registerBackup(program: Command, session: ClientSession): void {
       if (options.verify) return verify(file, options);
       if (options.list) return list(file, options);
       if (options.deletions) return listDeletions(file, options);
-      if (command.getOptionValueSource('identity') === 'cli')
+      if (command.getOptionValueSource('identity') === 'cli' && options.verifyEvery === undefined)
         throw new KvraftError(
           'INVALID_ARGUMENT',
-          '--identity requires --verify or --deletions; to encrypt, use --recipient',
+          '--identity requires --verify, --verify-every or --deletions; to encrypt, use --recipient',
         );
-      const encrypt = await loadRecipients(options);
-      const action: ClientAction = async (client, signal) => {
-        const run = { session, client, command, signal, options, encrypt };
-        if (options.continuous) await archive(file, run);
-        else if (options.every === undefined) await takeOnce(file, run);
-        else await serve(file, options.every, run);
+      const encryption = {
+        encrypt: await loadRecipients(options),
+        allowsPlaintext: options.unencrypted === true,
       };
-      // The schedule may start while the cluster is down, or before its users are restored.
-      const isService = options.continuous ?? options.every !== undefined;
+      if (encryption.encrypt !== null && encryption.allowsPlaintext)
+        throw new KvraftError('INVALID_ARGUMENT', '--unencrypted cannot be combined with recipients');
+      if (options.verifyEvery !== undefined) await loadIdentities(options.identity);
+      // A service may start while the cluster is down, or before its users are restored.
+      const isService = options.continuous ?? (options.every ?? options.verifyEvery) !== undefined;
+      const action: ClientAction = (client, signal) =>
+        (isService ? serve : takeOnce)(file, { session, client, command, signal, options, encryption });
       return session.run(command, action, { waitsForCluster: isService, isLoginOptional: isService });
     });
 }
@@ -146,13 +171,23 @@ function checkOptions(file: string, options: BackupOptions): void {
     every !== undefined && (verify ?? !(isS3 || isDirectory(file))),
     `--every requires ${file} to be an existing directory or s3://bucket/path, and cannot be used with --verify`,
   );
+  const { uploadEvery = UPLOAD_MS.min } = options;
+  refuseIf(options.uploadEvery !== undefined && !continuous, '--upload-every requires --continuous');
+  refuseIf(
+    uploadEvery < UPLOAD_MS.min || uploadEvery > UPLOAD_MS.max,
+    '--upload-every must be from 1s to 1m',
+  );
+  refuseIf(
+    options.verifyEvery !== undefined && !(isS3 || isDirectory(file)),
+    `--verify-every requires ${file} to be an existing directory or s3://bucket/path`,
+  );
   refuseIf(json && file === '-' && !verify, '--json and the backup cannot both go to standard output');
   refuseIf(since !== undefined && !deletions, '--since requires --deletions');
   refuseIf(options.fromCluster !== undefined && !verify, '--from-cluster requires --verify');
 }
 
 interface Run {
-  readonly encrypt: Encrypt | null;
+  readonly encryption: Encryption;
   readonly session: ClientSession;
   readonly client: Client;
   readonly command: Command;
@@ -164,7 +199,7 @@ async function takeOnce(file: string, run: Run): Promise<void> {
   const { quiet, json } = run.options;
   const progress = createReporter(run.options).progress('backing up', 'keys');
   try {
-    const target = await targetOf(file, run.encrypt, run.session, run.signal);
+    const target = await targetOf(file, run.encryption, run.session, run.signal);
     const taken = await take(target, run, progress);
     progress.end();
     if (json) console.log(JSON.stringify({ ...taken.head, ...taken.totals, location: taken.location }));
@@ -174,14 +209,50 @@ async function takeOnce(file: string, run: Run): Promise<void> {
   }
 }
 
-async function serve(directory: string, everyMs: number, run: Run): Promise<void> {
-  const { command, signal, options } = run;
-  const reconnect = await reconnecting(run.client, connectorOf(command), signal);
-  const storage = await openStorage(directory, signal);
-  const target = storageTarget({ storage, name: null }, run.encrypt);
+/** Runs the backups, their verification, or both, until the command is interrupted. */
+async function serve(directory: string, run: Run): Promise<void> {
+  const { client, command, options } = run;
+  if (options.continuous) requireContinuousBackups(client);
+  const reconnect = await reconnecting(client, connectorOf(command), run.signal);
+  const ended = new AbortController();
+  const verifying = verifyRegularly(directory, reconnect, {
+    ...run,
+    signal: AbortSignal.any([run.signal, ended.signal]),
+  });
+  try {
+    if (options.continuous) await archive(directory, reconnect, run);
+    else if (options.every !== undefined) await schedule(directory, options.every, reconnect, run);
+    else await verifying;
+  } finally {
+    ended.abort();
+    await verifying;
+  }
+}
+
+async function verifyRegularly(
+  directory: string,
+  reconnect: Reconnect,
+  { options, encryption, signal }: Run,
+): Promise<void> {
+  const { verifyEvery: everyMs, identity = [], continuous, every } = options;
+  if (everyMs === undefined) return;
+  const reporter = createReporter(options);
+  if (encryption.encrypt !== null && identity.length === 0 && (continuous ?? every) !== undefined)
+    return reporter.warn(
+      'the backups are not verified here, because they are encrypted: run kvraft backup --verify-every with --identity on a machine that has the secret key',
+    );
+  const location = parseS3Url(directory) === null ? directory : directory.replace(/\/?$/, '/');
+  const verify = (clusterId: string): Promise<string> => verifyApart(location, clusterId, identity, signal);
+  await keepVerifying({ everyMs, signal, reporter, connect: () => reconnect(signal), verify });
+}
+
+async function schedule(directory: string, everyMs: number, reconnect: Reconnect, run: Run): Promise<void> {
+  const { signal, options } = run;
+  const writer = new LocationWriter(await openStorage(directory, signal), run.encryption);
   // The log of a schedule is plain text, and lists every backup.
   const reporter = createReporter({});
-  await keepBackingUp(storage, {
+  await keepBackingUp(writer, {
+    clusterId: run.client.clusterId,
     everyMs,
     keep: options.keep ?? KEEP,
     keepDays: options.keepDays ?? 0,
@@ -189,22 +260,35 @@ async function serve(directory: string, everyMs: number, run: Run): Promise<void
     reporter,
     async take() {
       await using client = await reconnect();
-      const taken = await take(target, { ...run, client }, noProgress);
+      const taken = await take(directoryTarget(writer), { ...run, client }, noProgress);
       reporter.info(summary(taken));
-      return taken.location;
+      return { location: taken.location, clusterId: taken.head.clusterId };
+    },
+    async note(note) {
+      await using client = await reconnect();
+      await sendNote(client, signal, note);
     },
   });
 }
 
-async function archive(directory: string, { client, command, signal, options, encrypt }: Run): Promise<void> {
+async function archive(
+  directory: string,
+  reconnect: Reconnect,
+  { command, signal, options, encryption }: Run,
+): Promise<void> {
   const continuous = await import('../../backup/continuous.ts');
-  await continuous.backUpContinuously(client, directory, connectorOf(command), {
-    encrypt,
-    signal,
-    snapshotEveryMs: options.every ?? DAY_MS,
-    keepMs: (options.keepDays ?? CONTINUOUS_KEEP_DAYS) * DAY_MS,
-    reporter: createReporter(options),
-  });
+  await continuous.backUpContinuously(
+    directory,
+    { connector: connectorOf(command), reconnect },
+    {
+      ...encryption,
+      signal,
+      uploadEveryMs: options.uploadEvery ?? UPLOAD_MS.min,
+      snapshotEveryMs: options.every ?? DAY_MS,
+      keepMs: (options.keepDays ?? CONTINUOUS_KEEP_DAYS) * DAY_MS,
+      reporter: createReporter(options),
+    },
+  );
 }
 
 const discontinue: ClientAction = async (client, signal) => {

@@ -10,7 +10,7 @@ import { Archive } from '../../backup/archive/archive.ts';
 import type { Deletion } from '../../backup/archive/deletions.ts';
 import type { Point } from '../../backup/archive/selection.ts';
 import { timeText, type Period } from '../../backup/archive/timelines.ts';
-import { backupsIn } from '../../backup/catalog.ts';
+import { ownerOf } from '../../backup/catalog.ts';
 import { bytesText, describeBackup } from './describe.ts';
 import { loadIdentities } from '../../backup/encryption.ts';
 import { withSource } from '../../backup/source.ts';
@@ -64,14 +64,24 @@ export async function list(directory: string, { json, quiet }: InspectOptions): 
   const storage = await openStorage(directory, signal);
   const archive = await Archive.open(storage, null, signal);
   const periods = archive.periods.map(describePeriod);
-  const backups = (await backupsIn(storage)).map(({ name, takenAtMs, bytes, isEmpty }) => ({
-    location: storage.prefix + name,
-    takenAt: timeText(takenAtMs),
-    fileBytes: bytes,
-    empty: isEmpty,
+  const backups = archive.inventory.backups.map((backup) => ({
+    location: storage.prefix + backup.name,
+    takenAt: timeText(backup.takenAtMs),
+    fileBytes: backup.bytes,
+    empty: backup.isEmpty,
+    clusterId: ownerOf(backup),
+  }));
+  const { lineage } = archive.inventory;
+  const clusters = lineage.clusters.map((cluster) => ({
+    clusterId: cluster.clusterId,
+    since: timeText(cluster.sinceMs),
+    until: timeText(cluster.last.timeMs),
+    encrypted: cluster.last.isEncrypted,
+    ancestors: [...cluster.ancestors],
+    replacedBy: lineage.successorOf(cluster)?.clusterId ?? null,
   }));
   for (const { message } of archive.holes) reporter.warn(message);
-  if (json) return console.log(JSON.stringify({ backups, periods }));
+  if (json) return console.log(JSON.stringify({ backups, periods, clusters }));
   printTable(
     ['TAKEN', 'SIZE', 'LOCATION'],
     backups.map(({ takenAt, fileBytes, location }) => [
@@ -90,6 +100,15 @@ export async function list(directory: string, { json, quiet }: InspectOptions): 
       each.clusterId,
     ]),
   );
+  printTable(
+    ['CLUSTER', 'SINCE', 'UNTIL', 'ENCRYPTED', 'DATA FROM', 'REPLACED BY'],
+    (clusters.length > 1 ? clusters : []).map((each) => [
+      ...[each.clusterId, each.since, each.until, each.encrypted ? 'yes' : 'no'],
+      ...[each.ancestors[0] ?? '-', each.replacedBy ?? '-'],
+    ]),
+  );
+  if (lineage.heads().length > 1)
+    reporter.info('several clusters use this location, so a restore needs --from-cluster');
   if (backups.length + periods.length === 0) reporter.info(`no backups in ${directory}`);
 }
 
@@ -112,7 +131,10 @@ export async function listDeletions(directory: string, options: InspectOptions):
     if (archive.periods.length === 0)
       throw new KvraftError('NOT_FOUND', `${directory} has no continuous backup`);
     for (const { message } of archive.holes) reporter.warn(message);
-    return archive.deletions(options.since ?? { by: 'timeMs', value: archive.endMs - HOUR_MS }, { reporter });
+    return archive.deletions(options.since ?? { by: 'timeMs', value: archive.endMs - HOUR_MS }, {
+      reporter,
+      ignoreStateHash: true,
+    });
   });
   if (options.json) {
     const deletions = found.map(({ timeMs, version, user, command, prefix, isRange, keys, elements }) => ({

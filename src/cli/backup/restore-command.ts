@@ -53,6 +53,10 @@ export function registerRestore(program: Command, session: ClientSession): void 
     )
     .addOption(fromClusterOption())
     .addOption(skipEntryOption())
+    .option(
+      '--ignore-state-hash',
+      "restore a continuous backup although its replay differs from the server's state",
+    )
     .addOption(new Option('--dry-run', 'report what would change, and change nothing').conflicts('discard'))
     .addOption(identityOption())
     .option('--discard', 'abandon an interrupted restore and delete its data')

@@ -19,11 +19,11 @@ const backupSettings = ({
   name,
   directory,
   state,
-}: Installation): string => `# The command remembers the cluster's members in its home directory.
+}: Installation): string => `# The command remembers the cluster's members there, and a verification needs space for a copy of the data.
 CacheDirectory=${name}
-Environment=HOME=/var/cache/${name}
+Environment=HOME=/var/cache/${name} TMPDIR=/var/cache/${name}
 Environment=BACKUP_LOCATION=/var/lib/${state}
-Environment="BACKUP_OPTIONS=--every 24h --keep-days 7"
+Environment="BACKUP_OPTIONS=--every 24h --keep-days 7 --verify-every 7d"
 # Has the servers and the token. It can override the variables above, and add S3 settings and recipients.
 EnvironmentFile=${directory}/environment
 WorkingDirectory=${directory}

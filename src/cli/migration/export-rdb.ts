@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
-import { isDirectory } from '../../backup/storage/location.ts';
-import { targetOf } from '../../backup/target.ts';
+import { isDirectoryLocation } from '../../backup/storage/location.ts';
+import { fileTargetOf } from '../../backup/target.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
 import { KvraftError } from '../../common/errors.ts';
@@ -35,7 +35,7 @@ export function runRdbExport(
   const fault = faultOf(file, prefix, options);
   if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
   return session.run(command, async (client, signal) => {
-    const target = await targetOf(file, null, session, signal);
+    const target = await fileTargetOf(file, null, session, signal);
     if (!options.stale) await warnOfImport(client, command, signal);
     const reporter = createReporter({ quiet: options.quiet });
     const request = { client, connector: connectorOf(command), signal, reporter, prefix, options };
@@ -51,8 +51,7 @@ function faultOf(file: string, prefix: string, { resume }: RdbExportFlags): stri
   if (resume) return '--resume does not apply to --format rdb, which writes one consistent state';
   if (file === '-' && process.stdout.isTTY)
     return 'an RDB file is binary: specify a file, or redirect standard output';
-  if (file.endsWith('/') || isDirectory(file))
-    return `${file} is a directory: add a file name, such as dump.rdb`;
+  if (isDirectoryLocation(file)) return `${file} is a directory: add a file name, such as dump.rdb`;
   const canMatch = DATABASE_PREFIXES.some((own) => own.startsWith(prefix) || prefix.startsWith(own));
   return canMatch
     ? null

@@ -5,7 +5,7 @@ import { dependsOnForm, type ListpackForm } from '../../api/redis/rdb/packed.ts'
 import { atSomeServer, preferredServers, type Connector } from '../../backup/servers.ts';
 import type { Chunks } from '../../backup/storage/storage.ts';
 import { takeBackup } from '../../backup/take.ts';
-import type { BackupTarget } from '../../backup/target.ts';
+import type { FileTarget } from '../../backup/target.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
@@ -40,7 +40,7 @@ interface Contents {
 }
 
 export async function exportRdb(
-  target: BackupTarget,
+  target: FileTarget,
   request: RdbExport,
 ): Promise<Contents & { readonly location: string }> {
   const { prefix, options, reporter } = request;
@@ -50,10 +50,7 @@ export async function exportRdb(
   const { keys, version: needed } = await survey(run);
   const version = Number(options.rdbVersion ?? needed);
   const location = await withProgress('exporting', reporter, (progress) =>
-    target.write(chunksOf(run, { keys, version }, progress), {
-      takenAtMs: Date.now(),
-      isEmpty: keys === 0,
-    }),
+    target.write(chunksOf(run, { keys, version }, progress)),
   );
   if (version < needed) {
     const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';
@@ -76,7 +73,7 @@ async function download(
   progress: Progress,
 ): Promise<void> {
   const stale = options.stale === true;
-  const target: BackupTarget = { canRestart: true, write: (chunks) => state.save(chunks).then(() => '') };
+  const target: FileTarget = { canRestart: true, write: (chunks) => state.save(chunks).then(() => '') };
   const onProgress = (keys: number, total: number): void => progress.update(keys, total);
   const servers = stale ? [] : await preferredServers(client, signal);
   await atSomeServer(servers, (server) => takeBackup(server, target, { stale, signal, onProgress }), {

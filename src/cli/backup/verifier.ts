@@ -1,0 +1,46 @@
+/** Runs a verification in its own process, so that a replay that needs much time or memory cannot stop a running backup. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { setPriority } from 'node:os';
+
+const OUTPUT_CHARS_MAX = 4_096;
+const NICENESS = 10;
+
+/** Returns why `kvraft backup --verify` has failed, or an empty string. */
+export async function verifyApart(
+  location: string,
+  clusterId: string,
+  identities: readonly string[],
+  signal: AbortSignal,
+): Promise<string> {
+  const options = [
+    '--verify',
+    '--quiet',
+    '--from-cluster',
+    clusterId,
+    ...identities.map((file) => `--identity=${file}`),
+  ];
+  const child = spawn(process.execPath, [process.argv[1] ?? '', 'backup', ...options, '--', location], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+  // The child removes its temporary files on this signal, so this waits for it.
+  const stop = (): void => void child.kill('SIGTERM');
+  if (signal.aborted) stop();
+  signal.addEventListener('abort', stop, { once: true });
+  let output = '';
+  child.stderr
+    .setEncoding('utf8')
+    .on('data', (text: string) => (output = (output + text).slice(-OUTPUT_CHARS_MAX)));
+  try {
+    if (child.pid !== undefined) setPriority(child.pid, NICENESS);
+  } catch {
+    // A process that already has a lower priority cannot raise it.
+  }
+  const [code, killer] = (await once(child, 'close').finally(() =>
+    signal.removeEventListener('abort', stop),
+  )) as unknown[];
+  if (code === 0) return '';
+  const message = output.split('\n').findLast((line) => line.startsWith('kvraft: '));
+  if (code !== null && message !== undefined) return message.slice('kvraft: '.length);
+  return `the verification ended with ${String(code ?? killer)}, which can mean that it needs more memory`;
+}
