@@ -12,13 +12,14 @@ import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { joinedConfig } from '../serve/join.ts';
 import { configOption, DEFAULT_CONFIG, parseServerId } from '../program/options.ts';
 import { ownId } from '../serve/own-id.ts';
+import { checkBackup, type BackupOptions } from './backup-check.ts';
 import { isAlone, objectionTo, type Survey } from './checks.ts';
 import { confirm, recoveredText, refused, silentText } from './dialog.ts';
 import { skipFatalRequests } from './skip-entry.ts';
 import { takeSurvey, type Cluster } from './survey.ts';
 import { withTarget, type Target } from './target.ts';
 
-interface RecoverOptions {
+interface RecoverOptions extends BackupOptions {
   readonly config: string;
   readonly yes?: true;
   readonly dryRun?: true;
@@ -45,6 +46,11 @@ export function registerRecover(program: Command): void {
       '--skip-entry',
       'continue without the request that crashes the servers, and rebuild the other members',
     )
+    .option(
+      '--backup <location>',
+      'continuous backup to compare with (default: the recorded one, if it is a directory of this machine)',
+    )
+    .option('--ignore-backup', 'recover although the continuous backup has newer writes')
     .option('-y, --yes', 'do not ask for confirmation')
     .option('--dry-run', 'run the checks and show what may be lost, but do not recover')
     .action(async (given: number | undefined, options: RecoverOptions, command: Command) => {
@@ -95,7 +101,8 @@ const cannotFinish = (id: number, request: FatalRequest): KvraftError =>
   );
 
 /** Shows the consequences. Throws unless the checks pass and the operator agrees. */
-async function approve(cluster: Cluster, target: Target, { yes, dryRun }: RecoverOptions): Promise<void> {
+async function approve(cluster: Cluster, target: Target, options: RecoverOptions): Promise<void> {
+  const { yes, dryRun } = options;
   const check = async (): Promise<Survey> => {
     const survey = await takeSurvey(cluster, target.survivor, target.addresses);
     const objection = objectionTo(survey);
@@ -103,16 +110,17 @@ async function approve(cluster: Cluster, target: Target, { yes, dryRun }: Recove
     return survey;
   };
   const survey = await check();
+  const backup = await checkBackup(target.survivor, options);
   console.log(`Verifying the data of server ${serverOf(target.survivor.member)}.`);
   await target.verify();
-  console.log(consequences(survey));
+  console.log(consequences(survey, backup));
   if (dryRun) return;
   if (!yes) await confirm();
   // Servers may have returned during the verification or the prompt.
   await check();
 }
 
-function consequences({ own, peers, silent }: Survey): string {
+function consequences({ own, peers, silent }: Survey, backup: readonly string[]): string {
   const { member, clusterId, lastIndex, lastTerm, commitIndex, lastEntryAt, conf } = own;
   const id = serverOf(member);
   const time = lastEntryAt === null ? '' : `, written at about ${new Date(lastEntryAt).toISOString()}`;
@@ -126,6 +134,7 @@ function consequences({ own, peers, silent }: Survey): string {
         `Server ${peer.id} has ${peer.clusterId === clusterId ? 'no newer log' : 'no data of this cluster'}.`,
     ),
     ...silent.map(silentText),
+    ...backup,
     '',
     `Recovery makes server ${id} the only member of a new cluster. It cannot be undone.`,
     `- All writes after entry ${lastIndex} are lost, even if they were acknowledged. So are later changes of users and tokens.`,

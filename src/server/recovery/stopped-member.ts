@@ -1,4 +1,9 @@
 /** Recovery of the data directories of servers and monitors that are not running. The caller holds the directory's lock. */
+import { NOTE_CHARS_MAX } from '../../api/backup-notes.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import type { Entry } from '../../replication/raft/types.ts';
+import { decodeEntry } from '../../replication/replica/envelope.ts';
+import { decodeCommand } from '../../state/commands.ts';
 import { versionAfter } from '../../api/version-margin.ts';
 import type { CrashRecord } from '../../common/crash-record.ts';
 import { FatalRequestError } from '../../common/fatal-request.ts';
@@ -49,7 +54,27 @@ export function describeStopped(server: StoppedServer): Survivor {
     new Membership(store).loadConf() ??
     (engine === 'raft' ? foundingConf(identity.foundingServers) : NO_CONF);
   const log = { ...initial.hardState, lastIndex, lastTerm, lastStampMs };
-  return describeSurvivor(server, log, conf, lastWriteIn(initial.entries.toReversed()));
+  const { backupLocation, ...survivor } = describeSurvivor(
+    server,
+    log,
+    conf,
+    lastWriteIn(initial.entries.toReversed()),
+  );
+  const location = initial.entries.reduce(backupLocationAfter, backupLocation);
+  return { ...survivor, ...(location !== undefined && { backupLocation: location }) };
+}
+
+/** The state of a server that has crashed lacks what the backup has reported since the last checkpoint. */
+function backupLocationAfter(before: string | undefined, { type, data }: Entry): string | undefined {
+  const content = type === 'normal' ? decodeEntry(data) : null;
+  return (content?.kind === 'proposals' ? content.proposals : []).reduce((location, proposal) => {
+    // A large request is no note, and decoding it may be what crashes the server.
+    const command = proposal.command.length > 4 * NOTE_CHARS_MAX ? null : decodeCommand(proposal.command);
+    if (command?.command === 'note-archive') return command.index === 0 ? undefined : (location ?? '');
+    return command?.command === 'note-backups' && command.topic === 'period'
+      ? decodeUtf8(command.text)
+      : location;
+  }, before);
 }
 
 /**

@@ -23,6 +23,10 @@ export interface Survivor {
   readonly isExcluded?: true;
   /** The index and term of the last entry that is not just the start of a term. Absent if unknown, as before version 0.5.0. */
   readonly lastWrite?: string;
+  /** The version of its applied state. Absent before version 0.5.0. */
+  readonly version?: number;
+  /** Present if the cluster has a continuous backup, and empty if its location is unknown. */
+  readonly backupLocation?: string;
   /** The cluster that this server's last recovery has replaced, if that skipped requests. */
   readonly skippedIn?: string;
   /** The outcome of the recovery or trial that this server ran when it last opened its data. */
@@ -57,7 +61,7 @@ export function* newestEntries(
 interface SurvivorParts {
   readonly identity: Identity;
   readonly verdicts: Verdicts;
-  readonly machine: Pick<KvStateMachine, 'epochMs' | 'release'>;
+  readonly machine: Pick<KvStateMachine, 'epochMs' | 'release' | 'version' | 'archived' | 'backupReport'>;
 }
 
 type Log = Pick<Core, 'term' | 'lastIndex' | 'lastTerm' | 'lastStampMs' | 'commitIndex'>;
@@ -74,6 +78,8 @@ export function describeSurvivor(
   const awaitsMonitors = conf.voters.length === 0 && recovery?.term === term;
   return {
     ...{ member, clusterId, lastIndex, lastTerm, commitIndex, conf },
+    version: machine.version,
+    ...(machine.archived && { backupLocation: machine.backupReport?.period?.location ?? '' }),
     ...(verdicts.exclusion && { isExcluded: true }),
     ...(lastWrite !== undefined && { lastWrite }),
     ...(recovery?.isFinished === true && recovery.skips && { skippedIn: recovery.formerClusterId }),
