@@ -25,7 +25,18 @@ const ENTRY_POINTS = [
 const SERVER_PACKAGES = ['commander', 'jsonc-parser', 'pino'];
 
 /** The packages that are part of the command line's bundle. Installed, they would take 30 MB. */
-const COMMAND_PACKAGES = ['@aws-sdk/client-s3', '@peculiar/x509', 'age-encryption', 'reflect-metadata'];
+const COMMAND_PACKAGES = [
+  '@aws-sdk/client-s3',
+  '@peculiar/x509',
+  'age-encryption',
+  'agent-base',
+  'http-proxy-agent',
+  'https-proxy-agent',
+  'reflect-metadata',
+];
+
+/** Optional dependencies of bundled packages, which they load only for features that kvraft does not use. */
+const UNUSED_PACKAGES = ['kerberos', 'supports-color'];
 
 const options = {
   platform: 'node',
@@ -36,7 +47,9 @@ const options = {
 const including = (packages) => ({
   ...options,
   external: (id, importer = dist) =>
-    importer.startsWith(dist) ? options.external(id) && !packages.includes(id) : isBuiltin(id),
+    importer.startsWith(dist)
+      ? options.external(id) && !packages.includes(id)
+      : isBuiltin(id) || UNUSED_PACKAGES.includes(id),
   // A bundler cannot follow the imports of jsonc-parser's `main` file, or drop the unused parts of the AWS SDK's.
   resolve: { mainFields: ['module', 'main'] },
 });

@@ -16,7 +16,7 @@ export async function backUpContinuously(
 ): Promise<void> {
   const { signal } = options;
   requireContinuousBackups(client);
-  const storage = await openStorage(location, signal);
+  const storage = await openStorage(location, signal, (message) => options.reporter.warn(message));
   const reconnect = await reconnecting(client, connector, signal);
   const connect = async (): Promise<Feed> => new ClusterFeed(await reconnect(), connector, signal);
   await new Archiver({ ...options, storage, connect }).run();

@@ -12,6 +12,7 @@ import { programFile } from './programs.ts';
 
 export const BUCKET = 'backups';
 const HOST = '127.0.0.1';
+const credentials = { accessKey: 'test', secretKey: 'test-secret' };
 
 const ERRORS = {
   throttle: [503, 'SlowDown'],
@@ -30,7 +31,24 @@ export interface S3Server extends AsyncDisposable {
   readonly faults: [RegExp, Fault][];
 }
 
-/** Also replaces the AWS settings of this process and its children, so that the SDK contacts only the proxy. */
+/**
+ * Replaces the AWS and proxy settings of this process and its children, so that the SDK contacts only `endpoint`, and
+ * reads only the files `config` and `credentials` in `directory`.
+ */
+export function useEndpoint(endpoint: string, directory: string): void {
+  for (const name of Object.keys(process.env))
+    if (/^AWS_|^(?:https?|no)_proxy$/i.test(name)) delete process.env[name];
+  Object.assign(process.env, {
+    AWS_ENDPOINT_URL: endpoint,
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_CONFIG_FILE: join(directory, 'config'),
+    AWS_SHARED_CREDENTIALS_FILE: join(directory, 'credentials'),
+    AWS_ACCESS_KEY_ID: credentials.accessKey,
+    AWS_SECRET_ACCESS_KEY: credentials.secretKey,
+  });
+}
+
+/** Also points the AWS settings of this process and its children at the proxy. */
 export async function startS3(): Promise<S3Server> {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   const listeners = ['s3', 'master', 'volume', 'filer'].flatMap((name) => [
@@ -38,16 +56,7 @@ export async function startS3(): Promise<S3Server> {
     `${name}.port.grpc`,
   ]);
   const [proxyPort, ...ports] = await freePorts(listeners.length + 1);
-  const credentials = { accessKey: 'test', secretKey: 'test-secret' };
-  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
-  Object.assign(process.env, {
-    AWS_ENDPOINT_URL: `http://${HOST}:${proxyPort}`,
-    AWS_EC2_METADATA_DISABLED: 'true',
-    AWS_CONFIG_FILE: join(directory, 'none'),
-    AWS_SHARED_CREDENTIALS_FILE: join(directory, 'none'),
-    AWS_ACCESS_KEY_ID: credentials.accessKey,
-    AWS_SECRET_ACCESS_KEY: credentials.secretKey,
-  });
+  useEndpoint(`http://${HOST}:${proxyPort}`, directory);
   const identities = [{ name: 'test', credentials: [credentials], actions: ['Admin'] }];
   writeFileSync(join(directory, 's3.json'), JSON.stringify({ identities }));
   const args = [

@@ -2,6 +2,7 @@ import { statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
 import { DirectoryStorage } from './directory.ts';
+import { chosenPartBytes } from './s3-parts.ts';
 import type { Storage } from './storage.ts';
 
 export interface Location {
@@ -25,16 +26,26 @@ export function parseS3Url(text: string): { readonly bucket: string; readonly ke
 export const isDirectory = (path: string): boolean =>
   statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
-/** Opens a directory or a path in a bucket. `signal` cancels its network requests. */
-export async function openStorage(text: string, signal: AbortSignal): Promise<Storage> {
+/** Opens a directory or a path in a bucket. `signal` cancels its network requests. `warn` is told if deleting frees no space. */
+export async function openStorage(
+  text: string,
+  signal: AbortSignal,
+  warn?: (message: string) => void,
+): Promise<Storage> {
   const url = parseS3Url(text);
   if (url === null) {
     if (isDirectory(text)) return new DirectoryStorage(text);
     throw new KvraftError('INVALID_ARGUMENT', `${text} must be an existing directory, or s3://bucket/path`);
   }
-  const { createS3Client, S3Storage } = await import('./s3.ts');
+  const [{ createS3Client }, { S3Storage }] = await Promise.all([
+    import('./s3-client.ts'),
+    import('./s3.ts'),
+  ]);
   const path = url.key === '' || url.key.endsWith('/') ? url.key : `${url.key}/`;
-  return new S3Storage(await createS3Client(), url.bucket, path, signal);
+  return new S3Storage(await createS3Client(), url.bucket, path, signal, {
+    partBytes: chosenPartBytes(process.env),
+    warn,
+  });
 }
 
 /** Opens a location that is either one object or a directory. In a bucket, a directory ends with a slash. */

@@ -1,5 +1,6 @@
 /** Storage in Amazon S3 or a compatible service. Import this module on demand, because the SDK is large. */
 import { createHash, randomUUID } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
 import {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,
@@ -9,54 +10,27 @@ import {
   HeadObjectCommand,
   ListObjectsV2Command,
   PutObjectCommand,
-  S3Client,
   UploadPartCommand,
   type CompletedPart,
-  type S3ServiceException,
+  type S3Client,
 } from '@aws-sdk/client-s3';
-import { KvraftError, messageOf, type ErrorCode } from '../../common/errors.ts';
-import { partsOf, PARTS_MAX, type Part } from './s3-parts.ts';
+import { messageOf } from '../../common/errors.ts';
+import { classify, isLocked } from './s3-errors.ts';
+import { partSizeAdvice, partsOf, PARTS_MAX, type Part } from './s3-parts.ts';
+import { versioningWarning } from './s3-versions.ts';
 import { StorageError, type Chunks, type Storage, type StoredObject } from './storage.ts';
 
-const CONNECT_MS_MAX = 10_000;
-/** A request that transfers nothing for this long is retried. */
-const STALL_MS_MAX = 30_000;
-/** The SDK's three attempts span less than a second, and one failed part loses a whole upload. */
-const ATTEMPTS_MAX = 8;
+const RESUMES_MAX = 8;
 const CLEANUP_MS_MAX = 10_000;
 const PARTS_IN_FLIGHT_MAX = 3;
 /** The metadata field by which an upload recognizes the object that it created. */
 const UPLOAD_FIELD = 'kvraft-upload';
 
-/** Creates a client with the SDK's usual sources of credentials, region and endpoint. */
-export async function createS3Client(stallMsMax = STALL_MS_MAX): Promise<S3Client> {
-  const { env } = process;
-  // The warning is about future versions of the SDK. Users cannot act on it, and it would corrupt --json output.
-  env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
-  const endpoint = env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'];
-  if (endpoint && !(/^\s*https?:\/\//i.test(endpoint) && URL.canParse(endpoint)))
-    throw new KvraftError(
-      'INVALID_CONFIG',
-      'AWS_ENDPOINT_URL must be a URL that starts with https:// or http://',
-    );
-  // Self-hosted services rarely have a DNS name for each bucket.
-  const pathStyle = env['KVRAFT_S3_PATH_STYLE'] ?? String(Boolean(endpoint));
-  if (pathStyle !== 'true' && pathStyle !== 'false')
-    throw new KvraftError('INVALID_CONFIG', 'KVRAFT_S3_PATH_STYLE must be true or false');
-  return new S3Client({
-    region:
-      env['AWS_REGION'] ||
-      env['AWS_DEFAULT_REGION'] ||
-      (await new S3Client().config.region().catch(() => 'us-east-1')),
-    followRegionRedirects: true,
-    forcePathStyle: pathStyle === 'true',
-    ...(!env['AWS_MAX_ATTEMPTS'] && { maxAttempts: ATTEMPTS_MAX }),
-    // Uploads carry Content-MD5 instead of the newer checksums, which some compatible services reject.
-    requestChecksumCalculation: 'WHEN_REQUIRED',
-    responseChecksumValidation: 'WHEN_REQUIRED',
-    expectContinueHeader: false,
-    requestHandler: { connectionTimeout: CONNECT_MS_MAX, socketTimeout: stallMsMax },
-  });
+export interface S3Options {
+  /** The size of all parts of an upload. By default, the parts of a very large one grow. */
+  readonly partBytes?: number | undefined;
+  /** Receives a warning about the bucket after the first deletion. */
+  readonly warn?: ((message: string) => void) | undefined;
 }
 
 export class S3Storage implements Storage {
@@ -65,14 +39,27 @@ export class S3Storage implements Storage {
   readonly #bucket: string;
   readonly #path: string;
   readonly #options: { readonly abortSignal: AbortSignal };
+  readonly #partBytes: number | undefined;
+  /** Unset once the bucket has been checked. */
+  #warn: S3Options['warn'];
 
   /** `path` is empty or ends with a slash. */
-  constructor(client: S3Client, bucket: string, path: string, signal: AbortSignal) {
+  constructor(
+    client: S3Client,
+    bucket: string,
+    path: string,
+    signal: AbortSignal,
+    { partBytes, warn }: S3Options = {},
+  ) {
     this.prefix = `s3://${bucket}/${path}`;
     this.#client = client;
     this.#bucket = bucket;
     this.#path = path;
     this.#options = { abortSignal: signal };
+    this.#partBytes = partBytes;
+    this.#warn = warn;
+    // Every request in flight listens to the signal.
+    setMaxListeners(0, signal);
   }
 
   async *list(): AsyncGenerator<StoredObject> {
@@ -85,7 +72,10 @@ export class S3Storage implements Storage {
         const name = Key.slice(this.#path.length);
         if (name !== '') yield { name, bytes: Size, modifiedAtMs: LastModified?.getTime() ?? 0 };
       }
-      token = page.NextContinuationToken;
+      // A partial listing would make a restore select an older state.
+      if (page.IsTruncated && (page.NextContinuationToken || token) === token)
+        this.#fail('list', '')(new Error('the service truncated the listing, and cannot continue it'));
+      token = page.IsTruncated === false ? undefined : page.NextContinuationToken;
     } while (token);
   }
 
@@ -113,29 +103,43 @@ export class S3Storage implements Storage {
         return;
       } catch (error) {
         if (offset === end) return;
-        if (++failures >= ATTEMPTS_MAX) fail(error);
+        if (++failures >= RESUMES_MAX) fail(error);
       }
     }
   }
 
   async write(name: string, chunks: Chunks): Promise<void> {
-    const parts = partsOf(chunks);
+    const parts = partsOf(chunks, this.#partBytes);
     try {
       const first = (await parts.next()).value as Part;
       if (!first.isLast) return await this.#writeParts(name, first, parts);
-      const request = new PutObjectCommand({ ...this.#object(name), ...bodyOf(first) });
-      await this.#client.send(request, this.#options).catch(this.#fail('write', name));
+      const marker = randomUUID();
+      const request = new PutObjectCommand({
+        ...this.#object(name),
+        ...bodyOf(first),
+        Metadata: { [UPLOAD_FIELD]: marker },
+      });
+      await this.#client.send(request, this.#options).catch(async (error: unknown) => {
+        // If only the response was lost, a bucket with a retention period refuses the retry.
+        if (!(isLocked(error) && (await this.#isStored(name, marker)))) this.#fail('write', name)(error);
+      });
     } finally {
       await parts.return(undefined);
     }
   }
 
   async remove(name: string): Promise<void> {
-    await this.#client
+    const deleted = await this.#client
       .send(new DeleteObjectCommand(this.#object(name)), this.#options)
       .catch((error: Error) => {
         if (error.name !== 'NoSuchKey') this.#fail('remove', name)(error);
       });
+    const warn = this.#warn;
+    if (warn === undefined) return;
+    this.#warn = undefined;
+    const deletion = { bucket: this.#bucket, path: this.#path, leftMarker: deleted?.DeleteMarker === true };
+    const warning = await versioningWarning(this.#client, deletion, this.#options);
+    if (warning !== null) warn(warning);
   }
 
   async #writeParts(name: string, first: Part, rest: AsyncIterable<Part>): Promise<void> {
@@ -146,12 +150,16 @@ export class S3Storage implements Storage {
     const { UploadId } = await this.#client.send(create, this.#options).catch(fail);
     const upload = { ...object, UploadId };
     const sent: Promise<CompletedPart>[] = [];
+    let bytes = 0;
+    let hasGrown = false;
     const send = (part: Part): void => {
       const PartNumber = sent.length + 1;
+      bytes += part.bytes.length;
+      hasGrown ||= part.bytes.length > first.bytes.length;
       if (PartNumber > PARTS_MAX)
         throw new StorageError(
           'TOO_LARGE',
-          `cannot write ${this.prefix}${name}: it needs more than ${PARTS_MAX} parts`,
+          `cannot write ${this.prefix}${name}: it needs more than ${PARTS_MAX} parts; ${partSizeAdvice(bytes)}`,
         );
       const result = this.#sendPart(new UploadPartCommand({ ...upload, PartNumber, ...bodyOf(part) })).catch(
         fail,
@@ -170,10 +178,12 @@ export class S3Storage implements Storage {
         ...upload,
         MultipartUpload: { Parts: await Promise.all(sent) },
       });
-      await this.#client.send(complete, this.#options).catch(async (error: unknown) => {
+      await this.#client.send(complete, this.#options).catch(async (error: Error) => {
         // If only the response was lost, the retry fails with NoSuchUpload although the object exists.
-        const found = await this.#client.send(new HeadObjectCommand(object), this.#options).catch(() => null);
-        if (found?.Metadata?.[UPLOAD_FIELD] !== marker) fail(error);
+        if (await this.#isStored(name, marker)) return;
+        if (hasGrown && error.name === 'InvalidPart')
+          error.message += `; if the service needs parts of equal size, ${partSizeAdvice(bytes)}`;
+        fail(error);
       });
     } catch (error) {
       // S3 bills for parts until their upload is aborted, and can keep a part that is in flight during the abort.
@@ -186,6 +196,13 @@ export class S3Storage implements Storage {
         });
       throw error;
     }
+  }
+
+  /** Whether the object exists, and was created by the upload with this marker. */
+  async #isStored(name: string, marker: string): Promise<boolean> {
+    const request = new HeadObjectCommand(this.#object(name));
+    const found = await this.#client.send(request, this.#options).catch(() => null);
+    return found?.Metadata?.[UPLOAD_FIELD] === marker;
   }
 
   async #sendPart(request: UploadPartCommand): Promise<CompletedPart> {
@@ -211,22 +228,3 @@ const bodyOf = ({ bytes }: Part): { Body: Buffer; ContentMD5: string } => ({
   Body: bytes,
   ContentMD5: createHash('md5').update(bytes).digest('base64'),
 });
-
-function classify(error: unknown): { code: ErrorCode; reason: string; retryable?: boolean } {
-  const { name, $metadata } = error as Partial<S3ServiceException>;
-  const [message = ''] = messageOf(error).split('\n');
-  if (name === 'CredentialsProviderError') {
-    const reason = `${message}; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE`;
-    // The service that issues a role's credentials may only be down for a moment.
-    return { code: 'INVALID_CONFIG', reason, retryable: true };
-  }
-  const status = $metadata?.httpStatusCode;
-  if (status === undefined) return { code: 'UNREACHABLE', reason: message, retryable: true };
-  const reason = `${message} (${name}, HTTP ${status})`;
-  if (status === 401 || status === 403) return { code: 'PERMISSION_DENIED', reason };
-  if (status === 404) return { code: 'NOT_FOUND', reason };
-  if (status === 412) return { code: 'VERSION_MISMATCH', reason: 'it was replaced during the download' };
-  const isTransient =
-    status < 300 || status >= 500 || status === 408 || status === 429 || name === 'RequestTimeout';
-  return { code: isTransient ? 'UNREACHABLE' : 'INVALID_CONFIG', reason, retryable: isTransient };
-}

@@ -177,10 +177,10 @@ async function takeOnce(file: string, run: Run): Promise<void> {
 async function serve(directory: string, everyMs: number, run: Run): Promise<void> {
   const { command, signal, options } = run;
   const reconnect = await reconnecting(run.client, connectorOf(command), signal);
-  const storage = await openStorage(directory, signal);
-  const target = storageTarget({ storage, name: null }, run.encrypt);
   // The log of a schedule is plain text, and lists every backup.
   const reporter = createReporter({});
+  const storage = await openStorage(directory, signal, (message) => reporter.warn(message));
+  const target = storageTarget({ storage, name: null }, run.encrypt);
   await keepBackingUp(storage, {
     everyMs,
     keep: options.keep ?? KEEP,

@@ -5,8 +5,14 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { after, afterEach, before, describe, test } from 'node:test';
-import { ListMultipartUploadsCommand } from '@aws-sdk/client-s3';
-import { createS3Client, S3Storage } from '#dist/backup/storage/s3.js';
+import {
+  CreateBucketCommand,
+  ListMultipartUploadsCommand,
+  ListObjectVersionsCommand,
+  PutBucketVersioningCommand,
+} from '@aws-sdk/client-s3';
+import { createS3Client } from '#dist/backup/storage/s3-client.js';
+import { S3Storage } from '#dist/backup/storage/s3.js';
 import { connect } from '#dist/client/index.js';
 import { Command, kvraft, kvraftIn, Program } from '../../support/command.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -173,6 +179,34 @@ describe('backups in S3', { skip: whyWithout('weed', 'age', 'age-keygen') }, () 
     }[];
     assert.ok(listed.length <= 2);
     assert.ok((await succeeds('backup', '--verify', `${url}/`)).startsWith(listed.at(-1)!.location));
+  });
+
+  test('a schedule warns once about a versioned bucket, and leaves the old versions', async () => {
+    const Bucket = 'versioned';
+    await s3.direct.send(new CreateBucketCommand({ Bucket }));
+    await s3.direct.send(
+      new PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }),
+    );
+    await using cluster = await started();
+    await succeeds('put', 'k', 'v', '--config', cluster.configFile);
+    using backups = new Command(
+      'backup',
+      `s3://${Bucket}/a/`,
+      '--every=1s',
+      '--keep=1',
+      '--config',
+      cluster.configFile,
+    );
+    await until('four backups are taken', async () => backups.stderr.split('backed up').length > 4);
+    backups.process.kill('SIGTERM');
+    const { stderr } = await backups.ended();
+    assert.equal(
+      stderr.match(/warning: .* is versioned.*"Prefix":"a\/".*NoncurrentDays/g)?.length,
+      1,
+      stderr,
+    );
+    const { Versions = [] } = await s3.direct.send(new ListObjectVersionsCommand({ Bucket }));
+    assert.ok(Versions.length >= 4);
   });
 
   test('credentials can come from a profile', async () => {
