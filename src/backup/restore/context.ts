@@ -13,6 +13,7 @@ export interface Restoring {
   readonly source: BackupSource;
   readonly backup: VerifiedBackup;
   readonly progress: Progress;
+  readonly info: (message: string) => void;
   readonly warn: (warning: string) => void;
 }
 

@@ -1,5 +1,6 @@
 /** Restores a whole backup into an empty cluster. */
 import { randomInt } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
 import { counted } from '../../base/counted.ts';
 import type { AccessInfo, Client } from '../../client/index.ts';
@@ -19,6 +20,7 @@ import { protectionWarnings, warnOfLostProtection } from './protection.ts';
 const STEP_MS_MAX = 60_000;
 /** The maximum number of blocks in flight. */
 const AHEAD = 8;
+const REMOVAL_POLL_MS = 250;
 const ATTEMPT_MAX = 2 ** 48 - 1;
 
 export interface FullPreview extends RestoreEffects {
@@ -48,9 +50,20 @@ export async function requireEmptyOrResumable(client: Client, signal: AbortSigna
 
 async function requireEmpty(client: Client, signal: AbortSignal): Promise<void> {
   const { keys } = await client.status({ signal });
-  if (keys === 0) return;
+  if (keys === 0 || (await hasOnlyDeletedKeys(client, signal))) return;
   const message = `the cluster has ${counted(keys, 'key')}, but a full restore requires an empty cluster`;
   throw explained(new KvraftError('EXISTS', message));
+}
+
+/** A cluster counts the keys of a mass deletion until it has removed their records in the background. */
+async function hasOnlyDeletedKeys(client: Client, signal: AbortSignal): Promise<boolean> {
+  try {
+    await using keys = client.keys({ limit: 1, signal });
+    return (await keys[Symbol.asyncIterator]().next()).done === true && !keys.isPartial;
+  } catch (error) {
+    if (hasCode(error, 'PERMISSION_DENIED')) return false;
+    throw error;
+  }
 }
 
 /** Fails if the cluster would refuse the restore because of its keys or the user's permissions. */
@@ -90,11 +103,16 @@ function isAdministrator({ user, users, roles }: AccessInfo): boolean {
 }
 
 export async function restoreWhole(restoring: Restoring): Promise<FullRestore> {
-  const { client, signal, source, backup, progress } = restoring;
+  const { client, signal, source, backup, progress, info } = restoring;
   const { keys: total } = backup.totals;
   const onProgress = (keys: number): void => progress.update(keys, total);
+  const onWait = (): void => info('waiting until the cluster has removed its deleted keys');
   try {
-    const { version, firstBlock } = await restoreAll(client, await source.open(), { signal, onProgress });
+    const { version, firstBlock } = await restoreAll(client, await source.open(), {
+      signal,
+      onProgress,
+      onWait,
+    });
     await warnOfLostProtection(restoring, true);
     return { kind: 'full', restored: total, versionsAbove: version, isResumed: firstBlock !== 0 };
   } catch (error) {
@@ -122,6 +140,8 @@ interface RestoreAllOptions {
   readonly signal: AbortSignal;
   /** Receives the number of keys restored so far. */
   readonly onProgress: (keys: number) => void;
+  /** Called once if the restore has to wait for the removal of deleted keys. */
+  readonly onWait: () => void;
 }
 
 interface SentBackup {
@@ -132,11 +152,8 @@ interface SentBackup {
 }
 
 /** Restores a backup into an empty cluster, or resumes an interrupted restore. */
-async function restoreAll(
-  client: Client,
-  file: BackupFile,
-  { signal, onProgress }: RestoreAllOptions,
-): Promise<SentBackup> {
+async function restoreAll(client: Client, file: BackupFile, options: RestoreAllOptions): Promise<SentBackup> {
+  const { signal, onProgress } = options;
   const { core, clock } = KvClient.partsOf(client);
   const { id, logTimeMs } = file.head;
   const version = versionFloorOf(file.head);
@@ -146,8 +163,7 @@ async function restoreAll(
     logTimeMs,
     takenAtMs: wallTimeOf(file.head),
   });
-  const attempt = randomInt(ATTEMPT_MAX);
-  const { next: firstBlock } = await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
+  const { next: firstBlock } = await begin(client, restorer, options);
   const inFlight: Promise<unknown>[] = [];
   let keys = 0;
   let number = 0;
@@ -165,6 +181,28 @@ async function restoreAll(
   await Promise.all(inFlight);
   await promised<null>(signal, (done) => restorer.end(number, done));
   return { version, firstBlock };
+}
+
+/** Starts or resumes the restore, as soon as the cluster has removed the records of its deleted keys. */
+async function begin(
+  client: Client,
+  restorer: Restorer,
+  { signal, onWait }: RestoreAllOptions,
+): Promise<RpcRestore> {
+  const attempt = randomInt(ATTEMPT_MAX);
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
+    } catch (error) {
+      // The cluster reports the records of a flush with OVERLOADED, and those of a deleted range as keys.
+      const isRemoving =
+        hasCode(error, 'OVERLOADED') ||
+        (hasCode(error, 'EXISTS') && (await hasOnlyDeletedKeys(client, signal)));
+      if (!isRemoving) throw error;
+    }
+    if (isFirst) onWait();
+    await sleep(REMOVAL_POLL_MS);
+  }
 }
 
 /** Abandons an interrupted restore, and deletes its data. */

@@ -49,9 +49,13 @@ export async function restoreBackup(
     // Verify the whole file first, so that nothing is restored from a damaged backup.
     const backup = await verifyBackup(source);
     if (source.isSelected && options.to === undefined && backup.totals.keys === 0) throw withoutKeys(backup);
+    const info = (message: string): void => reporter.info(message);
     const progress = reporter.progress('restoring', 'keys');
     try {
-      return { backup, ...(await restore({ client, signal, source, backup, progress, warn }, options)) };
+      return {
+        backup,
+        ...(await restore({ client, signal, source, backup, progress, info, warn }, options)),
+      };
     } finally {
       progress.end();
     }
