@@ -13,6 +13,7 @@ import type { Replay } from './replay.ts';
 import {
   endOf,
   planFor,
+  refuseSkippedVersion,
   select,
   unrestorable,
   type Plan,
@@ -105,6 +106,7 @@ export class Archive {
     if (state.overshotFrom !== null) {
       // The version lies inside a transaction. As in the history, it refers to the state before that transaction.
       await state[Symbol.asyncDispose]();
+      refuseSkippedVersion(plan.to, state.overshotFrom, state.reached.version);
       state = await this.#run(
         { ...plan, snapshots, to: { by: 'version', value: state.overshotFrom } },
         options,

@@ -6,9 +6,12 @@ import { prefixEnd, touchedBy } from '../../api/transaction.ts';
 import { ANY_KEY, NO_KEY } from '../../state/change-event.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import type { Point } from './selection.ts';
+import { unusualTrims, type Trim } from './trims.ts';
 
-/** A mass deletion removes at least this many keys, or a collection with this many elements. */
+/** A mass deletion removes at least this many keys, or this many elements of a collection. */
 const MASS = 100;
+/** A collection that remains must lose this share of its elements in one transaction. */
+const TRIMMED_SHARE_MIN = 1 / 4;
 /** The deletions by one user with one command are a series until they pause for this long. */
 const PAUSE_MS = 2_000;
 
@@ -25,16 +28,35 @@ export interface Deletion {
   /** Whether a whole range was deleted. Its keys are not counted. */
   isRange: boolean;
   keys: number;
-  /** The elements of the large collections among the keys. */
+  /** The elements of the large collections among the keys, or those that trimmed collections lost. */
   elements: number;
 }
+
+/** When and by whom a transaction ran. */
+interface Origin extends Pick<Deletion, 'timeMs' | 'version' | 'user' | 'command'> {
+  readonly script: string;
+  /** The number of keys in the store before it. */
+  readonly keyCount: number;
+}
+
+/** How data was lost: keys were deleted, keys got a TTL, or collections lost elements. */
+type Kind = 'delete' | 'expire' | 'trim';
 
 interface Series {
   readonly deletion: Deletion;
   /** The number of keys in the store before it. */
   readonly keyCount: number;
   lastMs: number;
-  isMass: boolean;
+  /** The log time at which its first keys disappear. */
+  dueMs: number;
+}
+
+interface KeyState {
+  readonly version: number;
+  /** The number of elements, which is 0 for a string. */
+  readonly length: number;
+  /** The log time at which its TTL ends, or Infinity. */
+  readonly expiresAtMs: number;
 }
 
 interface Transaction {
@@ -42,17 +64,21 @@ interface Transaction {
   readonly batch: BatchCommand;
   readonly version: number;
   readonly keyCount: number;
-  /** The changed keys that existed before, with their number of elements. */
-  readonly existed: Map<string, number>;
+  /** The changed keys that existed before, with their state at that time. */
+  readonly existed: Map<string, KeyState>;
   isRange: boolean;
 }
 
 export class DeletionFinder {
   readonly #since: Point;
-  readonly #found: Deletion[] = [];
-  /** The latest series of each user, command and script. */
+  /** The series that are mass deletions, provided that they become due. */
+  readonly #found = new Set<Series>();
+  /** The latest series of each kind, user, command and script. */
   readonly #series = new Map<string, Series>();
+  readonly #trims: (Trim & { readonly key: string; readonly origin: Origin })[] = [];
   #open: Transaction | null = null;
+  /** The log time that the replay has reached. */
+  #stampMs = 0;
 
   constructor(since: Point) {
     this.#since = since;
@@ -72,67 +98,97 @@ export class DeletionFinder {
     if (open === null) {
       if (key !== '' || !this.#isWanted(machine)) return;
       const origin = {
-        timeMs: timeOf(machine),
-        version: machine.version - 1,
-        user: '',
-        command: 'delayed flush',
+        ...{ timeMs: timeOf(machine), version: machine.version - 1, keyCount: machine.keyCount },
+        ...{ user: '', command: 'delayed flush', script: '' },
       };
-      this.#found.push({ ...origin, prefix: '', isRange: true, keys: 0, elements: 0 });
+      const series = this.#seriesOf('delete', origin, '');
+      series.deletion.isRange = true;
+      this.#found.add(series);
     } else if (key === '' || key === ANY_KEY) open.isRange = true;
-    else if (key !== NO_KEY && exists(machine, key))
-      open.existed.set(key, machine.redis.peek(key)?.length ?? 0);
+    else if (key !== NO_KEY && !open.existed.has(key)) {
+      const state = stateOf(machine, key);
+      if (state !== null) open.existed.set(key, state);
+    }
   }
 
   /** Called after each command of the log. */
   end(machine: KvStateMachine): void {
     const open = this.#open;
+    const { stampMs } = machine;
     this.#open = null;
+    this.#stampMs = stampMs;
     if (open === null) return;
     const moved = movedKeys(open.op);
-    const deleted = [...open.existed].filter(([key]) => !exists(machine, key) && !moved.has(key));
-    // A small database is flushed key by key.
-    open.isRange ||= deleted.length > 0 && commandOf(open.op).startsWith('FLUSH');
-    const prefix = open.isRange ? rangePrefix(open.op) : deleted[0]?.[0];
-    if (prefix === undefined) return;
-    const series = this.#seriesOf(machine, open, prefix);
-    const { deletion } = series;
-    deletion.isRange ||= open.isRange;
-    deletion.keys += deleted.length;
-    deletion.prefix = commonPrefix(deletion.prefix, prefix);
-    for (const [key, length] of deleted) {
-      deletion.prefix = commonPrefix(deletion.prefix, key);
-      if (length >= MASS) deletion.elements += length;
+    const deleted: [string, KeyState][] = [];
+    let origin: Origin | undefined;
+    for (const [key, before] of open.existed) {
+      const after = stateOf(machine, key);
+      if (after === null) {
+        if (!moved.has(key)) deleted.push([key, before]);
+      } else if (after.expiresAtMs - stampMs < (before.expiresAtMs - stampMs) / 2)
+        this.#noteExpiry((origin ??= originOf(machine, open)), key, before, after.expiresAtMs);
+      else if (before.length - after.length >= Math.max(MASS, before.length * TRIMMED_SHARE_MIN)) {
+        origin ??= originOf(machine, open);
+        const group = JSON.stringify([origin.user, origin.command, origin.script, key]);
+        this.#trims.push({ group, before: before.length, after: after.length, key, origin });
+      }
     }
-    // A busy application deletes keys all the time, but creates about as many.
-    const hasShrunk = deletion.keys >= MASS && series.keyCount - machine.keyCount >= deletion.keys / 2;
-    const isMass = deletion.isRange || deletion.elements > 0 || deleted.length >= MASS || hasShrunk;
-    if (isMass && !series.isMass) this.#found.push(deletion);
-    series.isMass ||= isMass;
+    this.#noteDeleted(machine, open, deleted);
   }
 
+  /** Call this once, at the end of the replay. A transaction that lost data in several ways is last listed with its deleted keys. */
   finish(): readonly Deletion[] {
-    return this.#found;
+    const trimmed = new Set<Deletion>();
+    for (const { key, origin, before, after } of unusualTrims(this.#trims)) {
+      const { deletion } = this.#seriesOf('trim', origin, key);
+      deletion.prefix = commonPrefix(deletion.prefix, key);
+      deletion.elements += before - after;
+      trimmed.add(deletion);
+    }
+    const due = [...this.#found].filter(({ dueMs }) => dueMs <= this.#stampMs);
+    return [...trimmed, ...due.map(({ deletion }) => deletion)];
   }
 
   #isWanted(machine: KvStateMachine): boolean {
     return (this.#since.by === 'version' ? machine.version : timeOf(machine)) >= this.#since.value;
   }
 
-  #seriesOf(machine: KvStateMachine, transaction: Transaction, prefix: string): Series {
-    const { op, version, keyCount } = transaction;
-    const timeMs = timeOf(machine);
-    const [user, command] = [userOf(machine, transaction), commandOf(op)];
+  #noteDeleted(machine: KvStateMachine, open: Transaction, deleted: readonly [string, KeyState][]): void {
+    // A small database is flushed key by key.
+    const isRange = open.isRange || (deleted.length > 0 && commandOf(open.op).startsWith('FLUSH'));
+    const prefix = isRange ? rangePrefix(open.op) : deleted[0]?.[0];
+    if (prefix === undefined) return;
+    const series = this.#seriesOf('delete', originOf(machine, open), prefix);
+    const { deletion } = series;
+    deletion.isRange ||= isRange;
+    deletion.prefix = commonPrefix(deletion.prefix, prefix);
+    for (const [key, state] of deleted) addKey(deletion, key, state);
+    // A busy application deletes keys all the time, but creates about as many.
+    const hasShrunk = deletion.keys >= MASS && series.keyCount - machine.keyCount >= deletion.keys / 2;
+    if (deletion.isRange || deletion.elements > 0 || deleted.length >= MASS || hasShrunk)
+      this.#found.add(series);
+  }
+
+  /** Notes that a key got a TTL, or a much shorter one. A restore needs the moment before that, not before the expiry. */
+  #noteExpiry(origin: Origin, key: string, before: KeyState, expiresAtMs: number): void {
+    const series = this.#seriesOf('expire', origin, key);
+    const { deletion } = series;
+    // Many applications follow each write with an EXPIRE.
+    if (before.version > deletion.version) return;
+    series.dueMs = deletion.keys === 0 ? expiresAtMs : Math.min(series.dueMs, expiresAtMs);
+    addKey(deletion, key, before);
+    if (deletion.keys >= MASS || deletion.elements > 0) this.#found.add(series);
+  }
+
+  #seriesOf(kind: Kind, { script, keyCount, ...origin }: Origin, prefix: string): Series {
+    const { timeMs, user, command } = origin;
     // Steady deletions elsewhere in the store must not hide where a series starts.
-    const id = JSON.stringify([
-      user,
-      command,
-      scriptOf(op),
-      /^(?:redis\/\d+\/)?(?:[^\d/:]*[/:])?/.exec(prefix)?.[0],
-    ]);
+    const area = /^(?:redis\/\d+\/)?(?:[^\d/:]*[/:])?/.exec(prefix)?.[0];
+    const id = JSON.stringify([kind, user, command, script, area]);
     let series = this.#series.get(id);
     if (series === undefined || timeMs - series.lastMs > PAUSE_MS) {
-      const deletion = { timeMs, version, user, command, prefix, isRange: false, keys: 0, elements: 0 };
-      series = { deletion, keyCount, lastMs: timeMs, isMass: false };
+      const deletion = { ...origin, prefix, isRange: false, keys: 0, elements: 0 };
+      series = { deletion, keyCount, lastMs: timeMs, dueMs: 0 };
       this.#series.set(id, series);
     }
     series.lastMs = timeMs;
@@ -140,10 +196,29 @@ export class DeletionFinder {
   }
 }
 
+function addKey(deletion: Deletion, key: string, { length }: KeyState): void {
+  deletion.keys++;
+  deletion.prefix = commonPrefix(deletion.prefix, key);
+  if (length >= MASS) deletion.elements += length;
+}
+
 const timeOf = ({ stampMs, epochMs }: KvStateMachine): number => stampMs + (epochMs ?? 0);
 
-const exists = (machine: KvStateMachine, key: string): boolean =>
-  machine.get(key, { keysOnly: true }) !== undefined;
+function stateOf(machine: KvStateMachine, key: string): KeyState | null {
+  const record = machine.get(key, { keysOnly: true });
+  if (record === undefined) return null;
+  return {
+    version: record.version,
+    length: record.collection === undefined ? 0 : (machine.redis.peek(key)?.length ?? 0),
+    expiresAtMs: machine.endsAtMs({ ...record, lease: 0 }) || Infinity,
+  };
+}
+
+function originOf(machine: KvStateMachine, transaction: Transaction): Origin {
+  const { op, version, keyCount } = transaction;
+  const user = userOf(machine, transaction);
+  return { timeMs: timeOf(machine), version, keyCount, user, command: commandOf(op), script: scriptOf(op) };
+}
 
 function userOf({ access }: KvStateMachine, { op, batch }: Transaction): string {
   if (op.op === 'redis') return op.request?.origin?.user ?? '';

@@ -1,5 +1,6 @@
 /** Finds the snapshots from which a requested state can be replayed, or explains why there is none. */
 import { KvraftError } from '../../common/errors.ts';
+import { unixTimeAdvice } from '../../common/input/clock-time.ts';
 import {
   missingAfter,
   periodsOf,
@@ -9,6 +10,9 @@ import {
   type Period,
   type Timeline,
 } from './timelines.ts';
+
+/** No transaction changes this many keys. */
+const TRANSACTION_VERSIONS_MAX = 1e9;
 
 /** A state, identified by the value of one field of a `Mark`. */
 export interface Point {
@@ -101,6 +105,19 @@ function selectPoint(timelines: readonly Timeline[], to: Point, prefix: string):
   return planFor(period, to);
 }
 
+/**
+ * Throws if the requested version looks like a Unix time, and is among those that a restore skipped between the versions
+ * `before` and `after`.
+ */
+export function refuseSkippedVersion({ value }: Point, before: number, after: number): void {
+  const advice = unixTimeAdvice(value);
+  if (advice === '' || after - before <= TRANSACTION_VERSIONS_MAX) return;
+  throw new KvraftError(
+    'NOT_FOUND',
+    `the continuous backup has no version ${value}, because a restore raised the version from ${before} to ${after}${advice}`,
+  );
+}
+
 function ambiguous(timelines: readonly Timeline[], prefix: string): KvraftError {
   const clusters = timelines
     .map(({ clusterId, end }) => `${clusterId} until ${markText(end)}`)
@@ -134,6 +151,6 @@ function whyUnavailable(timelines: readonly Timeline[], to: Point, prefix: strin
   ];
   return new KvraftError(
     'NOT_FOUND',
-    `the continuous backup in ${prefix || '.'} does not cover ${pointText(to)}${bounds.join('')}`,
+    `the continuous backup in ${prefix || '.'} does not cover ${pointText(to)}${bounds.join('')}${by === 'version' ? unixTimeAdvice(value) : ''}`,
   );
 }

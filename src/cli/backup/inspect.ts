@@ -3,6 +3,7 @@ import { bytesOf, decodeUtf8 } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { unixTimeAdvice } from '../../common/input/clock-time.ts';
 import { createReporter } from '../client/reporter.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
 import { tableOf } from '../terminal/table.ts';
@@ -134,12 +135,13 @@ export async function listDeletions(directory: string, options: InspectOptions):
   );
   if (found.length === 0)
     reporter.info(
-      `no flushes or mass deletions ${options.since ? 'since then' : 'in the last hour of the backup; use --since to search further'}`,
+      `no flushes or mass deletions ${options.since ? `since then${options.since.by === 'version' ? unixTimeAdvice(options.since.value) : ''}` : 'in the last hour of the backup; use --since to search further'}`,
     );
 }
 
 function amountOf({ isRange, keys, elements }: Deletion): string {
   if (isRange) return 'a range';
+  if (keys === 0) return counted(elements, 'element');
   return counted(keys, 'key') + (elements === 0 ? '' : `, ${counted(elements, 'element')}`);
 }
 

@@ -29,7 +29,7 @@ export const identityOption = (): Option =>
 function parsePoint(text: string): Point {
   if (/^\d+\.\d+$/.test(text))
     throw new InvalidArgumentError(
-      'write a clock time with a colon, as in 14:05Z, and a duration with its unit',
+      'write a clock time with a colon, as in 14:05Z, a Unix time after an @, and a duration with its unit',
     );
   const moment = parseMoment(text);
   if (typeof moment === 'number') return { by: 'version', value: moment };

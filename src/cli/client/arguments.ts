@@ -1,6 +1,11 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
-import { CLOCK_TIME_RULE, impliedOffset, parseClockTime } from '../../common/input/clock-time.ts';
+import {
+  CLOCK_TIME_RULE,
+  impliedOffset,
+  parseClockTime,
+  parseUnixTime,
+} from '../../common/input/clock-time.ts';
 import { limits } from '../../common/limits.ts';
 import type { Fence, Moment } from '../../client/index.ts';
 import { durationOption, parseDuration } from '../program/options.ts';
@@ -73,6 +78,11 @@ export const staleOption = (): Option =>
  */
 export function parseMoment(text: string): Moment {
   if (/^\d+$/.test(text)) return parseVersion(text);
+  if (text.startsWith('@')) {
+    const unixMs = parseUnixTime(text);
+    if (unixMs !== null) return new Date(unixMs);
+    throw new InvalidArgumentError('write a Unix time in seconds or milliseconds, as in @1769782300');
+  }
   if (!/[:/]|\d-|^(?:to|yester)day|[ap]m$/i.test(text))
     return { ago: parseDuration(text.replace(/\s+ago$/i, '')) };
   const nowMs = Date.now();

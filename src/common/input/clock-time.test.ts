@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { impliedOffset, parseClockTime } from './clock-time.ts';
+import { impliedOffset, parseClockTime, parseUnixTime, unixTimeAdvice } from './clock-time.ts';
 
 test('a clock time is read as people type it, in the local zone unless it names another', (t) => {
   const zone = process.env['TZ'];
@@ -45,4 +45,15 @@ test('a time without a zone implies an offset only where it is another moment in
     if (offset !== null)
       assert.equal(parseClockTime(text + offset, nowMs), parseClockTime(text, nowMs), text);
   }
+});
+
+test('a Unix time follows an @, in seconds or milliseconds', () => {
+  assert.deepEqual(
+    ['@1769782300', '@1769782300.25', '@1769782300250'].map(parseUnixTime),
+    [1769782300000, 1769782300250, 1769782300250],
+  );
+  for (const text of ['1769782300', '@', '@-1', '@1769782300250000'])
+    assert.equal(parseUnixTime(text), null, text);
+  assert.equal(unixTimeAdvice(1769782300), '; for the Unix time 2026-01-30T14:11:40.000Z, write @1769782300');
+  for (const version of [4711, 2 ** 40, 2 ** 52]) assert.equal(unixTimeAdvice(version), '');
 });

@@ -6,6 +6,10 @@ const TIME =
 const ZONE = /(?<utc>z|utc|gmt)?(?:(?<sign>[+-])(?<zoneHours>0?\d|1[0-4])(?::?(?<zoneMinutes>[0-5]\d))?)?/;
 const CLOCK_TIME = new RegExp(`^(?:${DATE.source}(?:t|,? ))?${TIME.source} ?${ZONE.source}$`);
 
+const UNIX_TIME = /^@(\d{1,13})(?:\.(\d+))?$/;
+/** A Unix time from this number on is in milliseconds. In seconds, it would be after the year 5000. */
+const UNIX_MS_MIN = 1e11;
+
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
 
@@ -29,6 +33,21 @@ export function parseClockTime(text: string, nowMs: number): number | null {
   // Without the final Z, an ISO time is local.
   const atMs = Date.parse(new Date(shownMs).toISOString().slice(0, -1));
   return atMs + localOffsetMs(atMs) === shownMs ? atMs : null;
+}
+
+/** Parses a Unix time in seconds or milliseconds, which follows an `@` as in GNU date. Returns milliseconds, or null. */
+export function parseUnixTime(text: string): number | null {
+  const [, whole, fraction = ''] = UNIX_TIME.exec(text) ?? [];
+  if (whole === undefined) return null;
+  const number = Number(whole);
+  return number >= UNIX_MS_MIN ? number : number * 1_000 + Number(fraction.slice(0, 3).padEnd(3, '0'));
+}
+
+/** Returns advice to append to an error about a version that looks like a recent Unix time. Otherwise, it is empty. */
+export function unixTimeAdvice(version: number): string {
+  const time = new Date(parseUnixTime(`@${version}`) ?? 0);
+  const isRecent = time.getUTCFullYear() >= 2020 && time.getUTCFullYear() < 2100;
+  return isRecent ? `; for the Unix time ${time.toISOString()}, write @${version}` : '';
 }
 
 /**

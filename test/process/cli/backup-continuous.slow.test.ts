@@ -96,6 +96,81 @@ test(
   },
 );
 
+test('trims and mass expiry are listed, but not those that an application does all the time', async (t) => {
+  const { redis, ok, location, stored } = await backedUp(t);
+  const ids = Array.from({ length: 400 }, (_, id) => id);
+  const each = (run: (id: number) => Promise<unknown>) => Promise.all(ids.map(run));
+  await each((id) => redis.mset(`user:${id}`, 1, `later:${id}`, 1));
+  await each((id) => redis.xadd('events', '*', 'n', id));
+  await redis.zadd('ranking', ...ids.flatMap((id) => [id, id]));
+  await redis.sadd('tags', ...ids);
+  for (let round = 0; round < 4; round++) {
+    await redis.rpush('queue', ...ids);
+    await redis.ltrim('queue', -150, -1);
+  }
+  await Promise.all(ids.flatMap((id) => [redis.incr(`rate:${id}`), redis.pexpire(`rate:${id}`, 1)]));
+  await each((id) => redis.expire(`later:${id}`, 3_600));
+  await redis.xtrim('events', 'MAXLEN', 0);
+  await redis.ltrim('queue', 0, 0);
+  await redis.zremrangebyrank('ranking', 0, 199);
+  await redis.eval("return redis.call('spop', 'tags', 300)", 0);
+  await each((id) => redis.pexpireat(`user:${id}`, Date.now() + 1_000));
+  await until('the keys expire', async () => (await redis.keys('user:*')).length === 0);
+  await stored();
+  const { deletions } = JSON.parse(await succeeds('backup', '--deletions', location, '--json')) as {
+    deletions: Record<string, unknown>[];
+  };
+  assert.deepEqual(
+    deletions.map(({ command, prefix, keys, elements }) => [command, prefix, keys, elements]),
+    [
+      ['XTRIM', 'redis/0/events', 0, 400],
+      ['LTRIM', 'redis/0/queue', 0, 149],
+      ['ZREMRANGEBYRANK', 'redis/0/ranking', 0, 200],
+      ['EVAL', 'redis/0/tags', 0, 300],
+      ['PEXPIREAT', 'redis/0/user:', 400, 0],
+    ],
+  );
+  assert.match(await succeeds('backup', '--deletions', location), /XTRIM +400 elements /);
+  await ok('restore', location, '--to', String(deletions[4]!['versionBefore']), '--prefix', 'redis/0/user:');
+  assert.equal(await redis.ttl('user:0'), -1);
+});
+
+test('a Unix time is refused as a version, with the form that selects it', async (t) => {
+  const source = await redisCluster(t);
+  const file = join(source.cluster.folder, 'other.kvb');
+  await source.redis.set('other', 1);
+  await source.ok('backup', file);
+  const { redis, run, ok, location, stored } = await backedUp(t);
+  await redis.set('k', 'old');
+  const { timeMs } = (await stored()).end;
+  const seconds = Math.ceil(timeMs / 1_000);
+  await until('that second has passed', async () => Date.now() > seconds * 1_000 + 500);
+  await redis.set('k', 'new');
+  await stored();
+  const restore = (to: string) => [
+    'restore',
+    location,
+    '--to',
+    to,
+    '--prefix',
+    'redis/0/k',
+    '--existing',
+    'replace',
+  ];
+  for (const time of [seconds, timeMs]) {
+    const { code, stderr } = await run(...restore(String(time)));
+    assert.equal(code, 1);
+    assert.ok(stderr.endsWith(`write @${time}\n`), stderr);
+    await ok(...restore(`@${time}`));
+    assert.equal(await redis.getset('k', 'new'), 'old');
+  }
+  // This raises the versions from below the number of seconds to above it.
+  await ok('restore', file, '--prefix', 'redis/0/other');
+  const { version } = (await stored()).end;
+  assert.match((await run(...restore(String(seconds)))).stderr, /has no version .* write @\d+\n$/);
+  await ok(...restore(String(version)));
+});
+
 test('a missing, truncated or altered object is named, with the last restorable time', async (t) => {
   const { cluster, redis, run, location, backup, stored } = await backedUp(t);
   const ends = [];
@@ -327,4 +402,17 @@ test('a full restore into a cluster with keys is refused before the backup is re
   const { code, stderr } = await kvraftIn({ env }, 'restore', location, '--config', cluster.configFile);
   assert.equal(code, 1);
   assert.match(stderr, /has 1 key, but a full restore requires an empty cluster/);
+});
+
+test('a full restore waits for the removal of flushed keys', async (t) => {
+  const { cluster, redis, ok } = await redisCluster(t);
+  const file = join(cluster.folder, 'one.kvb');
+  await redis.set('saved', 'value');
+  await ok('backup', file);
+  for (let batch = 0; batch < 150; batch++)
+    await redis.mset(Array.from({ length: 1_000 }, (_, at) => [`${batch}:${at}`, 'v']).flat());
+  await redis.flushall();
+  await ok('restore', file, '--dry-run');
+  await ok('restore', file);
+  assert.deepEqual(await redis.keys('*'), ['saved']);
 });
