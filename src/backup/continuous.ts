@@ -29,7 +29,8 @@ export async function backUpContinuously(
   if (options.signal.aborted) startTimers();
   options.signal.addEventListener('abort', startTimers, { once: true });
   try {
-    const writer = new LocationWriter(await openStorage(location, writing.signal), options);
+    const storage = await openStorage(location, writing.signal, (message) => options.reporter.warn(message));
+    const writer = new LocationWriter(storage, options);
     const connect = async (signal: AbortSignal): Promise<Feed> =>
       new ClusterFeed(await reconnect(signal), connector, signal);
     const archiver = new Archiver({ ...options, writer, connect, deadline: reading.signal });

@@ -78,7 +78,11 @@ export async function withSource<T>(
     const { clusterId, newest } = isReplay
       ? {}
       : newestIn(archive.inventory, options.fromCluster, storage.prefix);
-    const { end } = archive.periodsOf(clusterId).findLast((period) => period.end.version > 0) ?? {};
+    // A continuous backup that cannot be restored must fail, instead of giving way to an older backup.
+    const { end } =
+      archive.inventory.timelines.findLast(
+        (each) => each.clusterId.startsWith(clusterId ?? '') && each.end.version > 0,
+      ) ?? {};
     if (newest !== undefined && (newest.claims[0]?.timeMs ?? newest.takenAtMs) > (end?.timeMs ?? -Infinity))
       return useStream(storage.prefix + newest.name, () => storage.read(newest.name), true);
     if (end === undefined && !isPointInTime) throw withoutBackup(storage);

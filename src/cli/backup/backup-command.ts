@@ -248,9 +248,10 @@ async function verifyRegularly(
 
 async function schedule(directory: string, everyMs: number, reconnect: Reconnect, run: Run): Promise<void> {
   const { signal, options } = run;
-  const writer = new LocationWriter(await openStorage(directory, signal), run.encryption);
   // The log of a schedule is plain text, and lists every backup.
   const reporter = createReporter({});
+  const storage = await openStorage(directory, signal, (message) => reporter.warn(message));
+  const writer = new LocationWriter(storage, run.encryption);
   await keepBackingUp(writer, {
     clusterId: run.client.clusterId,
     everyMs,
