@@ -36,16 +36,19 @@ export interface RestoreOrigin {
   readonly atMs: number;
 }
 
+/** The result is replicated as JSON, so its fields have a fixed order, and none is undefined. */
 export function withNote(
   report: BackupReport,
   { topic, number, text }: BackupNote,
   nowMs: number,
 ): BackupReport {
-  if (topic === 'period') return { ...report, period: { fromMs: number, location: text } };
-  if (topic === 'garbage')
-    return { ...report, garbage: number === 0 ? undefined : { objects: number, cause: text } };
   const passedAtMs = text === '' ? nowMs : (report.verification?.passedAtMs ?? null);
-  return { ...report, verification: { everyMs: number, triedAtMs: nowMs, passedAtMs, failure: text } };
+  const values = {
+    period: { fromMs: number, location: text },
+    garbage: number === 0 ? undefined : { objects: number, cause: text },
+    verification: { everyMs: number, triedAtMs: nowMs, passedAtMs, failure: text },
+  };
+  return withTexts({ ...report, [topic]: values[topic] }, (each) => each);
 }
 
 /** Converts the texts of a report. */
