@@ -1,4 +1,4 @@
-/** Deletes what a cluster's backups no longer need. This is the only code that removes objects from a location. */
+/** Deletes what a cluster's backups no longer need. This is the only code that removes backups from a location. */
 import { randomInt } from 'node:crypto';
 import { counted } from '../base/counted.ts';
 import { KvraftError, messageOf } from '../common/errors.ts';
@@ -127,38 +127,43 @@ export function surplus(names: readonly string[], keep: number, keepDays: number
 /** Removes each group in order. After a failure, the order is random, so that locked objects cannot shield the others for ever. */
 async function removeAll(
   storage: Storage,
-  groups: (readonly string[])[],
+  groups: readonly (readonly string[])[],
   signal: AbortSignal,
-  onFirstFailure?: () => Promise<void>,
+  onFirstFailure?: () => Promise<ReadonlySet<string>>,
 ): Promise<Leftovers> {
   let [cause, failed, inRow] = ['', 0, 0];
-  groups.reverse();
-  while (groups.length > 0 && inRow < FAILURES_MAX && !signal.aborted) {
-    const [group = []] = groups.splice(failed === 0 ? -1 : randomInt(groups.length), 1);
+  let [pending, removed] = [groups.toReversed(), 0];
+  while (pending.length > 0 && inRow < FAILURES_MAX && !signal.aborted) {
+    const [group = []] = pending.splice(failed === 0 ? -1 : randomInt(pending.length), 1);
     try {
       for (const name of group) await storage.remove(name);
-      inRow = 0;
+      [inRow, removed] = [0, removed + 1];
     } catch (error) {
       cause ||= messageOf(error);
-      if (failed++ === 0) await onFirstFailure?.();
+      const spared = failed++ === 0 ? await onFirstFailure?.() : undefined;
+      if (spared !== undefined) pending = pending.filter(([name = '']) => !spared.has(name));
       // The client has already retried for long.
       inRow = error instanceof KvraftError && error.retryable ? FAILURES_MAX : inRow + 1;
     }
   }
-  return { objects: failed === 0 ? 0 : failed + groups.length, cause };
+  return { objects: failed === 0 ? 0 : groups.length - removed, cause };
 }
 
-/** Keeps readers from taking the gaps between the objects that remain for damage. */
+/** Keeps readers from taking the gaps between the objects that remain for damage. Returns the objects that must stay without that. */
 async function markExpired(
   storage: Storage,
   expired: readonly ArchiveObject[],
   { timelines }: Inventory,
-): Promise<void> {
+): Promise<Set<string>> {
+  const spared = new Set<string>();
   const names = new Set(expired.map(({ name }) => name));
   for (const { clusterId, timeline, snapshots, segments, end } of timelines) {
     if (![...snapshots, ...segments].some(({ name }) => names.has(name))) continue;
     const index = snapshots.find(({ name }) => !names.has(name))?.index ?? end.index + 1;
     const expiry: Expiry = { clusterId, timeline, index };
-    await writeRecord(storage, expiryName(expiry)).catch(() => undefined);
+    await writeRecord(storage, expiryName(expiry)).catch(() => {
+      for (const { name } of [...snapshots, ...segments]) spared.add(name);
+    });
   }
+  return spared;
 }

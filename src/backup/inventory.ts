@@ -8,12 +8,12 @@ import {
   type Timeline,
   type TimelineId,
 } from './archive/timelines.ts';
-import { listedBackup, parseClaim, type Claim, type ListedBackup } from './catalog.ts';
+import { listedBackup, ownerOf, parseClaim, type Claim, type ListedBackup } from './catalog.ts';
 import { Lineage, parseRecord, type LineageRecord, type Trace } from './lineage.ts';
 import type { Storage, StoredObject } from './storage/storage.ts';
 
 const EXPIRY = /^\.kvraft-(\w+)-([\da-f]{8})-(\d+)\.expired$/;
-/** The number of names of garbage that are kept of each kind, and of expired objects that are listed of each timeline. */
+/** The number of names of garbage that are kept of each cluster and kind, and of expired objects that are listed of each timeline. */
 const GARBAGE_MAX = 10_000;
 /** A partial file, or a claim without a backup, that is older than this belongs to a command that was killed. */
 const ABANDONED_MS = { partial: 3_600_000, claim: 7 * 86_400_000 };
@@ -37,6 +37,8 @@ export interface Inventory {
   readonly timelines: readonly Timeline[];
   /** Oldest first. */
   readonly backups: readonly ListedBackup[];
+  /** Also those of backups that are still being written. */
+  readonly claims: readonly Claim[];
   readonly lineage: Lineage;
   readonly expiries: readonly Expiry[];
   /** Objects that no restore uses. */
@@ -76,7 +78,7 @@ class Listing {
   readonly #claims: (Claim & StoredObject)[] = [];
   /** By timeline. */
   readonly #expiries = new Map<string, Expiry>();
-  readonly #garbage = { expired: [] as Garbage[], covered: [] as Garbage[], abandoned: [] as Garbage[] };
+  readonly #garbage = new Map<string, Garbage[]>();
   #hasMore = false;
   #lastName = '';
   #isSorted = true;
@@ -106,7 +108,9 @@ class Listing {
     const backups = this.#claimedBackups();
     const traces: Trace[] = [
       ...timelines.flatMap(({ snapshots, segments }) => [...snapshots, ...segments]),
-      ...backups.flatMap(({ name, claims: [claim, other] }) => (claim && !other ? { ...claim, name } : [])),
+      ...backups.flatMap((backup) =>
+        ownerOf(backup) === null ? [] : backup.claims.map((claim) => ({ ...claim, name: backup.name })),
+      ),
     ].map(({ name, clusterId, timeMs, version }) => ({
       clusterId,
       timeMs,
@@ -116,9 +120,10 @@ class Listing {
     return {
       timelines,
       backups,
-      lineage: new Lineage(this.#records, traces),
+      claims: this.#claims,
+      lineage: new Lineage(this.#records, traces, new Set(this.#claims.map(({ clusterId }) => clusterId))),
       expiries: [...this.#expiries.values()],
-      garbage: Object.values(this.#garbage).flat(),
+      garbage: [...this.#garbage.values()].flat(),
       hasMore: this.#hasMore,
     };
   }
@@ -168,7 +173,9 @@ class Listing {
   }
 
   #discard(kind: 'expired' | 'covered' | 'abandoned', { name, clusterId }: Garbage): void {
-    if (this.#garbage[kind].length < GARBAGE_MAX) this.#garbage[kind].push({ name, clusterId });
+    const list = this.#garbage.get(`${kind} ${clusterId}`) ?? [];
+    this.#garbage.set(`${kind} ${clusterId}`, list);
+    if (list.length < GARBAGE_MAX) list.push({ name, clusterId });
     else this.#hasMore = true;
   }
 }

@@ -59,7 +59,11 @@ export class Lineage {
   readonly clusters: readonly KnownCluster[];
   readonly #records: readonly LineageRecord[];
 
-  constructor(records: readonly LineageRecord[], traces: readonly Trace[]) {
+  readonly #claimants: ReadonlySet<string>;
+
+  /** A cluster that cannot list the location writes no records, but it is among the `claimants` of single backups. */
+  constructor(records: readonly LineageRecord[], traces: readonly Trace[], claimants: ReadonlySet<string>) {
+    this.#claimants = claimants;
     this.#records = records;
     const sorted = traces.toSorted((a, b) => a.timeMs - b.timeMs);
     this.clusters = [...new Set(sorted.map(({ clusterId }) => clusterId))]
@@ -119,7 +123,7 @@ export class Lineage {
     ancestors.delete(clusterId);
     return {
       clusterId,
-      isRecorded: own.length > 0,
+      isRecorded: own.length > 0 || this.#claimants.has(clusterId),
       ancestors,
       sinceMs:
         inherited.length > 0

@@ -1,9 +1,10 @@
 /** What a command does before it adds backups to a directory: it records whose they are, and never drops their encryption unasked. */
+import { randomInt } from 'node:crypto';
 import { hasCode, KvraftError } from '../common/errors.ts';
 import { backupName, claimName, type Claim } from './catalog.ts';
 import type { Encrypt } from './encryption.ts';
 import { readInventory, type Inventory } from './inventory.ts';
-import { Lineage, recordName, type Descent } from './lineage.ts';
+import { recordName, type Descent, type Lineage } from './lineage.ts';
 import { writeRecord, type Chunks, type Storage } from './storage/storage.ts';
 
 export interface Encryption {
@@ -53,20 +54,35 @@ export class LocationWriter {
     backup: Omit<Claim, 'clusterId'> & { readonly isEmpty: boolean },
   ): Promise<string> {
     const { clusterId } = descent;
-    const { backups, lineage } = await this.read(clusterId).catch((error: unknown) => {
+    const inventory = await this.read(clusterId).catch((error: unknown) => {
       // Credentials that can only write are enough for a single backup.
-      if (hasCode(error, 'PERMISSION_DENIED')) return { backups: [], lineage: new Lineage([], []) };
+      if (hasCode(error, 'PERMISSION_DENIED')) return null;
       throw error;
     });
-    await this.record(descent, lineage);
-    let takenAtMs = backup.takenAtMs - (backup.takenAtMs % 1_000);
-    for (const other of backups)
-      if (other.takenAtMs === takenAtMs && other.claims.some((claim) => claim.clusterId !== clusterId))
-        takenAtMs += 1_000;
-    await writeRecord(this.storage, claimName({ ...backup, clusterId, takenAtMs }));
+    if (inventory !== null) await this.record(descent, inventory.lineage);
+    const takenAtMs = await this.#claim({ ...backup, clusterId }, inventory);
     const name = backupName(takenAtMs, { isEmpty: backup.isEmpty, isEncrypted: this.encrypt !== null });
     await this.storage.write(name, this.encrypt?.(chunks) ?? chunks);
     return name;
+  }
+
+  /** Claims a second that no other cluster has. Of two that claim one at the same time, at least one sees the other, and yields. */
+  async #claim(wanted: Claim, first: Inventory | null): Promise<number> {
+    let inventory = first;
+    for (
+      let takenAtMs = wanted.takenAtMs - (wanted.takenAtMs % 1_000);
+      ;
+      takenAtMs += 1_000 * randomInt(1, 4)
+    ) {
+      const isTaken = (claim: Claim): boolean =>
+        claim.takenAtMs === takenAtMs && claim.clusterId !== wanted.clusterId;
+      if (inventory?.claims.some(isTaken) === true) continue;
+      const name = claimName({ ...wanted, takenAtMs });
+      await writeRecord(this.storage, name);
+      inventory &&= await readInventory(this.storage);
+      if (inventory?.claims.some(isTaken) !== true) return takenAtMs;
+      await this.storage.remove(name);
+    }
   }
 }
 

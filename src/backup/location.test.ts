@@ -1,5 +1,7 @@
 /** Several clusters in one location. `KVRAFT_TEST_SEED` repeats one run of the model. */
 import assert from 'node:assert/strict';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { test } from 'node:test';
 import {
   chunksOf,
@@ -8,7 +10,7 @@ import {
   MemoryLocation,
   type RunningArchiver,
 } from '#test/support/backup-world.js';
-import { soak } from '#test/support/full.js';
+import { byTier } from '#test/support/full.js';
 import { createPrng, type Prng } from '../base/prng.ts';
 import { Archive } from './archive/archive.ts';
 import { endOf, planFor, select, type PointSelection } from './archive/selection.ts';
@@ -159,11 +161,15 @@ class Model {
 test('every restore gives the requested state or names a cause, whatever two clusters do in one location', async (t) => {
   const given = process.env['KVRAFT_TEST_SEED'];
   const seeds =
-    given === undefined ? Array.from({ length: soak ? 300 : 8 }, (_, at) => at + 1) : [Number(given)];
+    given === undefined ? Array.from({ length: byTier(5, 40, 300) }, (_, at) => at + 1) : [Number(given)];
   const seen = new Set<string>();
   for (const seed of seeds) {
     const model = new Model(createPrng(seed));
+    const names = createPrng(seed);
     t.mock.method(performance, 'now', () => model.location.timeMs);
+    t.mock.method(crypto, 'randomBytes', (size: number) => Buffer.alloc(size).map(() => names.below(256)));
+    t.mock.method(crypto, 'randomInt', (count: number) => names.below(count));
+    syncBuiltinESMExports();
     try {
       for (let count = 0; count < 120; count++) {
         const [production, before] = [model.running[0], await model.productionSnapshots()];
@@ -177,8 +183,10 @@ test('every restore gives the requested state or names a cause, whatever two clu
       }
     } catch (cause) {
       throw new Error(`seed ${seed}`, { cause });
+    } finally {
+      t.mock.restoreAll();
+      syncBuiltinESMExports();
     }
-    t.mock.restoreAll();
     for (const outcome of model.seen) seen.add(outcome);
   }
   if (given === undefined)
@@ -242,24 +250,20 @@ test('single backups belong to their clusters, and stay encrypted', async () => 
       { clusterId, ancestors: [], sinceMs: takenAtMs },
       { takenAtMs, timeMs: takenAtMs, version: 1, isEmpty: false },
     );
-  const names = [
-    await add('a', 1_000),
-    await add('b', 1_000),
-    await add('a', 5_000),
-    await add('b', 6_000, true),
-  ];
+  const names = await Promise.all([add('a', 1_000), add('b', 1_000)]);
+  names.push(await add('a', 55_000), await add('b', 56_000, true));
   assert.equal(new Set(names).size, 4);
   await collect(location, {
     clusterId: 'b',
-    retention: { keep: 1, keepDays: 0, newestMs: 6_000 },
+    retention: { keep: 1, keepDays: 0, newestMs: 56_000 },
     nowMs: 99 * DAY_MS,
     signal,
   });
-  assert.deepEqual(location.names, names.toSpliced(1, 1));
+  assert.deepEqual(location.names.toSorted(), names.toSpliced(1, 1).sort());
   for (const clusterId of ['b', 'new'])
-    await assert.rejects(add(clusterId, 7_000), /are encrypted.*--unencrypted/);
-  await add('a', 7_000);
-  await add('b', 8_000, false, true);
-  await add('b', 9_000);
+    await assert.rejects(add(clusterId, 57_000), /are encrypted.*--unencrypted/);
+  await add('a', 57_000);
+  await add('b', 58_000, false, true);
+  await add('b', 59_000);
   assert.equal((await readInventory(location)).lineage.heads().length, 2);
 });

@@ -4,6 +4,8 @@ import { timerDelay } from '../base/node-clock.ts';
 import type { Client } from '../client/index.ts';
 import { messageOf } from '../common/errors.ts';
 import type { Reporter } from '../common/reporter.ts';
+import { ownerOf } from './catalog.ts';
+import type { Inventory } from './inventory.ts';
 import { backupFactsOf, sendNote } from './cluster-notes.ts';
 
 /** The interval at which the cluster is asked whether a verification is due. */
@@ -15,9 +17,23 @@ export interface Verification {
   readonly everyMs: number;
   readonly signal: AbortSignal;
   readonly reporter: Pick<Reporter, 'info' | 'warn'>;
+  /** Whether the cluster's first backup is still to come, so that there is nothing to verify. */
+  readonly isPending: (clusterId: string) => Promise<boolean>;
   readonly connect: () => Promise<Client>;
   /** Rebuilds the newest state of a cluster from its backups. Returns why that has failed, or an empty string. */
   readonly verify: (clusterId: string) => Promise<string>;
+}
+
+/** Without a running backup, only the backups of an earlier version promise that one will come. */
+export function isFirstBackupPending(
+  { timelines, backups }: Inventory,
+  clusterId: string,
+  isBackingUp: boolean,
+): boolean {
+  const own = timelines.filter((timeline) => timeline.clusterId === clusterId);
+  if (own.some(({ snapshots }) => snapshots.length > 0)) return false;
+  if (backups.some((backup) => ownerOf(backup) === clusterId && !backup.isEmpty)) return false;
+  return isBackingUp || backups.some(({ isGenerated, claims }) => isGenerated && claims.length === 0);
 }
 
 /** Runs until it is interrupted. The schedule continues from the last verification that the cluster has recorded. */
@@ -26,6 +42,7 @@ export async function keepVerifying({
   signal,
   reporter,
   connect,
+  isPending,
   verify,
 }: Verification): Promise<void> {
   /** Before cluster version 5, only this command knows of its verifications. */
@@ -44,7 +61,7 @@ export async function keepVerifying({
   };
   const check = async (): Promise<void> => {
     const clusterId = await dueCluster();
-    if (clusterId === null) return;
+    if (clusterId === null || (await isPending(clusterId))) return;
     // Retention can remove an object while it is being read, so one failure proves nothing.
     const failure = (await verify(clusterId)) && (await verify(clusterId));
     if (signal.aborted) return;

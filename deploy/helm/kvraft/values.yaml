@@ -159,6 +159,8 @@ backup:
   user: ''
   # The age public keys (age1...) to which backups are encrypted.
   recipients: []
+  # Continue without recipients, although the earlier backups are encrypted.
+  unencrypted: false
   s3:
     # s3://bucket/path. If set, no volume is created.
     url: ''

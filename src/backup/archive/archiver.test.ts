@@ -194,10 +194,11 @@ test('a longer upload interval stores fewer segments, reports only what is store
   world.write();
   await step.stop();
   assert.equal((await world.location.periods())[0]!.end.version, world.version);
-  const again = world.start();
-  await again();
+  const again = world.start({ uploadEveryMs: 10_000 });
+  for (let count = 0; count < 3; count++) await again().then(() => count < 2 && world.write());
   world.isDown = true;
   await assert.rejects(again.stop(), /has stopped, and lacks any writes after 2020/);
+  assert.equal((await world.location.periods())[0]!.end.version, world.version);
 });
 
 test('the cluster learns from when it can be restored, and what cannot be deleted', async () => {

@@ -163,7 +163,10 @@ export class Archiver {
       return new KvraftError('UNREACHABLE', `the backup has stopped, and ${state}: ${cause}`);
     };
     for (let [isDone, failure] = [false, 'the cluster has not delivered them in time']; !isDone;) {
-      if (deadline.aborted) throw incomplete(failure);
+      if (deadline.aborted) {
+        await this.#current?.writer.flush().catch(() => undefined);
+        throw incomplete(failure);
+      }
       isDone = await this.step().catch(async (error: unknown) => {
         if (error instanceof EncryptionDropped) throw error;
         if (!deadline.aborted) failure = messageOf(error);
@@ -257,6 +260,7 @@ export class Archiver {
   /** Starts a timeline at the end of the log. Its first maintenance takes a snapshot. */
   async #begin(feed: Feed): Promise<Current> {
     const { index, term, timeMs, state } = await feed.readLog(null);
+    this.#readMs = performance.now();
     // The lag counts from here, even if nothing is ever stored.
     this.#start(REPORT_FAILED, () => feed.report({ index, timeMs: 0 }));
     this.#options.reporter.info(

@@ -24,7 +24,8 @@ import { keepBackingUp } from '../../backup/schedule.ts';
 import { requireContinuousBackups } from '../../backup/archive/cluster-feed.ts';
 import { sendNote } from '../../backup/cluster-notes.ts';
 import { LocationWriter, type Encryption } from '../../backup/location-writer.ts';
-import { keepVerifying } from '../../backup/verification.ts';
+import { readInventory } from '../../backup/inventory.ts';
+import { isFirstBackupPending, keepVerifying } from '../../backup/verification.ts';
 import { verifyApart } from './verifier.ts';
 import { reconnecting, type Reconnect } from '../../backup/servers.ts';
 import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
@@ -243,7 +244,15 @@ async function verifyRegularly(
     );
   const location = parseS3Url(directory) === null ? directory : directory.replace(/\/?$/, '/');
   const verify = (clusterId: string): Promise<string> => verifyApart(location, clusterId, identity, signal);
-  await keepVerifying({ everyMs, signal, reporter, connect: () => reconnect(signal), verify });
+  const isPending = (clusterId: string): Promise<boolean> =>
+    openStorage(location, signal)
+      .then(readInventory)
+      .then(
+        (inventory) => isFirstBackupPending(inventory, clusterId, (continuous ?? every) !== undefined),
+        // The verification reports a location that cannot be read.
+        () => false,
+      );
+  await keepVerifying({ everyMs, signal, reporter, connect: () => reconnect(signal), isPending, verify });
 }
 
 async function schedule(directory: string, everyMs: number, reconnect: Reconnect, run: Run): Promise<void> {

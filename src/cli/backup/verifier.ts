@@ -1,7 +1,10 @@
 /** Runs a verification in its own process, so that a replay that needs much time or memory cannot stop a running backup. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { setPriority } from 'node:os';
+import { join } from 'node:path';
+import { temporaryDirectory } from '../../common/own-directories.ts';
 
 const OUTPUT_CHARS_MAX = 4_096;
 const NICENESS = 10;
@@ -20,10 +23,12 @@ export async function verifyApart(
     clusterId,
     ...identities.map((file) => `--identity=${file}`),
   ];
+  // A child that is killed would leave a decrypted copy of the data.
+  const scratch = await mkdtemp(join(temporaryDirectory(), 'kvraft-'));
   const child = spawn(process.execPath, [process.argv[1] ?? '', 'backup', ...options, '--', location], {
+    env: { ...process.env, TMPDIR: scratch, TEMP: scratch },
     stdio: ['ignore', 'ignore', 'pipe'],
   });
-  // The child removes its temporary files on this signal, so this waits for it.
   const stop = (): void => void child.kill('SIGTERM');
   if (signal.aborted) stop();
   signal.addEventListener('abort', stop, { once: true });
@@ -36,9 +41,10 @@ export async function verifyApart(
   } catch {
     // A process that already has a lower priority cannot raise it.
   }
-  const [code, killer] = (await once(child, 'close').finally(() =>
-    signal.removeEventListener('abort', stop),
-  )) as unknown[];
+  const [code, killer] = (await once(child, 'close').finally(() => {
+    signal.removeEventListener('abort', stop);
+    return rm(scratch, { recursive: true, force: true });
+  })) as unknown[];
   if (code === 0) return '';
   const message = output.split('\n').findLast((line) => line.startsWith('kvraft: '));
   if (code !== null && message !== undefined) return message.slice('kvraft: '.length);

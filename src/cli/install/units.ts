@@ -19,9 +19,11 @@ const backupSettings = ({
   name,
   directory,
   state,
-}: Installation): string => `# The command remembers the cluster's members there, and a verification needs space for a copy of the data.
+}: Installation): string => `# The command remembers the cluster's members in its home directory.
 CacheDirectory=${name}
-Environment=HOME=/var/cache/${name} TMPDIR=/var/cache/${name}
+Environment=HOME=/var/cache/${name}
+# A verification needs a disk for a copy of the data. systemd empties this one when the unit stops.
+Environment=TMPDIR=/var/tmp
 Environment=BACKUP_LOCATION=/var/lib/${state}
 Environment="BACKUP_OPTIONS=--every 24h --keep-days 7 --verify-every 7d"
 # Has the servers and the token. It can override the variables above, and add S3 settings and recipients.

@@ -45,6 +45,9 @@ spec:
           {{- include "kvraft.containerSettings" . | nindent 10 }}
           args:
             - backup
+            {{- if .Values.backup.unencrypted }}
+            - --unencrypted
+            {{- end }}
             {{- if $isContinuous }}
             {{- with .Values.backup.continuous.every }}
             - --every={{ . }}
