@@ -68,6 +68,15 @@ describe('administration in the console', { skip: noBrowser }, () => {
     ]);
     await seen(page, 'The last backup is 2 d 2 h old.');
     await seen(page, 'Check the job that runs kvraft backup.');
+    const nowMs = Date.now();
+    const verification = { everyMs: 1, triedAtMs: nowMs, passedAtMs: nowMs, failure: '' };
+    const backupReport = {
+      period: { fromMs: Date.UTC(2026, 0, 15, 12), location: '/backups' },
+      verification,
+    };
+    await pretend({ backupLagMs: 0, backupRestorableAt: nowMs, backupReport });
+    await seen(page, 'It can restore any moment since 15 Jan 2026');
+    await seen(page, 'A restore was last verified on');
     await pretend({ release: 1 });
     await seen(page, 'Records of backups require cluster version 2');
     for (const [view, name] of [
