@@ -8,7 +8,7 @@ import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { readPem } from '../../common/input/files.ts';
-import { isLoopback } from '../../replication/net/server-address.ts';
+import { isLoopback } from '../../base/loopback.ts';
 
 type Scheme = 'http' | 'https';
 

@@ -2,7 +2,7 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import { domainToASCII } from 'node:url';
 import { KvraftError } from '../../common/errors.ts';
-import { isLoopback } from '../../replication/net/server-address.ts';
+import { isLoopback } from '../../base/loopback.ts';
 
 const HOST_NAME = /^(?=.{1,253}$)(?:(?!-)[a-z0-9_-]{1,63}(?<!-)(?:\.(?!$)|$))+$/;
 

@@ -49,6 +49,3 @@ export function isEndpoints(value: unknown): value is ServerEndpoints {
 
 /** Returns the port number of a `<protocol>:<port>` string. */
 export const portOf = (client: string): number => Number(client.slice(client.indexOf(':') + 1));
-
-/** Whether the host is a loopback name or address, reachable only from the same machine. */
-export const isLoopback = (host: string): boolean => /^(?:(?:.*\.)?localhost|127\.[\d.]+|::1)$/i.test(host);

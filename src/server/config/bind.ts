@@ -1,4 +1,4 @@
-import { isLoopback } from '../../replication/net/server-address.ts';
+import { isLoopback } from '../../base/loopback.ts';
 import type { ConfigFields } from './fields.ts';
 
 /** The host settings in the entry of a server or monitor. An omitted setting is an empty string. */

@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/logger.ts';
-import { isLoopback } from '../../replication/net/server-address.ts';
+import { isLoopback } from '../../base/loopback.ts';
 import { listenerName, type ListenerConfig } from '../config/listeners.ts';
 import type { TlsConfig, SecretConfig } from '../config/security.ts';
 

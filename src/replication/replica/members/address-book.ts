@@ -1,9 +1,5 @@
-import {
-  isLoopback,
-  isSameEndpoints,
-  type OwnAddress,
-  type ServerEndpoints,
-} from '../../net/server-address.ts';
+import { isLoopback } from '../../../base/loopback.ts';
+import { isSameEndpoints, type OwnAddress, type ServerEndpoints } from '../../net/server-address.ts';
 import { serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
 import { recordOf, type ServerEntry, type ServersRecord } from '../envelope.ts';

@@ -1,5 +1,6 @@
 import { supports } from '../../../common/releases.ts';
-import { isLoopback, isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
+import { isLoopback } from '../../../base/loopback.ts';
+import { isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
 import { keepsUp } from './joining.ts';
