@@ -64,7 +64,7 @@ function copyTypes(files) {
 }
 
 /** The imports of the modules that need the server's native store. The commands find empty modules instead. */
-const SERVER_ONLY = ['./replay.js', '../migration/export-redis.js'];
+const SERVER_ONLY = ['./replay.js', '../migration/export-redis.js', '../aof/replay.js'];
 
 export function buildClientPackage() {
   rmSync(folder, { recursive: true, force: true });

@@ -49,6 +49,11 @@ const uses = {
     ...replication('store', 'replica'),
   ],
   migration: ['api', 'state', 'backup'],
+  'migration/aof': [
+    ...[...migrating, 'migration/rdb', 'migration/redis', 'backup/archive', '(replication/store)'],
+    'server/protocols/redis/wire/resp-parser.ts',
+  ],
+  'migration/load': [...migrating, 'migration/aof', 'migration/rdb'],
   'migration/etcd': [...migrating, 'server/protocols/etcd/'],
   'migration/rdb': migrating,
   'migration/redis': [...migrating, 'migration/rdb', 'server/protocols/redis/dispatch.ts'],

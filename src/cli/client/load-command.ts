@@ -1,35 +1,42 @@
+import { statSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { loadFormats, type LoadFormat } from '../../api/export/load-formats.ts';
 import { counted } from '../../base/counted.ts';
-import { isRdbFile } from '../../migration/rdb/recognize.ts';
-import { redisOf } from '../../client/collections.ts';
+import type { Client } from '../../client/index.ts';
+import { DatabaseMap } from '../../migration/database-map.ts';
+import { redisFormatOf } from '../../migration/load/recognize.ts';
+import { mapDbOption } from '../migration/map-db-option.ts';
+import { createReporter } from './reporter.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { createProgress } from './progress.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
 import type { ClientSession } from './session.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { withSourceFile } from '../../common/source-file.ts';
+import { withSourceFile, type SourceFile } from '../../common/source-file.ts';
+import { withUncompressed } from '../../common/uncompressed.ts';
 
 interface LoadFlags {
   readonly again?: boolean;
   readonly format?: LoadFormat | 'rdb';
   readonly skipUnsupported?: boolean;
+  readonly mapDb?: readonly (readonly [from: number, to: number])[];
 }
 
 export function registerLoad(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('load'))
-    .summary('load JSON or RDB')
+    .summary('load JSON or Redis files')
     .description(
       'apply the entries of a JSON file in atomic batches; run it again to resume an interrupted load',
     )
     .argument(
       '<file>',
-      'file with lines like {"key": "k", "value": "v"}, as written by kvraft export, a dump.rdb of Redis or Valkey, or - for standard input',
+      'file with lines like {"key": "k", "value": "v"}, as written by kvraft export, a data directory, RDB file or append-only file of Redis or Valkey, or - for standard input',
     )
     .option('--again', 'start from the first line instead of resuming')
-    .option('--skip-unsupported', 'load an RDB file without what kvraft cannot represent')
+    .option('--skip-unsupported', 'load Redis data without what kvraft cannot represent or read')
+    .addOption(mapDbOption())
     .addOption(
       new Option('--format <format>', 'format of the entries (default: detected)').choices([
         ...loadFormats,
@@ -44,32 +51,25 @@ export function registerLoad(program: Command, session: ClientSession): void {
         '\nThe file can also be a JSON array of such objects, or the output of' +
         '\nconsul kv export or etcdctl get -w json.' +
         '\nUntil a load completes, its progress is stored under .kvraft/load/.' +
-        '\n\nAn RDB file is checked first, and always loaded from its start. Its keys' +
-        '\nreplace those with the same names.',
+        '\n\nRedis data is checked first, and always loaded from its start. Its keys' +
+        '\nreplace those with the same names. A file can be compressed with gzip.',
     )
-    .action((file: string, { again = false, format, skipUnsupported = false }: LoadFlags, command: Command) =>
+    .action((file: string, flags: LoadFlags, command: Command) =>
       runOnKeys(session, command, (client, signal, { base }) =>
-        withSourceFile(file, signal, async (source) => {
+        withInput(file, signal, async (source) => {
+          const { again = false, format, mapDb } = flags;
+          const redisFormat = await redisFormatOf(source.path);
+          if (format === 'rdb' || (format === undefined && redisFormat !== null)) {
+            if (base !== '')
+              throw invalid('--db does not apply to the files of Redis, which name their databases: use --map-db');
+            return session.write(`${await loadRedis(client, source, flags, signal)}\n`);
+          }
+          if (redisFormat === 'directory') throw invalid(`--format ${format} needs a file, but ${file} is a directory`);
+          if (mapDb !== undefined) throw invalid('--map-db applies only to the files of Redis: use --db');
           const progress = createProgress('loading', 'bytes');
           const onProgress = (bytes: number, total: number): void => progress.update(bytes, total);
-          const endProgress = (): void => progress.end();
-          if (format === 'rdb' || (format === undefined && (await isRdbFile(source)))) {
-            if (base !== '')
-              throw new KvraftError(
-                'INVALID_ARGUMENT',
-                '--db does not apply to an RDB file, which names its databases',
-              );
-            const { loadRdb } = await import('../../migration/rdb/load-rdb.ts');
-            const loading = loadRdb(redisOf(client, signal).write, source, {
-              skipUnsupported,
-              signal,
-              onProgress,
-              warn,
-            });
-            return session.write(`${await loading.finally(endProgress)}\n`);
-          }
           const result = await loadFile(client, source, { again, format, base, signal, onProgress }).finally(
-            endProgress,
+            () => progress.end(),
           );
           await session.write(`${summary(file, result)}\n`);
           result.warnings.forEach(warn);
@@ -78,6 +78,31 @@ export function registerLoad(program: Command, session: ClientSession): void {
       ),
     );
 }
+
+function withInput(file: string, signal: AbortSignal, use: (source: SourceFile) => Promise<void>): Promise<void> {
+  if (file !== '-' && statSync(file).isDirectory()) return use({ path: file, name: file });
+  return withSourceFile(file, signal, (source) => withUncompressed(source, signal, use));
+}
+
+/** Returns a summary. */
+async function loadRedis(
+  client: Client,
+  source: SourceFile,
+  { skipUnsupported = false, mapDb }: LoadFlags,
+  signal: AbortSignal,
+): Promise<string> {
+  const { loadRedisData } = await import('../../migration/load/load-redis-data.ts');
+  const { name, keys, expired } = await loadRedisData(client, source.path, {
+    name: source.name,
+    skipUnsupported,
+    databases: new DatabaseMap(mapDb),
+    signal,
+    reporter: createReporter({}),
+  });
+  return `loaded ${counted(keys, 'Redis key')} of ${name}${expired === 0 ? '' : `, and skipped ${expired} that had expired`}`;
+}
+
+const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 const warn = (message: string): void => console.error(`kvraft: warning: ${message}`);
 

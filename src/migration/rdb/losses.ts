@@ -3,12 +3,12 @@ import { bytesOf } from '../../base/byte-strings.ts';
 import { limits } from '../../common/limits.ts';
 import { KeyNames } from '../key-names.ts';
 
-/** Summarizes what kvraft cannot represent of an RDB file. */
+/** Summarizes what kvraft cannot represent of the files of Redis. */
 export class Losses {
   readonly #names = new Map<string, KeyNames>();
 
-  add({ what, name, database, moduleType }: Loss): void {
-    const title = LOSSES[what] + (moduleType === undefined ? '' : ` of type ${moduleType}`);
+  add({ what, name, database, detail }: Loss): void {
+    const title = LOSSES[what] + (detail === undefined ? '' : ` ${detail}`);
     const names = this.#names.get(title) ?? new KeyNames();
     this.#names.set(title, names);
     const shown =

@@ -9,10 +9,15 @@ import { collectionType, rawValue, storedExpiryMs } from '../../state/keys/recor
 import { namespaces } from '../../state/namespaces.ts';
 import type { Collection } from '../../state/redis/collection.ts';
 import { outlineOf, rowsOf } from '../../state/redis/value-rows.ts';
-import type { BackupFile } from '../../backup/reader.ts';
 import { SavedCollections } from '../../backup/saved-collections.ts';
 
 export type SavedPart = OutlinedPart;
+
+/** A backup, such as a `BackupFile`. */
+export interface SavedBlocks {
+  readonly head: BackupHead;
+  blocks(): AsyncIterable<{ readonly entries: readonly BackupEntry[] }>;
+}
 
 const BATCH_BYTES = 256 * 1024;
 
@@ -24,7 +29,7 @@ export interface SavedValue extends RedisKey {
 
 /** Yields the Redis keys of each block. `prefix` is a byte string that selects keys by their names in the store. */
 export async function* savedValues(
-  file: BackupFile,
+  file: SavedBlocks,
   prefix: string,
 ): AsyncGenerator<Iterable<SavedValue>, void> {
   using collections = new SavedCollections(file.head);
@@ -56,7 +61,7 @@ function expiryOf(record: Uint8Array, head: BackupHead): number | null {
 }
 
 /** Like `savedValues`, in batches of parts that stay valid. */
-export async function* savedParts(file: BackupFile, prefix = ''): AsyncGenerator<SavedPart[], void> {
+export async function* savedParts(file: SavedBlocks, prefix = ''): AsyncGenerator<SavedPart[], void> {
   const batch: SavedPart[] = [];
   let batchBytes = 0;
   for await (const values of savedValues(file, prefix))

@@ -7,6 +7,7 @@ import {
   length,
   listpack,
   magicOf,
+  payloadOfRows,
   recordOf,
   SAMPLES,
   string,
@@ -19,7 +20,7 @@ import type { RdbItem } from './items.ts';
 function shown(item: RdbItem): string {
   if (item.kind === 'aux') return `${item.name}=${item.value}`;
   if (item.kind === 'loss')
-    return `${item.what} ${item.moduleType ?? item.name.slice(0, 9)}${item.isSkipped ? ' skipped' : ''}`;
+    return `${item.what} ${item.detail ?? item.name.slice(0, 9)}${item.isSkipped ? ' skipped' : ''}`;
   return `${item.database}/${item.name}@${item.expiresAtMs ?? ''} ${item.rows.join(' ')}`;
 }
 
@@ -57,7 +58,7 @@ test('hashes refer to the templates of their file', () => {
 test('what kvraft cannot represent is reported, and the next key is read', () => {
   const module = `${length(0x45e2_5238_df91_2c03n)}\x02\x02\x031234\x0412345678\x05${compressedRun(2)}\0`;
   const cases: readonly (readonly [records: string, items: string[], version?: number])[] = [
-    [`\x07\x01j${module}`, ['moduleValue ReJSON-RL skipped']],
+    [`\x07\x01j${module}`, ['moduleValue of type ReJSON-RL skipped']],
     [`\xf7${module}`, ['moduleData ReJSON-RL']],
     [`\xf5${string('#!lua name=lib\ncode')}`, ['functions lib']],
     [`\xfe\x10${KEY}\xfe\0`, ['database k skipped']],
@@ -70,6 +71,33 @@ test('what kvraft cannot represent is reported, and the next key is read', () =>
   ];
   for (const [records, items, version] of cases)
     assert.deepEqual(read(records + KEY, version), [...items, '0/k@ v']);
+});
+
+const streamOf = (...rows: string[]): string =>
+  recordOf(payloadOfRows('stream', rows.map((row) => row.split(' '))).slice(0, -10), 's');
+
+test('an unreadable value is reported with its key, and the next key is read', () => {
+  const group = ['entry 1-0 f v', 'stream 1-0 1 0-0', 'group g 1-0 1'];
+  for (const records of [
+    streamOf('entry 2-0 f v', 'entry 1-0 f v', 'stream 2-0 2 0-0'),
+    streamOf(...group, 'group g 1-0 1'),
+    streamOf(...group, 'consumer g c 1 1', 'delivered g c 0-0 1 1'),
+    recordOf(`\x10${listpack('field')}`, 's'),
+  ]) {
+    const [loss, next] = itemsOf([fileOf(records + KEY)]);
+    assert.ok(loss?.kind === 'loss' && next?.kind === 'key');
+    assert.deepEqual([loss.what, loss.name, loss.isSkipped, next.name], ['unreadable', 's', true, 'k']);
+  }
+});
+
+test('damage that hides the end of a value names its key', () => {
+  assert.throws(() => read('\xfe\x02\x12\x01q\x01\x09'), /list is invalid \(key "q" of database 2\)/);
+});
+
+test('the counters of a stream are corrected if they contradict its entries', () => {
+  assert.deepEqual(read(streamOf('entry 1-0 f v', 'entry 5-0 f v', 'stream 3-0 1 0-0', 'group g 1-0 -7')), [
+    '0/s@ entry,1-0,f,v entry,5-0,f,v stream,5-0,2,0-0 group,g,1-0,-1',
+  ]);
 });
 
 test('a large collection arrives in parts before its end has been read', () => {

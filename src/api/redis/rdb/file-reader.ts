@@ -1,5 +1,6 @@
 /** Parses an RDB file as it arrives. It holds one chunk, one element or node, and the pending entries of one consumer group at a time. */
 import { bufferOf } from '../../../base/buffer-of.ts';
+import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { DATABASES } from '../../collections/commands.ts';
 import { isPartFull, rowBytes, type Row } from '../../collections/read.ts';
 import { limits } from '../../../common/limits.ts';
@@ -105,8 +106,15 @@ export class RdbReader {
   *#readKey(code: number): Reading {
     const [type, read] = encodingOf(code, this.#version);
     this.#key.begin(type);
-    this.#key.setName(yield* this.#input.string());
-    yield* read(this.#input, this.#key);
+    const name = yield* this.#input.string();
+    this.#key.setName(name);
+    try {
+      yield* read(this.#input, this.#key);
+    } catch (error) {
+      if (!(error instanceof RdbError)) throw error;
+      const shown = JSON.stringify(decodeUtf8(name.slice(0, limits.describedCharsMax)));
+      throw new RdbError(error.fault, `${error.detail} (key ${shown} of database ${this.#key.database})`);
+    }
     this.#key.end();
   }
 
@@ -135,6 +143,7 @@ export class RdbReader {
 /** Turns the rows and losses of one key after another into items. */
 class KeySink implements ValueSink {
   readonly nowMs: number;
+  readonly isTolerant = true;
   readonly templates = new Map<number, Row>();
   database = 0;
   expiresAtMs: number | null = null;
@@ -145,7 +154,7 @@ class KeySink implements ValueSink {
   #bytes = 0;
   #isFirst = true;
   #losses: Set<LossKind> | null = null;
-  #skipped: { readonly what: LossKind; readonly moduleType?: string } | null = null;
+  #skipped: { readonly what: LossKind; readonly detail?: string } | null = null;
 
   constructor(items: RdbItem[], nowMs: number) {
     this.#items = items;
@@ -179,8 +188,8 @@ class KeySink implements ValueSink {
     (this.#losses ??= new Set()).add(what);
   }
 
-  skip(what: LossKind, moduleType?: string): void {
-    this.#skipped ??= { what, ...(moduleType !== undefined && { moduleType }) };
+  skip(what: LossKind, detail?: string): void {
+    this.#skipped ??= { what, ...(detail !== undefined && { detail }) };
     this.#rows = [];
     this.#bytes = 0;
   }

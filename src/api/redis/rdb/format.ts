@@ -105,6 +105,7 @@ export const ENTRY_FLAG = { deleted: 1, sameFields: 2 } as const;
 
 export class RdbError extends KvraftError {
   readonly fault: 'truncated' | 'damaged' | 'newer';
+  readonly detail: string;
 
   constructor(fault: RdbError['fault'], detail: string) {
     super(
@@ -112,6 +113,7 @@ export class RdbError extends KvraftError {
       `the RDB data is ${fault === 'newer' ? 'in an unsupported format' : fault}: ${detail}`,
     );
     this.fault = fault;
+    this.detail = detail;
   }
 }
 

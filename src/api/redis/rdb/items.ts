@@ -10,6 +10,7 @@
  */
 import { DATABASES, type CollectionType, type RedisKey } from '../../collections/commands.ts';
 import type { Part, Row } from '../../collections/read.ts';
+import { RdbError } from './format.ts';
 
 export type ValueType = CollectionType | 'string';
 
@@ -49,6 +50,8 @@ export const LOSSES = {
   database: `keys in databases above ${DATABASES - 1}`,
   longKey: 'keys with names above 8 KiB',
   largeValue: 'keys with a string, element or entry above 16 MiB',
+  unreadable: 'keys with an unreadable value',
+  command: 'keys written by an unsupported command',
   fieldTtl: 'expiry times of hash fields',
   producers: 'idempotent producers of streams',
   releasedEntries: 'pending entries without a consumer',
@@ -66,8 +69,8 @@ export interface Loss {
   /** The name of a key or, without a database, of a library, module or migration. */
   readonly name: string;
   readonly database: number | null;
-  /** The module's name for the type of the key. */
-  readonly moduleType?: string;
+  /** Continues the text in `LOSSES`, for example with the name of a module's type. */
+  readonly detail?: string;
   /** True if the whole key is left out. Its earlier parts, if any, must be discarded. */
   readonly isSkipped: boolean;
 }
@@ -78,6 +81,8 @@ export type RdbItem = KeyPart | AuxField | Loss;
 export interface ValueSink {
   /** Hash fields that have expired by this time are left out. */
   readonly nowMs: number;
+  /** If true, a damaged value is skipped where its end is known, and the counters of a stream follow from its entries. */
+  readonly isTolerant?: boolean;
   /** The field names of each hash template in the file. */
   readonly templates?: ReadonlyMap<number, Row>;
   /** Called for each decoded item that does not become a row at once, so that its work and memory can be limited. */
@@ -86,7 +91,17 @@ export interface ValueSink {
   /** Reports something that the rows lack. */
   lose(what: LossKind): void;
   /** Reports that the whole value cannot be represented. */
-  skip(what: LossKind, moduleType?: string): void;
+  skip(what: LossKind, detail?: string): void;
+}
+
+/** Runs `decode` on a container that has been read completely, so that damage in it need not end the reading. */
+export function decodeContainer(sink: ValueSink, decode: () => void): void {
+  try {
+    decode();
+  } catch (error) {
+    if (!(error instanceof RdbError && sink.isTolerant === true)) throw error;
+    sink.skip('unreadable', `(${error.detail})`);
+  }
 }
 
 /** The size that the limit for values applies to: that of the largest column, or of all fields and values of an entry. */

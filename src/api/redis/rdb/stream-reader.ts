@@ -10,10 +10,13 @@ import { formatId } from '../../collections/read.ts';
 import { parseInt64, parseInteger } from '../numbers.ts';
 import { damaged, ENTRY_FLAG, REDIS_TYPE, TYPE } from './format.ts';
 import type { Input, Reading } from './input.ts';
-import type { ValueSink } from './items.ts';
+import { decodeContainer, type ValueSink } from './items.ts';
 import { listpackElements, nextOf, type Elements } from './packed.ts';
 
 const ID_BYTES = 16;
+
+/** V8 hashes very long strings by their length alone, which would make a set of them quadratic. No byte string equals a marked digest. */
+const PLAIN_NAME_BYTES_MAX = 1_024;
 
 const inconsistent = (): never => damaged('a stream is inconsistent');
 
@@ -44,13 +47,14 @@ class StreamReader {
     for (let left = yield* input.length(); left > 0; left--) {
       const [base, node] = [yield* input.packed(), yield* input.packed()];
       if (node === null) isComplete = false;
-      else this.#addNode(base?.length === ID_BYTES ? base : inconsistent(), listpackElements(node));
+      else
+ decodeContainer(this.#sink, () => this.#addNode(base?.length === ID_BYTES ? base : inconsistent(), listpackElements(node)));
     }
-    if ((yield* input.length()) !== this.#length && isComplete) inconsistent();
+    if ((yield* input.length()) !== this.#length && isComplete) this.#wrongCounter();
     yield* this.#readCounters();
     const groups = new Set<string>();
     for (let left = yield* input.length(); left > 0; left--)
-      yield* this.#readGroup(unique(groups, yield* input.string()));
+      yield* this.#readGroup(this.#unique(groups, yield* input.string()));
     if (this.#code >= REDIS_TYPE.stream4) yield* this.#skipProducers();
   }
 
@@ -92,11 +96,11 @@ class StreamReader {
       this.#code >= TYPE.stream2
         ? [yield* this.#id(), yield* this.#id(), yield* this.#input.length()]
         : [0n, 0n, this.#length];
-    if (lastId < this.#lastId || added < this.#length) inconsistent();
-    this.#lastId = lastId;
+    if (lastId < this.#lastId || added < this.#length) this.#wrongCounter();
+    if (lastId > this.#lastId) this.#lastId = lastId;
     // XSETID refuses a deleted id above the last one, so no command could copy such a stream.
-    const deletedId = maxDeletedId < lastId ? maxDeletedId : lastId;
-    this.#sink.add(['stream', formatId(lastId), String(added), formatId(deletedId)]);
+    const deletedId = maxDeletedId < this.#lastId ? maxDeletedId : this.#lastId;
+    this.#sink.add(['stream', formatId(this.#lastId), String(Math.max(added, this.#length)), formatId(deletedId)]);
   }
 
   *#readGroup(group: string): Reading {
@@ -104,20 +108,20 @@ class StreamReader {
     const lastId = yield* this.#id();
     const read =
       this.#code >= TYPE.stream2 ? BigInt.asIntN(64, yield* input.uint64()) : this.#entriesThrough(lastId);
-    if (read < -1) inconsistent();
-    this.#sink.add(['group', group, formatId(lastId), String(read)]);
+    if (read < -1) this.#wrongCounter();
+    this.#sink.add(['group', group, formatId(lastId), String(read < -1 ? -1 : read)]);
     const deliveries: Deliveries = new Map();
     const count = yield* input.length();
     for (let left = count; left > 0; left--) {
       this.#sink.step?.();
       deliveries.set(yield* this.#rawId(), [Math.max(0, yield* input.time()), yield* input.length()]);
     }
-    if (deliveries.size !== count || deliveries.has('0-0')) inconsistent();
+    if (deliveries.size !== count || deliveries.has('0-0')) this.#unreadable();
     const consumers = new Set<string>();
     for (let left = yield* input.length(); left > 0; left--)
-      yield* this.#readConsumer(group, unique(consumers, yield* input.string()), deliveries);
+      yield* this.#readConsumer(group, this.#unique(consumers, yield* input.string()), deliveries);
     if (this.#code >= REDIS_TYPE.stream5) yield* this.#readReleased(group, consumers, deliveries);
-    if (deliveries.size > 0) inconsistent();
+    if (deliveries.size > 0) this.#unreadable();
   }
 
   *#readConsumer(group: string, name: string, deliveries: Deliveries): Reading {
@@ -141,9 +145,10 @@ class StreamReader {
   *#readPending(group: string, consumer: string, deliveries: Deliveries): Reading {
     for (let left = yield* this.#input.length(); left > 0; left--) {
       const id = yield* this.#rawId();
-      const [atMs, count] = deliveries.get(id) ?? inconsistent();
+      const delivery = deliveries.get(id);
       deliveries.delete(id);
-      this.#sink.add(['delivered', group, consumer, id, String(atMs), String(count)]);
+      if (delivery === undefined) this.#unreadable();
+      else this.#sink.add(['delivered', group, consumer, id, ...delivery.map(String)]);
     }
   }
 
@@ -168,6 +173,23 @@ class StreamReader {
     return id > this.#firstId ? -1 : Number(id === this.#firstId);
   }
 
+  /** Redis loads the counters of a stream without comparing them with its entries. */
+  #wrongCounter(): void {
+    if (this.#sink.isTolerant !== true) inconsistent();
+  }
+
+  #unreadable(): void {
+    decodeContainer(this.#sink, inconsistent);
+  }
+
+  #unique(names: Set<string>, name: string): string {
+    const key =
+      name.length > PLAIN_NAME_BYTES_MAX ? `\u0100${createHash('sha256').update(name).digest('hex')}` : name;
+    if (names.has(key)) this.#unreadable();
+    names.add(key);
+    return name;
+  }
+
   *#id(): Reading<bigint> {
     return ((yield* this.#input.uint64()) << 64n) | (yield* this.#input.uint64());
   }
@@ -176,15 +198,4 @@ class StreamReader {
     const bytes = yield* this.#input.bytes(ID_BYTES);
     return `${bytes.readBigUInt64BE(0)}-${bytes.readBigUInt64BE(8)}`;
   }
-}
-
-/** V8 hashes very long strings by their length alone, which would make a set of them quadratic. No byte string equals a marked digest. */
-const PLAIN_NAME_BYTES_MAX = 1_024;
-
-function unique(names: Set<string>, name: string): string {
-  const key =
-    name.length > PLAIN_NAME_BYTES_MAX ? `\u0100${createHash('sha256').update(name).digest('hex')}` : name;
-  if (names.has(key)) inconsistent();
-  names.add(key);
-  return name;
 }

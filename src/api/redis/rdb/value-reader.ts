@@ -3,7 +3,7 @@ import { scoreText, type Row } from '../../collections/read.ts';
 import { parseDouble, parseInteger } from '../numbers.ts';
 import { damaged, isValkey, RdbError, REDIS_TYPE, TYPE, VALKEY_TYPE, VERSION } from './format.ts';
 import type { Input, Reading } from './input.ts';
-import type { ValueSink, ValueType } from './items.ts';
+import { decodeContainer, type ValueSink, type ValueType } from './items.ts';
 import {
   intsetElements,
   listpackElements,
@@ -33,7 +33,9 @@ const packed = (elementsOf: (bytes: Buffer) => Elements, add: AddPacked): Read =
     if (bytes === null) return;
     sink.step?.();
     const elements = elementsOf(bytes);
-    for (const first of elements) add(sink, first, elements);
+    decodeContainer(sink, () => {
+      for (const first of elements) add(sink, first, elements);
+    });
   };
 
 const single: AddPacked = (sink, element) => sink.add([element]);
@@ -164,7 +166,7 @@ export function* skipModuleData(input: Input): Reading {
 }
 
 function* skipModuleValue(input: Input, sink: ValueSink): Reading {
-  sink.skip('moduleValue', yield* readModuleName(input));
+  sink.skip('moduleValue', `of type ${yield* readModuleName(input)}`);
   yield* skipModuleData(input);
 }
 

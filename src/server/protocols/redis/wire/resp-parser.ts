@@ -311,7 +311,7 @@ const unescape = (_match: string, hex: string | undefined, char: string): string
   hex === undefined ? (ESCAPES[char] ?? char) : String.fromCharCode(Number.parseInt(hex, 16));
 
 /** Splits an inline command into its arguments. Returns null if its quotes are unbalanced. */
-function splitLine(line: string): string[] | null {
+export function splitLine(line: string): string[] | null {
   const args: string[] = [];
   for (WORD.lastIndex = 0; WORD.lastIndex < line.length;) {
     const [, plain = '', double, single] = WORD.exec(line) ?? [];

@@ -1,0 +1,187 @@
+/** Applies the commands of an append-only file to temporary databases, and tracks the keys that kvraft cannot represent. */
+import { DATABASES, ReplyError, type RedisKey } from '../../api/collections/commands.ts';
+import { rowBytes } from '../../api/collections/read.ts';
+import type { Loss } from '../../api/redis/rdb/items.ts';
+import { databasePrefix } from '../../api/redis/request.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { keysOf, rightOf } from '../../state/redis/command.ts';
+import { rowOf } from '../../state/redis/table.ts';
+import { destinationOf, indexOfWord, translate, wordOf, type Write } from '../redis/follow/translate.ts';
+import { causeAt, placeholderCommands, type Cause } from './placeholders.ts';
+import type { TemporaryRedis } from './temporary-redis.ts';
+
+type Args = readonly string[];
+
+/** A request ends at either limit. */
+const REQUEST = { commands: 1_000, bytes: 256 * 1024 } as const;
+
+export class CommandApplier {
+  readonly #redis: Pick<TemporaryRedis, 'read' | 'write'>;
+  readonly #lose: (loss: Loss) => void;
+  /** The temporary database that holds each database of Redis, if SWAPDB has changed that. */
+  readonly #swapped = new Map<number, number>();
+  #selected = 0;
+  #writes: Write[] = [];
+  #bytes = 0;
+
+  /** `lose` receives the losses that have no placeholder, possibly several times each. */
+  constructor(redis: Pick<TemporaryRedis, 'read' | 'write'>, lose: (loss: Loss) => void) {
+    this.#redis = redis;
+    this.#lose = lose;
+  }
+
+  /** The database of Redis that a temporary database holds. */
+  originalOf(database: number): number {
+    for (const [original, temporary] of this.#swapped) if (temporary === database) return original;
+    return database;
+  }
+
+  async add(commands: readonly Args[]): Promise<void> {
+    for (const args of commands) {
+      this.#add(args);
+      if (this.#writes.length >= REQUEST.commands || this.#bytes >= REQUEST.bytes) await this.flush();
+    }
+  }
+
+  /** Applies the remaining commands. The next file starts in database 0. */
+  async endFile(): Promise<void> {
+    await this.flush();
+    this.#selected = 0;
+  }
+
+  /** Replaces a key with a placeholder, at the next `flush`. */
+  skip(key: RedisKey, cause: Cause): void {
+    const { database, name } = key;
+    const isLong = databasePrefix(database).length + name.length > limits.keyBytesCeiling;
+    if (database >= DATABASES || isLong)
+      this.#lose({ kind: 'loss', what: isLong ? 'longKey' : 'database', ...key, isSkipped: true });
+    else for (const args of placeholderCommands(name, cause)) this.#writes.push({ database, args });
+  }
+
+  async flush(): Promise<void> {
+    const writes = this.#writes.splice(0);
+    this.#bytes = 0;
+    if (writes.length === 0 || (await this.#refusalOf(writes)) === null) return;
+    for (const write of writes) {
+      const refusal = await this.#refusalOf([write]);
+      if (refusal === null) continue;
+      this.#skipWritten(write, await this.#causeOf(write, refusal));
+      const failure = await this.#refusalOf(this.#writes.splice(0));
+      if (failure !== null) throw failure;
+    }
+  }
+
+  #add(args: Args): void {
+    const name = wordOf(args[0]);
+    if (name === 'select') this.#selected = databaseIn(args[1]);
+    else if (name === 'swapdb') this.#swap(databaseIn(args[1]), databaseIn(args[2]));
+    else if (name === 'function') this.#addFunction(args);
+    else if (name === 'eval' || name === 'evalsha') throw new KvraftError('INVALID_ARGUMENT', SCRIPTS);
+    else if (name === 'hpexpireat') this.#loseFieldTtl(args);
+    else if (name === 'hsetex') this.#addWrite('hset', this.#asHset(args));
+    else if (name !== 'hpersist') this.#addWrite(name, args);
+  }
+
+  #addWrite(name: string, original: Args): void {
+    const database = this.#temporaryOf(this.#selected);
+    const args = this.#withTemporaryDestination(name, original);
+    const destination = destinationOf(name, args) ?? database;
+    if (name === 'flushall' || Math.max(database, destination) < DATABASES) {
+      this.#bytes += rowBytes(args);
+      for (const write of translate(args, name === 'flushall' ? 0 : database, null))
+        if (rowOf(write.args) === undefined) this.#skipWritten(write, unsupported(args));
+        else this.#writes.push(write);
+    } else if (destination === database) this.#skipWritten({ database, args }, { what: 'database' });
+    else {
+      this.skip({ database: destination, name: args[name === 'move' ? 1 : 2] ?? '' }, { what: 'database' });
+      if (name === 'move' && database < DATABASES) this.#writes.push({ database, args: ['DEL', args[1] ?? ''] });
+    }
+  }
+
+  #temporaryOf(database: number): number {
+    return this.#swapped.get(database) ?? database;
+  }
+
+  #swap(first: number, second: number): void {
+    const held = this.#temporaryOf(first);
+    this.#swapped.set(first, this.#temporaryOf(second)).set(second, held);
+  }
+
+  #withTemporaryDestination(name: string, args: Args): Args {
+    if (destinationOf(name, args) === null) return args;
+    const at = name === 'move' ? 2 : args.map(wordOf).lastIndexOf('db') + 1;
+    const database = this.#temporaryOf(databaseIn(args[at]));
+    return args.with(at, String(database));
+  }
+
+  #addFunction(args: Args): void {
+    if (!/^(load|restore)$/i.test(args[1] ?? '')) return;
+    const name = /name=(\S+)/.exec(args.slice(2).join(' '))?.[1] ?? '';
+    this.#lose({ kind: 'loss', what: 'functions', name, database: null, isSkipped: false });
+  }
+
+  #loseFieldTtl([, name = '']: Args): void {
+    this.#lose({ kind: 'loss', what: 'fieldTtl', name, database: this.#selected, isSkipped: false });
+  }
+
+  #asHset(args: Args): Args {
+    const at = indexOfWord(args, 'fields', 2);
+    const end = at + 2 + 2 * Number(args[at + 1]);
+    const options = [...args.slice(2, at), ...args.slice(end)];
+    if (options.some((option) => /^[ep]x(at)?$/i.test(option))) this.#loseFieldTtl(args);
+    return ['HSET', args[1] ?? '', ...args.slice(at + 2, end)];
+  }
+
+  /** An unknown command is assumed to write its first argument, as those of the common modules do. */
+  #skipWritten({ database, args }: Write, cause: Cause): void {
+    const command = rowOf(args);
+    const names =
+      command === undefined
+        ? [args[1] ?? '']
+        : keysOf(command, args).filter((_, at) => rightOf(command, at) === 'write');
+    for (const name of names) this.skip({ database, name }, cause);
+    if (names.length === 0 && database < DATABASES)
+      this.#lose({ kind: 'loss', ...cause, name: args.join(' '), database: null, isSkipped: false });
+  }
+
+  /** A command that fails on a placeholder has the cause of that placeholder. */
+  async #causeOf({ database, args }: Write, refusal: ReplyError): Promise<Cause> {
+    const command = rowOf(args);
+    for (const name of command === undefined ? [] : keysOf(command, args)) {
+      const cause = await causeAt(this.#redis.read, { database, name });
+      if (cause !== null) return cause;
+    }
+    return unsupported(args, refusal.message.replace(/ \(in \S+\)$/, ''));
+  }
+
+  /** Applies all writes and returns null, or applies none. */
+  async #refusalOf(writes: readonly Write[]): Promise<ReplyError | null> {
+    const commands: Args[] = [];
+    let selected = 0;
+    for (const { database, args } of writes) {
+      if (database !== selected) commands.push(['SELECT', String((selected = database))]);
+      commands.push(args);
+    }
+    try {
+      await this.#redis.write(0, commands);
+      return null;
+    } catch (error) {
+      if (error instanceof ReplyError) return error;
+      throw error;
+    }
+  }
+}
+
+const SCRIPTS =
+  'it contains scripts instead of their writes; start Redis with it, run SAVE, and load the snapshot';
+
+function unsupported([name = '']: Args, reason?: string): Cause {
+  const text = [name.toUpperCase(), ...(reason === undefined ? [] : [reason])].join(': ');
+  return { what: 'command', detail: `(${text.slice(0, limits.describedCharsMax).replaceAll(/[^ -~]/g, '?')})` };
+}
+
+function databaseIn(text = ''): number {
+  if (/^\d{1,10}$/.test(text)) return Number(text);
+  throw new KvraftError('INVALID_ARGUMENT', 'a command names an invalid database');
+}

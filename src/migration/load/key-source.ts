@@ -1,0 +1,104 @@
+/** Provides the keys in the files of Redis: directly from a snapshot, or by a replay if there are commands. */
+import { basename } from 'node:path';
+import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import { counted } from '../../base/counted.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import type { AofReplay } from '../aof/replay.ts';
+import type { DataFile } from './data-file.ts';
+import { Survey } from './survey.ts';
+
+export interface KeySource extends AsyncDisposable {
+  readonly survey: Survey;
+  /** The number of expired keys that `items` omits. It can include others. */
+  readonly omittedCount: number;
+  /** Reports its progress. */
+  items(): AsyncIterable<readonly RdbItem[]>;
+}
+
+interface Setup {
+  readonly nowMs: number;
+  readonly signal: AbortSignal;
+  readonly reporter: Reporter;
+}
+
+/** Reads all files, and rejects if one is damaged. */
+export async function openKeys(files: readonly DataFile[], setup: Setup): Promise<KeySource> {
+  const [first, ...later] = files;
+  const isSingle = first !== undefined && later.every(({ size }) => size === 0);
+  const snapshot = isSingle ? await inFile(first, files, () => openSnapshot(first, setup)) : null;
+  return snapshot ?? openReplay(files, setup);
+}
+
+/** Returns null if the file has commands. */
+async function openSnapshot(file: DataFile, setup: Setup): Promise<KeySource | null> {
+  const survey = new Survey(setup.nowMs);
+  for await (const { items, commands } of file.read(setup)) {
+    if (commands.length > 0) return null;
+    survey.add(items);
+  }
+  if (file.tornBytes > 0) return null;
+  async function* items(): AsyncGenerator<readonly RdbItem[], void> {
+    using progress = progressOf(setup, 'loading', 'bytes', file.size);
+    for await (const chunk of file.read({ ...setup, onRead: progress.add })) yield chunk.items;
+  }
+  return { survey, omittedCount: 0, items, [Symbol.asyncDispose]: () => Promise.resolve() };
+}
+
+async function openReplay(files: readonly DataFile[], setup: Setup): Promise<KeySource> {
+  const module: { readonly AofReplay?: typeof AofReplay } = await import('../aof/replay.ts');
+  if (module.AofReplay === undefined)
+    throw new KvraftError('INVALID_CONFIG', 'an append-only file needs the kvraft package, instead of kvraft-client');
+  const replay = await module.AofReplay.open(setup.signal);
+  const survey = new Survey(setup.nowMs);
+  let total = 0;
+  try {
+    await replayFiles(replay, files, setup);
+    for await (const items of replay.items()) {
+      survey.add(items);
+      total += keysIn(items);
+    }
+  } catch (error) {
+    await replay[Symbol.asyncDispose]();
+    throw error;
+  }
+  async function* items(): AsyncGenerator<readonly RdbItem[], void> {
+    using progress = progressOf(setup, 'loading', 'keys', total);
+    for await (const each of replay.items()) {
+      yield each;
+      progress.add(keysIn(each));
+    }
+  }
+  return { survey, omittedCount: replay.expiredCount, items, [Symbol.asyncDispose]: () => replay[Symbol.asyncDispose]() };
+}
+
+async function replayFiles(replay: AofReplay, files: readonly DataFile[], setup: Setup): Promise<void> {
+  const bytes = files.reduce((sum, { size }) => sum + size, 0);
+  using progress = progressOf(setup, 'replaying', 'bytes', bytes);
+  for (const file of files) {
+    // A later command can renew a hash field that has expired by now.
+    await inFile(file, files, () => replay.addFile(file.read({ ...setup, nowMs: 0, onRead: progress.add })));
+    if (file.tornBytes === 0) continue;
+    const fault = `${file.name} ends with an incomplete command or transaction`;
+    if (file !== files.at(-1)) throw new KvraftError('INVALID_ARGUMENT', `${fault}, but is not the last file`);
+    setup.reporter.warn(`${fault}; like Redis, the load ignores its last ${counted(file.tornBytes, 'byte')}`);
+  }
+}
+
+/** Adds the name of the file to an error, if there are several. */
+async function inFile<T>(file: DataFile, files: readonly DataFile[], read: () => Promise<T>): Promise<T> {
+  try {
+    return await read();
+  } catch (error) {
+    if (!(error instanceof KvraftError && error.code === 'INVALID_ARGUMENT' && files.length > 1)) throw error;
+    throw new KvraftError(error.code, `${basename(file.name)}: ${error.message}`, { cause: error });
+  }
+}
+
+const keysIn = (items: readonly RdbItem[]): number => items.filter((item) => item.kind === 'key' && item.isFirst).length;
+
+function progressOf({ reporter }: Setup, what: string, unit: string, total: number): Disposable & { readonly add: (count: number) => void } {
+  const progress = reporter.progress(what, unit);
+  let done = 0;
+  return { add: (count) => progress.update((done += count), total), [Symbol.dispose]: () => progress.end() };
+}

@@ -1,0 +1,77 @@
+/**
+ * Loads the files of a Redis or Valkey server, which it only reads. It first computes and checks all keys, and then writes them.
+ * Each replaces its key in the cluster, so a load can be repeated.
+ */
+import type { Send } from '../../api/collections/commands.ts';
+import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import { redisOf } from '../../client/collections.ts';
+import type { Client } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { silentReporter, type Reporter } from '../../common/reporter.ts';
+import { DatabaseMap } from '../database-map.ts';
+import { KeyLoader } from '../rdb/key-loader.ts';
+import { describeAge } from './data-age.ts';
+import { DataFile } from './data-file.ts';
+import { openKeys, type KeySource } from './key-source.ts';
+import { selectFiles } from './select-files.ts';
+
+export interface RedisLoadOptions {
+  /** What messages call the file, if `path` is a temporary copy of it. */
+  readonly name?: string;
+  /** Load what kvraft can represent, instead of refusing data that has more. */
+  readonly skipUnsupported?: boolean;
+  readonly databases?: DatabaseMap;
+  readonly signal?: AbortSignal;
+  readonly reporter?: Reporter;
+}
+
+export interface RedisLoadResult {
+  /** The snapshot, manifest or append-only file that was loaded. */
+  readonly name: string;
+  readonly keys: number;
+  /** The number of keys that were skipped because they had expired. */
+  readonly expired: number;
+}
+
+/**
+ * `path` is a data directory, its `appendonlydir`, a manifest, an append-only file or an RDB file. Rejects with `NOT_FOUND` if a
+ * directory has none of these.
+ */
+export async function loadRedisData(client: Client, path: string, options: RedisLoadOptions = {}): Promise<RedisLoadResult> {
+  const { name: given = path, skipUnsupported = false, databases = new DatabaseMap() } = options;
+  const { signal = new AbortController().signal, reporter = silentReporter } = options;
+  const { name, files: sources } = await selectFiles({ path, name: given }, reporter);
+  const files: DataFile[] = [];
+  const nowMs = Date.now();
+  let isWriting = false;
+  try {
+    for (const source of sources) files.push(await DataFile.open(source));
+    await using keys = await openKeys(files, { nowMs, signal, reporter });
+    for (const warning of keys.survey.check(databases, skipUnsupported)) reporter.warn(warning);
+    reporter.notice(await describeAge(files, given === path, nowMs));
+    isWriting = true;
+    const { write } = redisOf(client, signal);
+    return { name, ...(await writeKeys(keys, (database, commands) => write(databases.targetOf(database), commands), nowMs)) };
+  } catch (error) {
+    if (!(error instanceof KvraftError)) throw error;
+    const message = isWriting
+      ? `${error.message}; ${name} may be partly loaded, and loading it again is safe`
+      : `nothing was loaded from ${name}: ${error.message}`;
+    throw new KvraftError(error.code, message, { outcome: error.outcome, cause: error });
+  } finally {
+    for (const file of files) await file[Symbol.asyncDispose]();
+  }
+}
+
+async function writeKeys(source: KeySource, write: Send, nowMs: number): Promise<Omit<RedisLoadResult, 'name'>> {
+  await using loader = new KeyLoader(write);
+  let expired = source.omittedCount;
+  const isLive = (item: RdbItem): boolean => {
+    if (item.kind !== 'key' || (item.expiresAtMs ?? Infinity) > nowMs) return true;
+    if (item.isFirst) expired++;
+    return false;
+  };
+  for await (const items of source.items()) await loader.add(items.filter(isLive));
+  await loader.finish();
+  return { keys: loader.keys, expired };
+}
