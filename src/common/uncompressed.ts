@@ -21,17 +21,23 @@ const ARCHIVES: readonly (readonly [start: string, offset: number, kind: string]
 const HEAD_BYTES = 512;
 
 /** Calls `use` with the file or, if it is compressed with gzip, with a private temporary file that has its contents. */
-export async function withUncompressed<T>(source: SourceFile, signal: AbortSignal, use: (source: SourceFile) => Promise<T>): Promise<T> {
+export async function withUncompressed<T>(
+  source: SourceFile,
+  signal: AbortSignal,
+  use: (source: SourceFile) => Promise<T>,
+): Promise<T> {
   if (!(await checkedHead(source)).startsWith('\x1f\x8b')) return use(source);
   const directory = await mkdtemp(join(temporaryDirectory(), 'kvraft-'));
   try {
     const copy = { path: join(directory, 'input'), name: source.name };
-    await pipeline(createReadStream(source.path), createGunzip(), createWriteStream(copy.path), { signal }).catch(
-      (cause: NodeJS.ErrnoException) => {
-        if (cause.code?.startsWith('Z_') !== true) failTemporaryWrite(cause);
-        throw new KvraftError('INVALID_ARGUMENT', `cannot decompress ${source.name}: ${cause.message}`, { cause });
-      },
-    );
+    await pipeline(createReadStream(source.path), createGunzip(), createWriteStream(copy.path), {
+      signal,
+    }).catch((cause: NodeJS.ErrnoException) => {
+      if (cause.code?.startsWith('Z_') !== true) failTemporaryWrite(cause);
+      throw new KvraftError('INVALID_ARGUMENT', `cannot decompress ${source.name}: ${cause.message}`, {
+        cause,
+      });
+    });
     await checkedHead(copy);
     return await use(copy);
   } finally {

@@ -1,3 +1,4 @@
+import { aofProtocol } from './aof.ts';
 import { etcdProtocol } from './etcd.ts';
 import type { FuzzProtocol } from './fuzz.ts';
 import { httpProtocol } from './http.ts';
@@ -12,6 +13,7 @@ import { usersProtocol } from './users.ts';
 
 /** The fuzzers that run within this process. */
 export const protocols: readonly FuzzProtocol[] = [
+  aofProtocol,
   etcdProtocol,
   httpProtocol,
   inputProtocol,

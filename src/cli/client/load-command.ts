@@ -61,10 +61,13 @@ export function registerLoad(program: Command, session: ClientSession): void {
           const redisFormat = await redisFormatOf(source.path);
           if (format === 'rdb' || (format === undefined && redisFormat !== null)) {
             if (base !== '')
-              throw invalid('--db does not apply to the files of Redis, which name their databases: use --map-db');
+              throw invalid(
+                '--db does not apply to the files of Redis, which name their databases: use --map-db',
+              );
             return session.write(`${await loadRedis(client, source, flags, signal)}\n`);
           }
-          if (redisFormat === 'directory') throw invalid(`--format ${format} needs a file, but ${file} is a directory`);
+          if (redisFormat === 'directory')
+            throw invalid(`--format ${format} needs a file, but ${file} is a directory`);
           if (mapDb !== undefined) throw invalid('--map-db applies only to the files of Redis: use --db');
           const progress = createProgress('loading', 'bytes');
           const onProgress = (bytes: number, total: number): void => progress.update(bytes, total);
@@ -79,7 +82,11 @@ export function registerLoad(program: Command, session: ClientSession): void {
     );
 }
 
-function withInput(file: string, signal: AbortSignal, use: (source: SourceFile) => Promise<void>): Promise<void> {
+function withInput(
+  file: string,
+  signal: AbortSignal,
+  use: (source: SourceFile) => Promise<void>,
+): Promise<void> {
   if (file !== '-' && statSync(file).isDirectory()) return use({ path: file, name: file });
   return withSourceFile(file, signal, (source) => withUncompressed(source, signal, use));
 }

@@ -53,9 +53,10 @@ export class CommandApplier {
   /** Replaces a key with a placeholder, at the next `flush`. */
   skip(key: RedisKey, cause: Cause): void {
     const { database, name } = key;
-    const isLong = databasePrefix(database).length + name.length > limits.keyBytesCeiling;
-    if (database >= DATABASES || isLong)
-      this.#lose({ kind: 'loss', what: isLong ? 'longKey' : 'database', ...key, isSkipped: true });
+    const loss = { kind: 'loss', ...key, isSkipped: true } as const;
+    if (database >= DATABASES) this.#lose({ ...loss, what: 'database' });
+    else if (databasePrefix(database).length + name.length > limits.keyBytesCeiling)
+      this.#lose({ ...loss, what: 'longKey' });
     else for (const args of placeholderCommands(name, cause)) this.#writes.push({ database, args });
   }
 
@@ -95,7 +96,8 @@ export class CommandApplier {
     } else if (destination === database) this.#skipWritten({ database, args }, { what: 'database' });
     else {
       this.skip({ database: destination, name: args[name === 'move' ? 1 : 2] ?? '' }, { what: 'database' });
-      if (name === 'move' && database < DATABASES) this.#writes.push({ database, args: ['DEL', args[1] ?? ''] });
+      if (name === 'move' && database < DATABASES)
+        this.#writes.push({ database, args: ['DEL', args[1] ?? ''] });
     }
   }
 
@@ -178,7 +180,10 @@ const SCRIPTS =
 
 function unsupported([name = '']: Args, reason?: string): Cause {
   const text = [name.toUpperCase(), ...(reason === undefined ? [] : [reason])].join(': ');
-  return { what: 'command', detail: `(${text.slice(0, limits.describedCharsMax).replaceAll(/[^ -~]/g, '?')})` };
+  return {
+    what: 'command',
+    detail: `(${text.slice(0, limits.describedCharsMax).replaceAll(/[^ -~]/g, '?')})`,
+  };
 }
 
 function databaseIn(text = ''): number {

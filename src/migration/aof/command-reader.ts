@@ -92,7 +92,8 @@ export class CommandReader {
   #lineEnd(first: number): number {
     const buffer = this.#buffer;
     if (this.#at === buffer.length) return -1;
-    if (buffer[this.#at] !== first) this.#damaged(first === STAR ? 'expected a command' : 'expected an argument');
+    if (buffer[this.#at] !== first)
+      this.#damaged(first === STAR ? 'expected a command' : 'expected an argument');
     for (let at = this.#at; at < buffer.length; at++) {
       if (buffer[at] === LF) return at;
       if (at - this.#at >= LINE_BYTES_MAX) this.#damaged('a line is too long');

@@ -41,5 +41,7 @@ export function parseManifest(text: string, name: string): string[] {
 function fieldsOf(line: string): Map<string, string> | null {
   const words = splitLine(line);
   if (words === null || words.length % 2 === 1) return null;
-  return new Map(words.flatMap((word, at) => (at % 2 === 0 ? [[word.toLowerCase(), words[at + 1] ?? '']] : [])));
+  return new Map(
+    words.flatMap((word, at) => (at % 2 === 0 ? [[word.toLowerCase(), words[at + 1] ?? '']] : [])),
+  );
 }

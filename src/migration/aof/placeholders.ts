@@ -28,4 +28,6 @@ export async function causeAt(read: Send, { database, name }: RedisKey): Promise
 
 /** Returns null unless this is the part of a placeholder that has its group. */
 export const causeIn = ({ type, rows }: KeyPart): Cause | null =>
-  type === 'stream' ? causeAmong(rows.flatMap(([kind, group = '']) => (kind === 'group' ? group : []))) : null;
+  type === 'stream'
+    ? causeAmong(rows.flatMap(([kind, group = '']) => (kind === 'group' ? group : [])))
+    : null;

@@ -76,7 +76,8 @@ export class AofReplay implements AsyncDisposable {
 
   #lose(loss: Loss): void {
     const { what, database, name } = loss;
-    if (this.#losses.size < LOSSES_MAX || !this.#kinds.has(what)) this.#losses.set(`${what} ${database} ${name}`, loss);
+    if (this.#losses.size < LOSSES_MAX || !this.#kinds.has(what))
+      this.#losses.set(`${what} ${database} ${name}`, loss);
     this.#kinds.add(what);
   }
 }

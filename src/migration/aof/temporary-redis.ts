@@ -53,7 +53,10 @@ export class TemporaryRedis implements AsyncDisposable {
 
   /** Includes the expired keys. */
   get keyCount(): number {
-    return ALL_DATABASES.reduce((sum, database) => sum + (this.#state.machine.redisKeyCount(database) ?? 0), 0);
+    return ALL_DATABASES.reduce(
+      (sum, database) => sum + (this.#state.machine.redisKeyCount(database) ?? 0),
+      0,
+    );
   }
 
   /** Rejects with a `ReplyError`, and changes nothing, if any command fails. Replies other than integers become `OK`. */
@@ -62,7 +65,10 @@ export class TemporaryRedis implements AsyncDisposable {
 
   readonly read: Send = async (database, commands) => {
     await this.#maintain();
-    const { status, value } = this.#run({ op: 'redis', request: { database, resp: 2, commands, watched: [] } });
+    const { status, value } = this.#run({
+      op: 'redis',
+      request: { database, resp: 2, commands, watched: [] },
+    });
     const replies = value === undefined ? new ReplyError(`ERR ${status}`) : parseAnswer(textOf(value));
     if (replies instanceof ReplyError) throw replies;
     return replies as readonly RedisReply[];
@@ -96,11 +102,16 @@ export class TemporaryRedis implements AsyncDisposable {
     machine.load();
     machine.upgrade(RELEASE, 0);
     const epochMs = Date.now() - this.#stampMs;
-    this.#apply(encodeCommand({ command: 'clock', epochMsMin: epochMs, epochMsMax: epochMs, isAfterDowntime: false }));
+    this.#apply(
+      encodeCommand({ command: 'clock', epochMsMin: epochMs, epochMsMax: epochMs, isAfterDowntime: false }),
+    );
     const reply = this.#apply(encodeCommand({ command: 'register' }));
     assert(reply.status === 'registered', 'an empty state has capacity for a session');
     this.#session = reply.session;
-    const { status } = this.#run({ op: 'access', change: { action: 'set-settings', settings: REPLAY_SETTINGS } });
+    const { status } = this.#run({
+      op: 'access',
+      change: { action: 'set-settings', settings: REPLAY_SETTINGS },
+    });
     assert(status === 'ok', 'the settings are within their bounds');
     await this.read(0, [[IMPORT.begin, TOKEN, ...ALL_DATABASES.map(String)]]);
   }
@@ -121,7 +132,14 @@ export class TemporaryRedis implements AsyncDisposable {
   #run(op: Op): OpResult {
     const number = ++this.#requests;
     const reply = this.#apply(
-      encodeCommand({ command: 'batch', session: this.#session, number, lowest: number, atomic: false, ops: [op] }),
+      encodeCommand({
+        command: 'batch',
+        session: this.#session,
+        number,
+        lowest: number,
+        atomic: false,
+        ops: [op],
+      }),
     );
     assert(reply.status === 'ok', 'the only session stays open');
     return reply.results[0] as OpResult;

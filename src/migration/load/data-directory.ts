@@ -45,7 +45,8 @@ export function partsOf(manifest: string): string[] {
     const [path, unmoved] = [join(dirname(manifest), name), join(dirname(manifest), '..', name)];
     if (existsSync(path)) return path;
     // To adopt the file of version 6, Redis writes the manifest first, and then moves the file.
-    if (names.length === 1 && basename(manifest) === `${name}.manifest` && existsSync(unmoved)) return unmoved;
+    if (names.length === 1 && basename(manifest) === `${name}.manifest` && existsSync(unmoved))
+      return unmoved;
     throw invalid(`${path} is missing, although the manifest lists it`);
   });
 }
@@ -70,6 +71,7 @@ function isAppendDirectory(path: string): boolean {
 /** Of several files, this accepts the one with the default name, unless another has been modified later. */
 function choose(paths: readonly string[], usual: string): string | null {
   if (paths.length <= 1) return paths[0] ?? null;
-  if (paths.includes(usual) && paths.every((path) => statSync(path).mtimeMs <= statSync(usual).mtimeMs)) return usual;
+  if (paths.includes(usual) && paths.every((path) => statSync(path).mtimeMs <= statSync(usual).mtimeMs))
+    return usual;
   throw invalid(`Redis could have used any of ${paths.join(', ')}: name the one to load`);
 }

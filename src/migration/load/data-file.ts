@@ -70,7 +70,8 @@ export class DataFile implements AsyncDisposable {
     const hasSnapshot = isRdb((await this.#bytesAt(0)).subarray(0, MAGIC_BYTES));
     const start = hasSnapshot ? yield* this.#readSnapshot(options) : 0;
     const reader = new CommandReader(start);
-    for await (const bytes of this.#chunksFrom(start, options)) yield { items: [], commands: reader.push(bytes) };
+    for await (const bytes of this.#chunksFrom(start, options))
+      yield { items: [], commands: reader.push(bytes) };
     this.hasCommands = start < this.size;
     this.tornBytes = this.size - reader.completeOffset;
     this.timestampMs = reader.timestampMs;
@@ -98,7 +99,7 @@ export class DataFile implements AsyncDisposable {
   }
 
   async *#chunksFrom(start: number, { signal, onRead }: ReadOptions): AsyncGenerator<Buffer, void> {
-    for (let position = start; position < this.size; ) {
+    for (let position = start; position < this.size;) {
       if (signal.aborted) throw new KvraftError('ABORTED', 'interrupted');
       const bytes = await this.#bytesAt(position);
       if (bytes.length === 0) throw new KvraftError('ABORTED', 'the file has become shorter');

@@ -48,7 +48,10 @@ async function openSnapshot(file: DataFile, setup: Setup): Promise<KeySource | n
 async function openReplay(files: readonly DataFile[], setup: Setup): Promise<KeySource> {
   const module: { readonly AofReplay?: typeof AofReplay } = await import('../aof/replay.ts');
   if (module.AofReplay === undefined)
-    throw new KvraftError('INVALID_CONFIG', 'an append-only file needs the kvraft package, instead of kvraft-client');
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      'an append-only file needs the kvraft package, instead of kvraft-client',
+    );
   const replay = await module.AofReplay.open(setup.signal);
   const survey = new Survey(setup.nowMs);
   let total = 0;
@@ -69,7 +72,12 @@ async function openReplay(files: readonly DataFile[], setup: Setup): Promise<Key
       progress.add(keysIn(each));
     }
   }
-  return { survey, omittedCount: replay.expiredCount, items, [Symbol.asyncDispose]: () => replay[Symbol.asyncDispose]() };
+  return {
+    survey,
+    omittedCount: replay.expiredCount,
+    items,
+    [Symbol.asyncDispose]: () => replay[Symbol.asyncDispose](),
+  };
 }
 
 async function replayFiles(replay: AofReplay, files: readonly DataFile[], setup: Setup): Promise<void> {
@@ -80,7 +88,8 @@ async function replayFiles(replay: AofReplay, files: readonly DataFile[], setup:
     await inFile(file, files, () => replay.addFile(file.read({ ...setup, nowMs: 0, onRead: progress.add })));
     if (file.tornBytes === 0) continue;
     const fault = `${file.name} ends with an incomplete command or transaction`;
-    if (file !== files.at(-1)) throw new KvraftError('INVALID_ARGUMENT', `${fault}, but is not the last file`);
+    if (file !== files.at(-1))
+      throw new KvraftError('INVALID_ARGUMENT', `${fault}, but is not the last file`);
     setup.reporter.warn(`${fault}; like Redis, the load ignores its last ${counted(file.tornBytes, 'byte')}`);
   }
 }
@@ -95,9 +104,15 @@ async function inFile<T>(file: DataFile, files: readonly DataFile[], read: () =>
   }
 }
 
-const keysIn = (items: readonly RdbItem[]): number => items.filter((item) => item.kind === 'key' && item.isFirst).length;
+const keysIn = (items: readonly RdbItem[]): number =>
+  items.filter((item) => item.kind === 'key' && item.isFirst).length;
 
-function progressOf({ reporter }: Setup, what: string, unit: string, total: number): Disposable & { readonly add: (count: number) => void } {
+function progressOf(
+  { reporter }: Setup,
+  what: string,
+  unit: string,
+  total: number,
+): Disposable & { readonly add: (count: number) => void } {
   const progress = reporter.progress(what, unit);
   let done = 0;
   return { add: (count) => progress.update((done += count), total), [Symbol.dispose]: () => progress.end() };

@@ -37,7 +37,11 @@ export interface RedisLoadResult {
  * `path` is a data directory, its `appendonlydir`, a manifest, an append-only file or an RDB file. Rejects with `NOT_FOUND` if a
  * directory has none of these.
  */
-export async function loadRedisData(client: Client, path: string, options: RedisLoadOptions = {}): Promise<RedisLoadResult> {
+export async function loadRedisData(
+  client: Client,
+  path: string,
+  options: RedisLoadOptions = {},
+): Promise<RedisLoadResult> {
   const { name: given = path, skipUnsupported = false, databases = new DatabaseMap() } = options;
   const { signal = new AbortController().signal, reporter = silentReporter } = options;
   const { name, files: sources } = await selectFiles({ path, name: given }, reporter);
@@ -51,7 +55,14 @@ export async function loadRedisData(client: Client, path: string, options: Redis
     reporter.notice(await describeAge(files, given === path, nowMs));
     isWriting = true;
     const { write } = redisOf(client, signal);
-    return { name, ...(await writeKeys(keys, (database, commands) => write(databases.targetOf(database), commands), nowMs)) };
+    return {
+      name,
+      ...(await writeKeys(
+        keys,
+        (database, commands) => write(databases.targetOf(database), commands),
+        nowMs,
+      )),
+    };
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     const message = isWriting
@@ -63,7 +74,11 @@ export async function loadRedisData(client: Client, path: string, options: Redis
   }
 }
 
-async function writeKeys(source: KeySource, write: Send, nowMs: number): Promise<Omit<RedisLoadResult, 'name'>> {
+async function writeKeys(
+  source: KeySource,
+  write: Send,
+  nowMs: number,
+): Promise<Omit<RedisLoadResult, 'name'>> {
   await using loader = new KeyLoader(write);
   let expired = source.omittedCount;
   const isLive = (item: RdbItem): boolean => {

@@ -19,5 +19,7 @@ export async function redisFormatOf(path: string): Promise<RedisFormat | null> {
   const text = textOf(head);
   if (isRdb(head)) return 'rdb';
   if (startsCommands(text)) return 'commands';
-  return /^(?:\xef\xbb\xbf)?(?:#.*\r?\n|\s)*(?:file|seq|type)[ \t].*\b(?:seq|type)[ \t]/i.test(text) ? 'manifest' : null;
+  return /^(?:\xef\xbb\xbf)?(?:#.*\r?\n|\s)*(?:file|seq|type)[ \t].*\b(?:seq|type)[ \t]/i.test(text)
+    ? 'manifest'
+    : null;
 }

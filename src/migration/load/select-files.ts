@@ -27,7 +27,8 @@ export async function selectFiles(source: SourceFile, reporter: Reporter): Promi
   if (/\.\d+\.incr\.aof(?:\.gz)?$/.test(name))
     throw invalid(`${name} is only a part of an append-only file: load its directory`);
   await using file = await DataFile.open(source);
-  const isBase = /\.\d+\.base\.(?:rdb|aof)(?:\.gz)?$/.test(name) || (await file.metadata()).get('aof-base') === '1';
+  const isBase =
+    /\.\d+\.base\.(?:rdb|aof)(?:\.gz)?$/.test(name) || (await file.metadata()).get('aof-base') === '1';
   if (isBase)
     reporter.warn('this is the base of an append-only file, so it lacks the writes in the .incr.aof files');
   else if (path === name) await warnOfNewer(path, reporter);
@@ -39,14 +40,21 @@ async function selectIn(directory: string, reporter: Reporter): Promise<Selectio
   if (snapshot === null || appendOnly === null) {
     const only = snapshot ?? appendOnly;
     if (only !== null) return selectionOf(only);
-    throw new KvraftError('NOT_FOUND', `${directory} has neither an RDB file nor an append-only file of Redis`);
+    throw new KvraftError(
+      'NOT_FOUND',
+      `${directory} has neither an RDB file nor an append-only file of Redis`,
+    );
   }
   const log = await selectionOf(appendOnly);
   if (await isSavedAfter(snapshot, log)) {
-    reporter.warn(`using ${snapshot}, which was saved after the last write to the append-only file; to use that instead, load ${appendOnly}`);
+    reporter.warn(
+      `using ${snapshot}, which was saved after the last write to the append-only file; to use that instead, load ${appendOnly}`,
+    );
     return selectionOf(snapshot);
   }
-  reporter.notice(`using the append-only file, as Redis does with appendonly yes; if that was off, load ${snapshot}`);
+  reporter.notice(
+    `using the append-only file, as Redis does with appendonly yes; if that was off, load ${snapshot}`,
+  );
   return log;
 }
 
@@ -56,7 +64,9 @@ async function warnOfNewer(path: string, reporter: Reporter): Promise<void> {
   try {
     const appendOnly = findAppendOnly(dirname(path));
     if (appendOnly !== null && !(await isSavedAfter(path, await selectionOf(appendOnly))))
-      reporter.warn(`${path} can lack the later writes in the append-only file beside it; to get those, load ${appendOnly}`);
+      reporter.warn(
+        `${path} can lack the later writes in the append-only file beside it; to get those, load ${appendOnly}`,
+      );
   } catch (error) {
     reporter.warn(`cannot tell whether an append-only file beside ${path} is newer: ${messageOf(error)}`);
   }

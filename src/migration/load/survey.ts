@@ -16,7 +16,8 @@ export class Survey {
   add(items: readonly RdbItem[]): void {
     for (const item of items)
       if (item.kind === 'loss') this.#losses.add(item);
-      else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs) this.#databases.add(item.database);
+      else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs)
+        this.#databases.add(item.database);
   }
 
   /** Throws if the data cannot be loaded with these options. Otherwise, it returns the warnings. */

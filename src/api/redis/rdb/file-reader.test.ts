@@ -74,7 +74,13 @@ test('what kvraft cannot represent is reported, and the next key is read', () =>
 });
 
 const streamOf = (...rows: string[]): string =>
-  recordOf(payloadOfRows('stream', rows.map((row) => row.split(' '))).slice(0, -10), 's');
+  recordOf(
+    payloadOfRows(
+      'stream',
+      rows.map((row) => row.split(' ')),
+    ).slice(0, -10),
+    's',
+  );
 
 test('an unreadable value is reported with its key, and the next key is read', () => {
   const group = ['entry 1-0 f v', 'stream 1-0 1 0-0', 'group g 1-0 1'];

@@ -48,7 +48,9 @@ class StreamReader {
       const [base, node] = [yield* input.packed(), yield* input.packed()];
       if (node === null) isComplete = false;
       else
- decodeContainer(this.#sink, () => this.#addNode(base?.length === ID_BYTES ? base : inconsistent(), listpackElements(node)));
+        decodeContainer(this.#sink, () =>
+          this.#addNode(base?.length === ID_BYTES ? base : inconsistent(), listpackElements(node)),
+        );
     }
     if ((yield* input.length()) !== this.#length && isComplete) this.#wrongCounter();
     yield* this.#readCounters();
@@ -100,7 +102,12 @@ class StreamReader {
     if (lastId > this.#lastId) this.#lastId = lastId;
     // XSETID refuses a deleted id above the last one, so no command could copy such a stream.
     const deletedId = maxDeletedId < this.#lastId ? maxDeletedId : this.#lastId;
-    this.#sink.add(['stream', formatId(this.#lastId), String(Math.max(added, this.#length)), formatId(deletedId)]);
+    this.#sink.add([
+      'stream',
+      formatId(this.#lastId),
+      String(Math.max(added, this.#length)),
+      formatId(deletedId),
+    ]);
   }
 
   *#readGroup(group: string): Reading {

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { compressedRun, fileOf, itemsOf, recordOf, time } from '#test/support/rdb.js';
+import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import { AofReplay, type Chunk } from './replay.ts';
+
+const LATER_MS = 4_000_000_000_000;
+
+function shown(item: RdbItem): string {
+  if (item.kind === 'aux') return item.name;
+  const key = `${item.database}/${item.name.slice(0, 9)}`;
+  if (item.kind === 'loss') return [key, item.what, item.detail].join(' ').trim();
+  return `${key}=${item.rows.join(' ')}${item.expiresAtMs === null ? '' : `@${item.expiresAtMs}`}`;
+}
+
+/** Each file has commands that are separated by semicolons. `base` has the records of a snapshot. */
+async function replayed(files: string | string[], base = ''): Promise<string[]> {
+  await using replay = await AofReplay.open(new AbortController().signal);
+  async function* chunks(text: string, isFirst: boolean): AsyncGenerator<Chunk> {
+    if (isFirst) yield { items: itemsOf([fileOf(base)]), commands: [] };
+    yield { items: [], commands: text.split('; ').map((line) => line.split(' ')) };
+  }
+  for (const [at, text] of [files].flat().entries()) await replay.addFile(chunks(text, at === 0));
+  const lines: string[] = [];
+  for await (const items of replay.items()) lines.push(...items.map(shown));
+  return replay.expiredCount === 0 ? lines : [...lines, `${replay.expiredCount} expired`];
+}
+
+test('keys expire only after the last command', async () => {
+  assert.deepEqual(
+    await replayed(
+      `INCR k; PEXPIREAT k ${LATER_MS}; SET a 5 PXAT 9; INCR a; PERSIST a; SET b 5 PXAT 9; INCR b`,
+      `\xfc${time(5)}\0\x01k\x017`,
+    ),
+    ['0/a=6', `0/k=8@${LATER_MS}`, '1 expired'],
+  );
+});
+
+test('each file starts in database 0, and commands follow swapped databases', async () => {
+  assert.deepEqual(
+    await replayed([
+      'SET a 1; SELECT 1; SET b 2; SWAPDB 0 1; INCR a; COPY a c DB 0; SELECT 2; SET d 4; MOVE d 1',
+      'INCR b',
+    ]),
+    ['1/a=2', '1/d=4', '0/b=3', '0/c=2'],
+  );
+});
+
+test('a key that an unsupported command has written is a loss, wherever it goes', async () => {
+  assert.deepEqual(
+    await replayed(
+      'JSON.SET j $ 1; RENAME j k; SADD s a; BITOP DIFF b x y; APPEND b z; SUNIONSTORE u s k; SET ok 1',
+    ),
+    [
+      '0/b command (BITOP: ERR syntax error)',
+      '0/k command (JSON.SET)',
+      '0/ok=1',
+      '0/s=a',
+      '0/u command (JSON.SET)',
+    ],
+  );
+});
+
+test('it is no loss once it has been deleted, replaced or has expired', async () => {
+  const large = recordOf(`\0${compressedRun(64_000)}`, 'large');
+  assert.deepEqual(
+    await replayed('BF.ADD a x; DEL a; BF.ADD b x; SET b 1; BF.ADD c x; PEXPIREAT c 9; DEL large', large),
+    ['0/b=1', '1 expired'],
+  );
+  assert.deepEqual(await replayed('APPEND large x', large), ['0/large largeValue']);
+});
+
+test('functions, field TTLs, long names and high databases are reported', async () => {
+  const commands = [
+    'FUNCTION LOAD #!lua\tname=lib\ncode',
+    'HSETEX h PXAT 9 FIELDS 1 f v; HPEXPIREAT h 9 FIELDS 1 f; HPERSIST h FIELDS 1 f',
+    `SET ${'n'.repeat(9_000)} v; SET away 1; MOVE away 16`,
+    'SELECT 16; SET high 1; INCR high; COPY high low DB 2',
+  ];
+  assert.deepEqual(await replayed(commands.join('; ')), [
+    ...['null/lib functions', '0/h fieldTtl', '16/away database', '16/high database', '0/nnnnnnnnn longKey'],
+    ...['0/h=f,v', '2/low database'],
+  ]);
+});
+
+test('a script is refused', async () => {
+  await assert.rejects(replayed('EVAL return 0'), /scripts instead of their writes/);
+});
