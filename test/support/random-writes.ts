@@ -43,7 +43,7 @@ export function randomWrites(prng: Prng, count: number): string[][] {
     if (name === 'id') return `${1 + prng.below(20)}-0`;
     if (name === 'db') return pick(prng, ['0', '0', '3', '15']);
     if (name === 'c') return `name${prng.below(2)}`;
-    return (name === 'k' ? pick(prng, [...'sltzhx']) : name) + String(prng.below(4));
+    return (name === 'k' ? pick(prng, 'sltzhx'.split('')) : name) + String(prng.below(4));
   };
   const fill = (template: string): string[] =>
     template.split(' ').map((word) => word.replace(/\$([a-z]+)/, (_, name: string) => valueOf(name)));

@@ -14,7 +14,7 @@ import { databaseOption } from './key-naming.ts';
 import type { ClientSession } from './session.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { withSourceFile, type SourceFile } from '../../common/source-file.ts';
-import { withUncompressed } from '../../common/uncompressed.ts';
+import { withUncompressed } from './uncompressed.ts';
 
 interface LoadFlags {
   readonly again?: boolean;

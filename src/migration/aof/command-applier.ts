@@ -7,7 +7,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { keysOf, rightOf } from '../../state/redis/command.ts';
 import { rowOf } from '../../state/redis/table.ts';
-import { destinationOf, indexOfWord, translate, wordOf, type Write } from '../redis/follow/translate.ts';
+import { destinationOf, indexOfWord, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
 import { causeAt, placeholderCommands, type Cause } from './placeholders.ts';
 import type { TemporaryRedis } from './temporary-redis.ts';
 
@@ -88,11 +88,14 @@ export class CommandApplier {
     const database = this.#temporaryOf(this.#selected);
     const args = this.#withTemporaryDestination(name, original);
     const destination = destinationOf(name, args) ?? database;
-    if (name === 'flushall' || Math.max(database, destination) < DATABASES) {
-      this.#bytes += rowBytes(args);
-      for (const write of translate(args, name === 'flushall' ? 0 : database, null))
-        if (rowOf(write.args) === undefined) this.#skipWritten(write, unsupported(args));
-        else this.#writes.push(write);
+    const commands = rewrite(name, args);
+    if (commands.length === 0) return;
+    this.#bytes += rowBytes(args);
+    if (name === 'flushall') this.#writes.push({ database: 0, args: ['FLUSHALL'] });
+    else if (Math.max(database, destination) < DATABASES) {
+      for (const each of commands)
+        if (rowOf(each) === undefined) this.#skipWritten({ database, args: each }, unsupported(args));
+        else this.#writes.push({ database, args: each });
     } else if (destination === database) this.#skipWritten({ database, args }, { what: 'database' });
     else {
       this.skip({ database: destination, name: args[name === 'move' ? 1 : 2] ?? '' }, { what: 'database' });

@@ -96,6 +96,7 @@ export class CommandReader {
       this.#damaged(first === STAR ? 'expected a command' : 'expected an argument');
     for (let at = this.#at; at < buffer.length; at++) {
       if (buffer[at] === LF) return at;
+      if (at > this.#at && buffer[at - 1] === CR) this.#damaged('a line does not end with CRLF');
       if (at - this.#at >= LINE_BYTES_MAX) this.#damaged('a line is too long');
     }
     return -1;

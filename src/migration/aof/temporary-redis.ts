@@ -22,6 +22,9 @@ import { ALL_DATABASES } from '../redis/redis-info.ts';
 
 const TOKEN = 'replay';
 
+/** The replay waits for the disk once this much is only in memory. */
+const DIRTY_BYTES_MAX = 16 * 1024 * 1024;
+
 /** Redis has already run these commands, so they get all the resources that they need. The history is of no use. */
 const REPLAY_SETTINGS: SettingChanges = {
   redisWorkMsBase: SETTINGS.redisWorkMsBase.max,
@@ -123,7 +126,7 @@ export class TemporaryRedis implements AsyncDisposable {
   /** Does what a server does between requests: frees deleted data, and waits for the disk. */
   async #maintain(): Promise<void> {
     const state = this.#state;
-    if (state.needsCheckpoint) await state.checkpoint();
+    if (state.store.dirtyBytes > DIRTY_BYTES_MAX) await state.checkpoint();
     state.check();
     if ((state.machine.nextDeadlineMs() ?? Infinity) <= this.#stampMs)
       this.#apply(state.machine.deadlineCommand(this.#stampMs));

@@ -7,7 +7,7 @@ export async function describeAge(
   areOriginals: boolean,
   nowMs: number,
 ): Promise<string> {
-  const file = files.findLast(({ size }) => size > 0) ?? (files[0] as DataFile);
+  const file = files.findLast(({ size }, at) => size > 0 || at === 0) as DataFile;
   const ownMs = file.hasCommands ? file.timestampMs : await file.savedMs();
   if (ownMs === null && !areOriginals) return 'the age of the data is unknown, because it has no timestamp';
   const timeMs = ownMs ?? file.modifiedMs;

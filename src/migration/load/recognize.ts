@@ -10,7 +10,7 @@ const HEAD_BYTES = 4_096;
 export type RedisFormat = 'directory' | 'rdb' | 'commands' | 'manifest';
 
 /** Whether the text can be the start of a command or an annotation, even one that a crash has cut off. */
-export const startsCommands = (text: string): boolean => /^(?:\*\d*(?:\r|$)|#TS:|#T?S?$)/.test(text);
+export const startsCommands = (text: string): boolean => /^(?:\*\d*(?:\s|$)|#TS:|#T?S?$)/.test(text);
 
 /** Returns null for a file of another program. An append-only file that starts with a snapshot counts as `rdb`. */
 export async function redisFormatOf(path: string): Promise<RedisFormat | null> {

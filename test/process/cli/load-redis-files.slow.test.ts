@@ -56,6 +56,11 @@ test('load takes the files of Redis', async (t) => {
       zeros: Buffer.concat([log, Buffer.alloc(9)]),
     });
     await refused(/cannot decompress .*cut: unexpected end/, join(directory, 'cut'));
+    for (const end of ['\n', '\r'])
+      await refused(
+        /a line does not end with CRLF/,
+        join(directoryWith(t, { text: String(log).replaceAll('\r\n', end) }), 'text'),
+      );
     await refused(/tar archive: unpack it first/, join(directory, 'tar'));
     await refused(
       /damaged at byte 54: expected a command; the first 54 bytes are intact/,

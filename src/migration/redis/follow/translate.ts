@@ -53,8 +53,12 @@ export function translate(args: Args, database: number, chosen: readonly number[
     throw new SnapshotNeeded(`a key has come from database ${database}, which is not imported`);
   if (!isToChosen)
     return isFromChosen && name === 'move' ? [{ database, args: ['DEL', args[1] as string] }] : [];
-  return (REWRITES.get(name)?.(args) ?? [args]).map((each) => ({ database, args: each }));
+  return rewrite(name, args).map((each) => ({ database, args: each }));
 }
+
+/** The commands of kvraft that change the keys in the same way. `name` is in lower case. */
+export const rewrite = (name: string, args: Args): Commands =>
+  IGNORED.has(name) ? [] : (REWRITES.get(name)?.(args) ?? [args]);
 
 /** Returns what the operator should know about a command that the import survives, or null. `name` is in lower case. */
 export function warningFor(name: string, args: Args): string | null {

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
-import { KvraftError } from './errors.ts';
-import { failTemporaryWrite, temporaryDirectory } from './own-directories.ts';
-import type { SourceFile } from './source-file.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { failTemporaryWrite, temporaryDirectory } from '../../common/own-directories.ts';
+import type { SourceFile } from '../../common/source-file.ts';
 
 /** The formats that must be unpacked first, by their first bytes. */
 const ARCHIVES: readonly (readonly [start: string, offset: number, kind: string])[] = [
