@@ -26,7 +26,7 @@ interface LoadFlags {
 export function registerLoad(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('load'))
-    .summary('load JSON or Redis files')
+    .summary('load JSON, RDB or AOF')
     .description(
       'apply the entries of a JSON file in atomic batches; run it again to resume an interrupted load',
     )
