@@ -13,7 +13,7 @@ export interface Ends {
 export interface Identity {
   /** 0 if the cluster has no id yet. */
   readonly clusterId: number;
-  /** Such as `3.5.16`. */
+  /** Such as `3.5.16`, or empty if etcd does not reveal it to this user. */
   readonly version: string;
 }
 
@@ -53,7 +53,11 @@ async function identityOf(client: EtcdClient, { diagnose, reporter }: Probing): 
       reporter.notice(`${client.endpoint} is not responding: retrying${because(client.fault)}`);
   }
   const { header, version } = await status.catch(async (error: unknown) => {
-    if (refusalOf(error) === null) await diagnose(client);
+    const refusal = refusalOf(error);
+    if (refusal === null) await diagnose(client);
+    // Later releases of etcd 3.5 reserve Status for root.
+    else if (refusal.code === grpcCode.permissionDenied)
+      return { header: (await client.ask('etcdserverpb.Cluster', 'MemberList', {})).header, version: '' };
     throw error;
   });
   return { clusterId: header?.cluster_id ?? 0, version };

@@ -88,6 +88,8 @@ export class EtcdClient {
   #session: { readonly http2: ClientHttp2Session; readonly socket: AbortController } | null = null;
   /** The login that all requests share. The token is empty if the server needs none. */
   #token: Promise<string> | null = null;
+  /** 0 until a server has reported it. */
+  #clusterId = 0;
   readonly #closed = new AbortController();
 
   constructor(connection: EtcdConnection) {
@@ -108,7 +110,10 @@ export class EtcdClient {
       const call = await this.open(service, method);
       call.send(request);
       call.end();
-      for await (const response of call.responses()) return response;
+      for await (const response of call.responses()) {
+        this.#requireSameCluster(response);
+        return response;
+      }
       throw new EtcdRefusal(grpcCode.internal, 'the server sent no response');
     });
   }
@@ -181,6 +186,16 @@ export class EtcdClient {
       this.choice++;
     }
     await this.pause(RETRY_MS);
+  }
+
+  #requireSameCluster(response: unknown): void {
+    const clusterId = (response as { header?: { cluster_id: number } }).header?.cluster_id ?? 0;
+    this.#clusterId ||= clusterId;
+    if (clusterId === 0 || clusterId === this.#clusterId) return;
+    throw new KvraftError(
+      'ABORTED',
+      `${this.endpoint} belongs to another cluster than the one that this command began with: check the endpoints, and run the command again`,
+    );
   }
 
   #connect(): ClientHttp2Session {

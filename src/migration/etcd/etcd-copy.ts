@@ -102,9 +102,14 @@ export class EtcdCopy {
     return { revision: this.revision, isWhole: this.#isWhole, landmarks: this.#landmarks.all };
   }
 
+  /** `count` is the number of matching keys in etcd. */
+  refuseToEmpty(count: number): void {
+    if (this.#options.deletesOthers && count === 0) throw new KvraftError('INVALID_ARGUMENT', NOTHING_THERE);
+  }
+
   /** Copies all keys at a single revision. `onBegin` is awaited before the first write. */
   async copyAll(signal: AbortSignal, onBegin: () => Promise<void>, onProgress: () => void): Promise<void> {
-    const { prefix, deletesOthers } = this.#options;
+    const { prefix } = this.#options;
     const status = await this.#target.ask('etcdserverpb.Maintenance', 'Status', {});
     if (status.kvraft_request_bytes_max > 0) this.requestBytesMax = status.kvraft_request_bytes_max;
     const range = rangeOfPrefix(prefix);
@@ -114,7 +119,7 @@ export class EtcdCopy {
       if (this.revision === 0) {
         this.revision = page.header?.revision ?? 0;
         this.total = page.count;
-        if (deletesOthers && page.count === 0) throw new KvraftError('INVALID_ARGUMENT', NOTHING_THERE);
+        this.refuseToEmpty(page.count);
         await onBegin();
       }
       for (const batch of batchesOf(page.kvs)) {

@@ -20,8 +20,8 @@ import {
 } from './access-copy.ts';
 import { warnIfOpen, type Ends } from './ends.ts';
 import type { EtcdClient } from './etcd-client.ts';
-import { rangeOfPrefix } from './etcd-keys.ts';
 import { KeyExport } from './key-export.ts';
+import { requireAccess, requireQuorum, requireRead, requireWrite } from './preconditions.ts';
 
 export interface EtcdExportOptions {
   readonly prefix?: string;
@@ -41,13 +41,18 @@ export async function exportEtcd(
   const { source, target } = ends;
   const prefix = Buffer.from(options.prefix ?? '').toString('latin1');
   if (!options.overwrite) await refuseKeys(target, prefix);
+  await requireWrite(target, prefix);
+  await requireQuorum(source);
   await using state = await SavedState.create(prefix);
   await download(source, state, signal);
   const keys = new KeyExport(ends, state, { prefix, signal });
   await keys.prepare();
   const { access, notices } = options.users ? accessForEtcd(state.settings) : { access: null, notices: [] };
   const hasAccess = access !== null && access.users.size + access.roles.size > 0;
-  if (hasAccess && !options.overwrite) await refuseNames(target, access);
+  if (hasAccess) {
+    const existing = await requireAccess(target);
+    if (!options.overwrite) refuseNames(existing, access);
+  }
   await warnIfOpen(
     ends,
     'this cluster',
@@ -88,16 +93,13 @@ interface Written {
 }
 
 async function refuseKeys(etcd: EtcdClient, prefix: string): Promise<void> {
-  const { count } = await etcd.ask('etcdserverpb.KV', 'Range', {
-    ...rangeOfPrefix(prefix),
-    count_only: true,
-  });
+  const count = await requireRead(etcd, prefix);
   if (count > 0) throw notEmpty(`${counted(count, 'key')}${prefix === '' ? '' : ' with this prefix'}`);
 }
 
 /** An etcd that requires authentication always has the user root. */
-async function refuseNames(etcd: EtcdClient, access: EtcdAccess): Promise<void> {
-  const names = namesInBoth(access, await readAccess(etcd)).filter(
+function refuseNames(existing: EtcdAccess, access: EtcdAccess): void {
+  const names = namesInBoth(access, existing).filter(
     (name) => name !== `user ${ROOT}` && name !== `role ${ROOT}`,
   );
   if (names.length > 0) throw notEmpty(KeyNames.of(names).text);

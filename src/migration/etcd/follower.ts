@@ -8,6 +8,8 @@ import type { ValueOf } from '../../server/protocols/etcd/wire/message.ts';
 import type { WatchRequest, WatchResponse } from '../../server/protocols/etcd/wire/messages/watch.ts';
 import { EtcdRefusal, type EtcdCall, type EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix, type EtcdRange, type Kv } from './etcd-keys.ts';
+import type { Note } from './import-notes.ts';
+import { replacedEtcd, requireHistory } from './landmarks.ts';
 
 type Response = ValueOf<typeof WatchResponse>;
 
@@ -21,6 +23,7 @@ export interface Change extends Kv {
 export interface FollowedCopy {
   /** The revision up to which all changes have been copied. */
   revision: number;
+  readonly note: Note;
   replay(changes: readonly Change[]): Promise<void>;
   /** Repairs the copy. It must succeed before the copy counts as in sync. */
   restoreExpired(): Promise<void>;
@@ -43,6 +46,8 @@ export class Follower {
   #reached: number;
   /** Since when the follower has been waiting for the watch, or null while it replays changes. */
   #waitingSinceMs: number | null = null;
+  /** False while the server that answers may be a recreated etcd. */
+  #isWatching = false;
 
   /** `version` is etcd's. `prefix` is a latin1 string. */
   constructor(source: EtcdClient, version: string, prefix: string, copy: FollowedCopy) {
@@ -65,7 +70,7 @@ export class Follower {
       const askedMs = performance.now();
       const revision = await this.#currentRevision();
       const answeredMs = performance.now();
-      while (this.#reached < revision) {
+      while (this.#reached < revision || !this.#isWatching) {
         if (this.#waitingSinceMs !== null) {
           const silentMs = performance.now() - Math.max(this.#waitingSinceMs, answeredMs);
           if (silentMs < source.connection.timeoutMs) this.#call?.send({ progress_request: {} });
@@ -80,8 +85,10 @@ export class Follower {
   }
 
   async #currentRevision(): Promise<number> {
-    const request = { key: this.#range.key, count_only: true };
-    return (await this.#source.ask('etcdserverpb.KV', 'Range', request)).header?.revision ?? 0;
+    const [request, copied] = [{ key: this.#range.key, count_only: true }, this.#copy.revision];
+    const revision = (await this.#source.ask('etcdserverpb.KV', 'Range', request)).header?.revision ?? 0;
+    if (revision < copied) throw replacedEtcd();
+    return revision;
   }
 
   async #watch(): Promise<never> {
@@ -89,6 +96,8 @@ export class Follower {
     for (;;) {
       // This finds a working server and renews an expired token. It throws if no server responds.
       await this.#currentRevision();
+      await requireHistory(source, this.#copy.note);
+      this.#isWatching = true;
       const { choice } = source;
       let reason = 'the server ended the watch';
       try {
@@ -109,6 +118,7 @@ export class Follower {
         reason = error.message;
       }
       this.#waitingSinceMs = null;
+      this.#isWatching = false;
       await source.failOver(choice, reason);
     }
   }

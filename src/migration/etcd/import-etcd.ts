@@ -10,8 +10,9 @@ import { unlessRefused, type EtcdClient } from './etcd-client.ts';
 import { EtcdCopy } from './etcd-copy.ts';
 import { Follower } from './follower.ts';
 import { ImportNotes, type Note } from './import-notes.ts';
-import { isSameEtcd } from './landmarks.ts';
+import { isSameEtcd, requireHistory } from './landmarks.ts';
 import type { OtherKeys } from './other-keys.ts';
+import { requireAccess, requireLeases, requireRead, requireWrite } from './preconditions.ts';
 
 export interface EtcdImportOptions {
   readonly prefix: string;
@@ -37,6 +38,13 @@ export async function importEtcd(
   const { existing, deleteOthers: deletesOthers = false } = options;
   const prefix = Buffer.from(options.prefix).toString('latin1');
   const follows = options.once !== true;
+  const count = await requireRead(source, prefix);
+  if (follows) await requireLeases(source);
+  await requireWrite(target, prefix);
+  if (options.users) {
+    const { users, roles } = await requireAccess(source);
+    if (users.size + roles.size > 0) await requireAccess(target);
+  }
   await warnIfOpen(
     ends,
     'etcd',
@@ -47,6 +55,7 @@ export async function importEtcd(
   const notes = new ImportNotes(target, etcd.clusterId, prefix);
   const before = await noteBefore(source, notes, reporter);
   const copy = new EtcdCopy(ends, { prefix, existing, deletesOthers, before, follows });
+  copy.refuseToEmpty(count);
   const { counts, leases } = copy;
   // The leases must stay alive while the keys are being copied. Only a failure while following is fatal, because
   // a user who imports one prefix may lack permission to list them.
@@ -64,6 +73,7 @@ export async function importEtcd(
   }
   await unlessRefused(leases.copyAll());
   await copy.restoreExpired();
+  await requireHistory(source, copy.note);
   reportCopy(copy, options, reporter);
   await notes.write(copy.note);
   if (notes.refusal !== null)

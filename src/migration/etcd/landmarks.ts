@@ -1,6 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
-import { unlessRefused, type EtcdClient } from './etcd-client.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { refusalOf, unlessRefused, type EtcdClient } from './etcd-client.ts';
 
 /** A key, as a latin1 string, and the revision at which etcd created it. */
 export type Landmark = readonly [key: string, created: number];
@@ -28,6 +29,28 @@ export class Landmarks {
     if (marks.size <= LANDMARKS_MAX) return;
     const [highest] = [...marks].reduce((a, b) => (b[1].rank > a[1].rank ? b : a));
     marks.delete(highest);
+  }
+}
+
+export const replacedEtcd = (): KvraftError =>
+  new KvraftError(
+    'ABORTED',
+    'etcd has been restored or replaced, and lacks changes that were already copied. kvraft keeps them: ' +
+      'to discard them, run the import again with --existing replace --delete-others',
+  );
+
+/** Throws if etcd has not reached the revision, or had other keys at it. After a compaction, it cannot check the keys. */
+export async function requireHistory(
+  source: Pick<EtcdClient, 'ask'>,
+  { revision, landmarks }: { readonly revision: number; readonly landmarks: readonly Landmark[] },
+): Promise<void> {
+  for (const [key, created] of landmarks) {
+    const request = source.ask('etcdserverpb.KV', 'Range', { key: bytesOf(key), keys_only: true, revision });
+    const response = await unlessRefused(request, /compacted/).catch((error: unknown) => {
+      throw refusalOf(error)?.message.includes('future revision') === true ? replacedEtcd() : error;
+    });
+    if (response === null) return;
+    if (response.kvs[0]?.create_revision !== created) throw replacedEtcd();
   }
 }
 
