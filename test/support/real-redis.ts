@@ -14,6 +14,14 @@ import { programFile, type ProgramName } from './programs.ts';
 export const ask = async (send: Send, ...args: (string | number)[]): Promise<RedisReply> =>
   (await call(send, 0, args.map(String)))[0]!;
 
+function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
 export class RealRedis {
   readonly directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   readonly port: number;
@@ -51,6 +59,18 @@ export class RealRedis {
   readonly ask = (...args: (string | number)[]): Promise<RedisReply> => ask(this.send, ...args);
 
   readonly kill = async (): Promise<void> => this.#process?.close();
+
+  /** Sentinel closes the connections of a server whose role it changes. */
+  reconnect(): void {
+    this.#connection.reconnect();
+  }
+
+  /** Sends SIGTERM, and waits until the server has exited. */
+  async shutDown(): Promise<void> {
+    const { pid } = this.#process!;
+    process.kill(pid, 'SIGTERM');
+    await until('Redis has exited', async () => !isRunning(pid), 60_000);
+  }
 
   /** Kills the server, which returns with the data of its last SAVE. */
   async restart(): Promise<void> {

@@ -94,7 +94,7 @@ export function registerExport(program: Command, session: ClientSession): void {
     )
     .action(
       (name: string | undefined, endpoints: string | undefined, options: AllOptions, command: Command) => {
-        if (/^rediss?:\/\//.test(name ?? ''))
+        if (/^rediss?(\+sentinel)?:\/\//.test(name ?? ''))
           throw new KvraftError('INVALID_ARGUMENT', 'to export to Redis, run kvraft export redis <url>');
         checkFormat(options, endpoints === undefined);
         const store = endpoints === undefined ? undefined : name;

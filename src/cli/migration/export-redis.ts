@@ -6,7 +6,7 @@ import { createReporter } from '../client/reporter.ts';
 import { exportRedis } from '../../migration/redis/export/export-redis.ts';
 import type { RedisExportOptions } from '../../migration/redis/export/options.ts';
 import { EXPORT_CLIENT_NAME, RedisConnection } from '../../migration/redis/redis-connection.ts';
-import { withPassword } from './redis-options.ts';
+import { withPasswords } from './redis-options.ts';
 import { untilStopped } from './until-stopped.ts';
 
 export interface RedisExportFlags extends RedisExportOptions {
@@ -18,7 +18,7 @@ export async function runRedisExport(
   options: RedisExportFlags,
   command: Command,
 ): Promise<void> {
-  const connection = new RedisConnection(url, withPassword(options), EXPORT_CLIENT_NAME);
+  const connection = new RedisConnection(url, withPasswords(options), EXPORT_CLIENT_NAME);
   const closing = new AbortController();
   const run = (stopped: AbortSignal, cancelDeadline: () => void): Promise<void> =>
     exportRedis(connection, options, {

@@ -1,13 +1,17 @@
 /** The command line of `kvraft import redis`. */
 import { Option, type Command } from 'commander';
 import { addConnectionOptions } from '../client/one-shot-session.ts';
+import { mapDbOption } from './map-db-option.ts';
 import { redisOptions } from './redis-options.ts';
 import type { RedisImportFlags } from './run-redis-import.ts';
 
 export function registerImportRedis(parent: Command): void {
   const command = addConnectionOptions(parent.command('redis'))
     .description('copy the keys of a running Redis with their TTLs, and verify the copy')
-    .argument('[url]', 'redis://[user:password@]host[:port][/database], or rediss:// for TLS')
+    .argument(
+      '[url]',
+      'redis://[user:password@]host[:port][/database], rediss:// for TLS, or redis+sentinel://host[:port],…/name[/database]',
+    )
     .option('--check', 'change nothing, and report what would not carry over')
     .option('--follow', 'keep copying changes until the applications switch')
     .option(
@@ -20,6 +24,7 @@ export function registerImportRedis(parent: Command): void {
         .choices(['keep', 'replace'])
         .default('keep'),
     )
+    .addOption(mapDbOption())
     .option('--delete-others', 'delete keys of these databases that Redis does not have')
     .option('--start-over', 'import even though kvraft may have newer data than Redis')
     .addOption(

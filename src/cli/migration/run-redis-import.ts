@@ -5,18 +5,21 @@ import { KvraftError } from '../../common/errors.ts';
 import { connectBy } from '../client/one-shot-session.ts';
 import { parseDatabase } from '../client/key-naming.ts';
 import { createReporter } from '../client/reporter.ts';
+import { DatabaseMap } from '../../migration/database-map.ts';
 import type { CheckReport } from '../../migration/redis/check.ts';
 import { Switchover } from '../../migration/redis/follow/switchover.ts';
 import type { ImportOptions } from '../../migration/redis/options.ts';
 import { RedisConnection } from '../../migration/redis/redis-connection.ts';
 import { checkImport, detachImport, importRedis } from '../../migration/redis/import-redis.ts';
+import { Selection } from '../../migration/redis/selection.ts';
 import { exitCodes } from '../program/exit-codes.ts';
-import { withPassword } from './redis-options.ts';
+import { withPasswords } from './redis-options.ts';
 import { untilStopped } from './until-stopped.ts';
 
 export interface RedisImportFlags extends ImportOptions {
   readonly check?: true;
   readonly detach?: true;
+  readonly mapDb?: readonly (readonly [from: number, to: number])[];
 }
 
 export async function runRedisImport(
@@ -29,15 +32,15 @@ export async function runRedisImport(
   if (options.detach) return detach(command);
   if (url === undefined)
     throw new KvraftError('INVALID_ARGUMENT', 'the URL of Redis is missing, such as redis://host:6379');
-  const connect = (): RedisConnection => new RedisConnection(url, withPassword(options));
-  const source = connect();
-  await using client = await connectBy(command);
+  const source = new RedisConnection(url, withPasswords(options));
   const chosen = options.db ?? (source.database === null ? null : [parseDatabase(String(source.database))]);
+  const selection = new Selection(chosen, new DatabaseMap(options.mapDb));
+  await using client = await connectBy(command);
   const reporter = createReporter({}, '');
   const run = async (stop: AbortSignal): Promise<void> => {
     const switchover = new Switchover(stop, reporter);
     switchover.signal.addEventListener('abort', () => source.close());
-    const ends = { source, connect, client, chosen, switchover, reporter };
+    const ends = { source, client, selection, switchover, reporter };
     const running = options.check ? checkImport(ends).then(printCheck) : importRedis(ends, options);
     // The connections wrap the signal's reason in errors of their own.
     const hasSucceeded = await running.finally(() => switchover.signal.throwIfAborted());

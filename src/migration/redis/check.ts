@@ -7,7 +7,8 @@ import type { Reporter } from '../../common/reporter.ts';
 import { KeyNames } from '../key-names.ts';
 import { describeKeys, scanKeys, type KeyState, type Side } from './key-reader.ts';
 import { inDatabases, isWithinKeyLimit, storeKey } from './redis-copy.ts';
-import { ALL_DATABASES, keyCount, usedDatabases, type RedisInfo } from './redis-info.ts';
+import { keyCount, usedDatabases, type RedisInfo } from './redis-info.ts';
+import type { Selection } from './selection.ts';
 import { askIfAllowed, lossesIn, type Survey } from './survey.ts';
 
 export interface CheckReport extends Survey {
@@ -22,12 +23,12 @@ export interface CheckReport extends Survey {
 export async function check(
   side: Side,
   info: RedisInfo,
-  chosen: readonly number[] | null,
+  selection: Selection,
   { warnings, unknown }: Survey,
   signal: AbortSignal,
   reporter: Reporter,
 ): Promise<CheckReport> {
-  const databases = usedDatabases(info, chosen ?? ALL_DATABASES);
+  const databases = usedDatabases(info, selection.databases);
   const types = new Map<string, number>();
   const refused = new Map<string, KeyNames>();
   await inDatabases(reporter, 'checking', databases, keyCount(info, databases), (database, onKeys) =>
@@ -35,25 +36,30 @@ export async function check(
       for (const key of await describeKeys(side, database, names, ['SAMPLES', '0'])) {
         if (key.type === 'none') continue;
         types.set(key.type, (types.get(key.type) ?? 0) + 1);
-        const reason = await whyRefused(side.send, database, key);
+        const reason = await whyRefused(side.send, database, selection.map.targetOf(database), key);
         if (reason === null) continue;
         if (!refused.has(reason)) refused.set(reason, new KeyNames());
-        refused.get(reason)?.add(storeKey(database, key.name));
+        refused.get(reason)?.add(storeKey(selection.map.targetOf(database), key.name));
       }
       onKeys(names.length);
     }),
   );
   const losses = [
-    ...lossesIn(info, chosen),
+    ...lossesIn(info, selection),
     ...Array.from(refused, ([reason, { count, text }]) => `${counted(count, 'key')} (${reason}): ${text}`),
   ];
   return { types, replication: await describeReplication(side.send), losses, warnings, unknown };
 }
 
-async function whyRefused(send: Send, database: number, key: KeyState): Promise<string | null> {
+async function whyRefused(
+  send: Send,
+  database: number,
+  target: number,
+  key: KeyState,
+): Promise<string | null> {
   const [{ name }, bytesMax] = [key, limits.valueBytesCeiling];
   if (key.fault !== null) return 'the user is not allowed to read it';
-  if (!isWithinKeyLimit(database, name))
+  if (!isWithinKeyLimit(target, name))
     return `the key exceeds ${limits.keyBytesCeiling} bytes with its prefix`;
   const type = collectionTypes.find((each) => each === key.type);
   if (type === undefined && key.type !== 'string') return `kvraft does not have the type ${key.type}`;

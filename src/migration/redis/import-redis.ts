@@ -2,63 +2,94 @@
 import { ALREADY_SWITCHED, type ImportStatus } from '../../api/redis/import.ts';
 import { redisOf } from '../../client/collections.ts';
 import type { Client } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { check, type CheckReport } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';
 import { IgnoredWrites } from './follow/ignored-writes.ts';
 import { waitingAccess } from './follow/waiting-access.ts';
+import { requireAllKeys, requireReads, requireWrites } from './import-permissions.ts';
 import { importStatus, ImportTarget } from './import-target.ts';
 import { sideOf, type Side } from './key-reader.ts';
+import { MasterCheck } from './master-check.ts';
+import { awaitMaster, MasterUnreachable } from './master.ts';
 import { importOnce } from './one-pass.ts';
 import type { ImportOptions } from './options.ts';
 import { EXPORT_CLIENT_NAME, type RedisConnection } from './redis-connection.ts';
 import { RedisCopy } from './redis-copy.ts';
 import {
-  ALL_DATABASES,
   readInfo,
   refuseIfStale,
   refuseUnlessStandalone,
+  usedDatabases,
   type RedisInfo,
 } from './redis-info.ts';
+import { Selection } from './selection.ts';
 import { askIfAllowed, survey, type Survey } from './survey.ts';
 
 const refusal = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
-export interface RedisImport extends Pick<
-  LiveEnds,
-  'source' | 'connect' | 'chosen' | 'switchover' | 'reporter'
-> {
+export interface RedisImport extends Pick<LiveEnds, 'source' | 'selection' | 'switchover' | 'reporter'> {
   readonly client: Client;
 }
 
 /** Finds what would not carry over, and changes nothing. */
 export async function checkImport(run: RedisImport): Promise<CheckReport> {
   const { side, info, findings } = await inspectSource(run, '--check');
-  return check(side, info, run.chosen, findings, run.switchover.signal, run.reporter);
+  await requireReads(side, usedDatabases(info, run.selection.databases));
+  return check(side, info, run.selection, findings, run.switchover.signal, run.reporter);
 }
 
 /** Resolves with true if kvraft has exactly the data of Redis. */
 export async function importRedis(run: RedisImport, options: ImportOptions): Promise<boolean> {
-  const [{ source, client, chosen, reporter }, { signal }] = [run, run.switchover];
+  const [{ source, client, selection, reporter }, { signal }] = [run, run.switchover];
   const kvraft = options.follow
     ? waitingAccess(client, signal, options.timeout, reporter)
     : redisOf(client, signal);
-  const { side, findings } = await inspectSource(run, options.follow ? '--follow' : null);
+  const { side, info, findings } = await inspectSource(run, options.follow ? '--follow' : null);
   const status = await importStatus(kvraft.send);
-  refuseConflicts(status, chosen ?? ALL_DATABASES, options);
+  refuseConflicts(status, selection.targets, options);
   await refuseLoop(source);
+  const [used, translated] = [usedDatabases(info, selection.databases), selection.translating(kvraft)];
+  refuseCollisions(info, selection);
+  await requireReads(side, used);
+  if (options.follow) await requireAllKeys(side, used, signal);
+  // During a live import, kvraft checks the permissions when the next one takes over.
+  if (status.following.length === 0 || !options.follow)
+    await requireWrites(source.send, translated.write, used);
   for (const warning of findings.warnings) reporter.warn(warning);
-  if (!options.follow)
-    return importOnce(
-      source.send,
-      new RedisCopy(side, await sideOf(kvraft), signal),
-      chosen,
-      options,
-      reporter,
+  const master = new MasterCheck(source, reporter);
+  // A replica can be all that this machine reaches. Only the switch of a live import insists on its master.
+  const confirmSource = (): Promise<void> =>
+    (options.follow ? master.confirm() : awaitMaster(source).then(() => master.confirm())).catch(
+      (error: unknown) => {
+        if (!(error instanceof MasterUnreachable)) throw error;
+        reporter.warn(messageOf(error));
+      },
     );
-  await follow({ ...run, side, ignored: new IgnoredWrites(options.ignoreWrites) }, kvraft, status, options);
+  await confirmSource();
+  if (!options.follow) {
+    const copy = new RedisCopy(side, await sideOf(translated), signal, selection.map);
+    return importOnce(source.send, copy, selection, options, confirmSource, reporter);
+  }
+  await follow(
+    { ...run, side, master, ignored: new IgnoredWrites(options.ignoreWrites) },
+    kvraft,
+    status,
+    options,
+  );
   return true;
+}
+
+function refuseCollisions({ databases }: RedisInfo, selection: Selection): void {
+  const { map } = selection;
+  for (const { database } of databases) {
+    const other = map.sourceOf(map.targetOf(database));
+    if (selection.wants(database) && other !== database)
+      throw refusal(
+        `databases ${other} and ${database} of Redis cannot both go to database ${database}: map database ${database} too, or leave it out with --db`,
+      );
+  }
 }
 
 /** `flag` is the option that requires the source to be a real Redis, if any. */
@@ -100,7 +131,8 @@ export async function detachImport(client: Client): Promise<boolean> {
   const kvraft = redisOf(client, new AbortController().signal);
   const { following } = await importStatus(kvraft.send);
   if (following.length === 0) throw refusal('no import is following Redis');
-  const target = await ImportTarget.begin(kvraft, following);
+  const target = new ImportTarget(kvraft, new Selection(following));
+  await target.begin();
   await target.end();
   return target.checkpoint?.isWhole === true;
 }

@@ -12,6 +12,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { releaseOf } from '../../common/releases.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { parseCheckpoint, type Checkpoint } from './follow/checkpoint.ts';
+import type { Selection } from './selection.ts';
 
 /** Whether the request was refused by a server or a cluster of an earlier version. */
 const isTooOld = (error: unknown): boolean =>
@@ -30,6 +31,15 @@ export async function importStatus(send: Send): Promise<ImportStatus> {
   }
 }
 
+const tooOld = (): KvraftError =>
+  new KvraftError('UNSUPPORTED_VERSION', `--follow requires cluster version ${releaseOf('liveImport')}`);
+
+export async function requireLiveImport(send: Send): Promise<void> {
+  await call(send, 0, [IMPORT.status]).catch((error: unknown) => {
+    throw isTooOld(error) ? tooOld() : error;
+  });
+}
+
 export async function databaseSizes(send: Send, databases: readonly number[]): Promise<number[]> {
   const replies = await call(
     send,
@@ -39,40 +49,37 @@ export async function databaseSizes(send: Send, databases: readonly number[]): P
   return replies.filter((reply) => typeof reply === 'number');
 }
 
+/** Takes the database numbers of Redis. */
 export class ImportTarget implements RedisAccess {
   readonly databases: readonly number[];
   readonly send: Send;
   /** The checkpoint that kvraft has stored, or null before the first. */
   checkpoint: Checkpoint | null = null;
+  /** True once the databases are read-only for applications. */
+  hasBegun = false;
+  readonly #selection: Selection;
   readonly #write: Send;
   readonly #token = randomUUID();
 
-  private constructor({ send, write }: RedisAccess, databases: readonly number[]) {
+  constructor(kvraft: RedisAccess, selection: Selection) {
+    const { send, write } = selection.translating(kvraft);
     this.send = send;
     this.#write = write;
-    this.databases = databases;
+    this.#selection = selection;
+    this.databases = selection.databases;
   }
 
   /** From now on, kvraft refuses the writes of applications and of any earlier importer, even those that are in flight. */
-  static async begin(
-    kvraft: RedisAccess,
-    databases: readonly number[],
-    startsOver = false,
-  ): Promise<ImportTarget> {
-    const target = new ImportTarget(kvraft, databases);
-    const args = [...(startsOver ? [START_OVER] : []), ...databases.map(String)];
+  async begin(startsOver = false): Promise<void> {
+    const args = [...(startsOver ? [START_OVER] : []), ...this.#selection.targets.map(String)];
     let reply: RedisReply | undefined = null;
     try {
-      while (reply === null) [reply] = await target.#call(0, [[IMPORT.begin, target.#token, ...args]]);
+      while (reply === null) [reply] = await this.#call(0, [[IMPORT.begin, this.#token, ...args]]);
     } catch (error) {
-      if (!isTooOld(error)) throw error;
-      throw new KvraftError(
-        'UNSUPPORTED_VERSION',
-        `--follow requires cluster version ${releaseOf('liveImport')}`,
-      );
+      throw isTooOld(error) ? tooOld() : error;
     }
-    target.checkpoint = parseCheckpoint(reply as string);
-    return target;
+    this.hasBegun = true;
+    this.checkpoint = parseCheckpoint(reply as string);
   }
 
   /** Rejects, and changes nothing, if any command fails. Replies other than integers become `OK`. */
@@ -80,7 +87,8 @@ export class ImportTarget implements RedisAccess {
     (await this.#call(database, [[IMPORT.apply, this.#token], ...commands])).slice(1);
 
   /** Like `write` in database 0, and stores the checkpoint in the same transaction. The replies are missing if the session was lost. */
-  async advance(checkpoint: Checkpoint, commands: Commands = []): Promise<readonly RedisReply[]> {
+  async advance(next: Checkpoint, commands: Commands = []): Promise<readonly RedisReply[]> {
+    const checkpoint = { ...next, databaseMap: this.#selection.map.toString() };
     let replies: readonly RedisReply[] = [];
     try {
       replies = await this.#call(0, [[IMPORT.apply, this.#token, JSON.stringify(checkpoint)], ...commands]);

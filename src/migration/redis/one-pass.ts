@@ -4,18 +4,19 @@ import { counted } from '../../base/counted.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { ImportOptions } from './options.ts';
 import { inDatabases, type RedisCopy } from './redis-copy.ts';
-import { ALL_DATABASES, keyCount, readInfo, refuseIfStale, usedDatabases } from './redis-info.ts';
+import { keyCount, readInfo, refuseIfStale, usedDatabases } from './redis-info.ts';
+import type { Selection } from './selection.ts';
 import { lossesIn } from './survey.ts';
 
-/** Writes the differences, and returns what kvraft cannot hold. `chosen` are the databases, or null for all. */
+/** Writes the differences, and returns what kvraft cannot hold. */
 export async function copyPass(
   source: Send,
   copy: RedisCopy,
-  chosen: readonly number[] | null,
+  selection: Selection,
   replaces: boolean,
   reporter: Reporter,
 ): Promise<string[]> {
-  const databases = chosen ?? ALL_DATABASES;
+  const { databases } = selection;
   const info = await readInfo(source);
   refuseIfStale(info);
   await inDatabases(
@@ -29,35 +30,37 @@ export async function copyPass(
     copy.refused,
     ([reason, { count, text }]) => `${counted(count, 'key')} (${reason}): ${text}`,
   );
-  return [...lossesIn(info, chosen), ...refused];
+  return [...lossesIn(info, selection), ...refused];
 }
 
 /** Finds the keys that only kvraft has, also in the databases that Redis has drained and that INFO therefore omits. */
 export async function findOthers(
   source: Send,
   copy: RedisCopy,
-  chosen: readonly number[] | null,
+  selection: Selection,
   deletes: boolean,
 ): Promise<void> {
   refuseIfStale(await readInfo(source));
-  for (const database of chosen ?? ALL_DATABASES) await copy.findOthers(database, deletes);
+  for (const database of selection.databases) await copy.findOthers(database, deletes);
 }
 
-/** Resolves with true if kvraft has exactly the data of Redis. */
+/** Resolves with true if kvraft has exactly the data of Redis. `confirmSource` throws if the source may lack recent writes. */
 export async function importOnce(
   source: Send,
   copy: RedisCopy,
-  chosen: readonly number[] | null,
+  selection: Selection,
   options: ImportOptions,
+  confirmSource: () => Promise<void>,
   reporter: Reporter,
 ): Promise<boolean> {
-  const losses = await copyPass(source, copy, chosen, options.existing === 'replace', reporter);
+  const losses = await copyPass(source, copy, selection, options.existing === 'replace', reporter);
   const info = await readInfo(source);
-  const used = usedDatabases(info, chosen ?? ALL_DATABASES);
+  const used = usedDatabases(info, selection.databases);
   await inDatabases(reporter, 'verifying', used, keyCount(info, used), (database, onKeys) =>
     copy.verify(database, onKeys),
   );
-  await findOthers(source, copy, chosen, options.deleteOthers === true);
+  await findOthers(source, copy, selection, options.deleteOthers === true);
+  await confirmSource();
   report(copy, losses, options.deleteOthers === true, reporter);
   return losses.length + copy.different.count + (options.deleteOthers ? 0 : copy.others.count) === 0;
 }

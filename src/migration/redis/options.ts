@@ -8,6 +8,12 @@ export interface RedisOptions {
   readonly redisCa?: string;
   readonly redisCert?: string;
   readonly redisKey?: string;
+  readonly sentinelUser?: string;
+  readonly sentinelPassword?: string;
+  readonly sentinelTls?: 'on' | 'off';
+  readonly sentinelCa?: string;
+  readonly sentinelCert?: string;
+  readonly sentinelKey?: string;
 }
 
 export interface ImportOptions extends RedisOptions {

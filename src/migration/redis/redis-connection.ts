@@ -2,7 +2,9 @@
 import { ReplyError, type RedisReply, type Send } from '../../api/collections/commands.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import type { RedisOptions } from './options.ts';
-import { endpointOf, RedisSocket, type RedisEndpoint } from './redis-socket.ts';
+import { movedTo, RedisSocket, type RedisEndpoint } from './redis-socket.ts';
+import { parseRedisUrl, type RedisUrl } from './redis-url.ts';
+import { Sentinels } from './sentinels.ts';
 
 export const IMPORT_CLIENT_NAME = 'kvraft-import';
 /** An import refuses a Redis with a client of this name, because the two commands would copy each other's writes. */
@@ -13,11 +15,17 @@ const isSelect = ([name = '']: readonly string[]): boolean =>
 
 /** A lost connection fails all calls until `reconnect`, because a SCAN cursor means nothing to a restarted server. */
 export class RedisConnection implements RedisAccess {
-  readonly endpoint: RedisEndpoint;
+  /** With Sentinels, this is known after the first call, and changes only after `relocate`. */
+  endpoint: RedisEndpoint;
+  /** The same after a failover. */
   readonly address: string;
+  readonly sentinels: Sentinels | null;
   /** The database in the URL, or null. */
   readonly database: number | null;
+  readonly #url: RedisUrl;
+  readonly #options: RedisOptions;
   readonly #clientName: string;
+  #isLocated = false;
   #socket: RedisSocket | null = null;
   /** Null if it is unknown. */
   #selected: number | null = 0;
@@ -25,11 +33,28 @@ export class RedisConnection implements RedisAccess {
   #sent: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  constructor(url: string, options: RedisOptions, clientName = IMPORT_CLIENT_NAME) {
-    this.endpoint = endpointOf(url, options);
-    this.address = this.endpoint.address;
-    this.database = this.endpoint.database;
+  constructor(url: string | RedisUrl, options: RedisOptions, clientName = IMPORT_CLIENT_NAME) {
+    this.#url = typeof url === 'string' ? parseRedisUrl(url, options) : url;
+    const { endpoint, database, sentinels } = this.#url;
+    this.endpoint = endpoint;
+    this.address = endpoint.address;
+    this.database = database;
+    this.sentinels = sentinels && new Sentinels(sentinels.name, sentinels.endpoints);
+    this.#options = options;
     this.#clientName = clientName;
+  }
+
+  /** Opens another connection to the same server. */
+  clone(): RedisConnection {
+    const clone = new RedisConnection(this.#url, this.#options, this.#clientName);
+    clone.endpoint = this.endpoint;
+    clone.#isLocated = this.#isLocated;
+    return clone;
+  }
+
+  /** Whether the Sentinels of the URL have recently named another master. */
+  isReplaced(): boolean {
+    return this.#isLocated && this.sentinels?.haveReplaced(this.endpoint) === true;
   }
 
   /** Unlike kvraft's, these commands are a pipeline and not a block. Calls keep their order. */
@@ -57,6 +82,12 @@ export class RedisConnection implements RedisAccess {
     if (!this.#isClosed) this.#socket = null;
   }
 
+  /** Like `reconnect`, but asks the Sentinels for the master again. */
+  relocate(): void {
+    this.#isLocated = false;
+    this.reconnect();
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#socket?.close();
@@ -73,6 +104,10 @@ export class RedisConnection implements RedisAccess {
   }
 
   async #connect(): Promise<RedisSocket> {
+    if (this.sentinels !== null && !this.#isLocated) {
+      this.endpoint = movedTo(this.endpoint, await this.sentinels.ask());
+      this.#isLocated = true;
+    }
     const socket = (this.#socket = new RedisSocket(this.endpoint));
     this.#selected = 0;
     if (this.#isClosed) socket.close();

@@ -14,6 +14,7 @@ import { comparable, copyCollection, digestOf } from '../../client/collections.t
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import { DatabaseMap } from '../database-map.ts';
 import { KeyNames } from '../key-names.ts';
 import {
   clockShiftMs,
@@ -77,16 +78,24 @@ export class RedisCopy {
   readonly #from: Side;
   readonly #to: Side;
   readonly #signal: AbortSignal;
+  readonly #map: DatabaseMap;
   readonly #shiftMs: number;
   readonly #toleranceMs: number;
 
-  constructor(from: Side, to: Side, signal: AbortSignal) {
+  /** `map` is the one that `to` applies. */
+  constructor(from: Side, to: Side, signal: AbortSignal, map = new DatabaseMap()) {
+    this.#map = map;
     this.#from = from;
     this.#to = to;
     this.#signal = signal;
     this.#shiftMs = clockShiftMs(from, to);
     this.#toleranceMs =
       this.#shiftMs === 0 && from.hasExpiryTimes && to.hasExpiryTimes ? 0 : EXPIRY_TOLERANCE_MS;
+  }
+
+  /** The key in kvraft, for messages. */
+  storeKey(database: number, name: string): Uint8Array {
+    return storeKey(this.#map.targetOf(database), name);
   }
 
   /** Writes the keys that are missing and, with `replaces`, those that differ. */
@@ -123,7 +132,7 @@ export class RedisCopy {
     return scanKeys(this.#from, database, this.#signal, async (page) => {
       const names = page.filter((name) => this.#fits(database, name) && !this.#isRefused(database, name));
       const differing = await this.differing(database, names);
-      for (const name of differing) this.different.add(storeKey(database, name));
+      for (const name of differing) this.different.add(this.storeKey(database, name));
       this.verified += names.length - differing.length;
       onKeys(page.length);
     });
@@ -145,7 +154,7 @@ export class RedisCopy {
       const missing = await this.#missingInSource(database, names);
       for (const key of await describeKeys(this.#to, database, missing))
         if (!isEnding(this.#to, key)) {
-          this.others.add(storeKey(database, key.name));
+          this.others.add(this.storeKey(database, key.name));
           this.onDifference?.(database, key.name);
         }
       if (deletes && missing.length > 0) await call(this.#to.write, database, ['DEL', ...missing]);
@@ -154,7 +163,7 @@ export class RedisCopy {
 
   async #missingInSource(database: number, names: readonly string[]): Promise<readonly string[]> {
     const { send } = this.#from;
-    const fitting = names.filter((name) => isWithinKeyLimit(database, name));
+    const fitting = names.filter((name) => isWithinKeyLimit(this.#map.targetOf(database), name));
     try {
       if (
         fitting.length === names.length &&
@@ -278,7 +287,7 @@ export class RedisCopy {
 
   /** Refuses the key if its name is too long for kvraft. */
   #fits(database: number, name: string): boolean {
-    if (isWithinKeyLimit(database, name)) return true;
+    if (isWithinKeyLimit(this.#map.targetOf(database), name)) return true;
     this.#refuse(
       database,
       name,
@@ -298,7 +307,7 @@ export class RedisCopy {
     // Without sizes and names, one reason covers many keys.
     const reason = error.message.replace(/^ERR | of \d+ bytes(?= exceeds)| '.*'(?= key)/gs, '');
     if (!this.refused.has(reason)) this.refused.set(reason, new KeyNames());
-    this.refused.get(reason)?.add(storeKey(database, name));
+    this.refused.get(reason)?.add(this.storeKey(database, name));
     this.#refusedKeys.add(databasePrefix(database) + name);
   }
 }

@@ -40,7 +40,7 @@ export function refuseUnlessStandalone({ fields }: RedisInfo): void {
   if (mode === 'sentinel')
     throw new KvraftError(
       'INVALID_ARGUMENT',
-      "the URL names a Sentinel: use the master's address, which SENTINEL MASTERS shows",
+      `the URL names a Sentinel: use redis+sentinel://<host>:<port>/${/^name=([^,]+)/.exec(fields.get('master0') ?? '')?.[1] ?? '<master name>'}`,
     );
   if (mode === 'cluster' || fields.get('cluster_enabled') === '1')
     throw new KvraftError(
@@ -53,6 +53,23 @@ export function refuseIfStale(info: RedisInfo): void {
   const reason = whyStale(info);
   if (reason !== null) throw new KvraftError('UNREACHABLE', `${reason}, so its keys may be old or missing`);
 }
+
+export const isReplica = ({ fields }: RedisInfo): boolean => fields.get('role') === 'slave';
+
+interface ReplicaInfo {
+  readonly host: string;
+  /** Not positive for an import. */
+  readonly port: number;
+  readonly isOnline: boolean;
+  readonly lagS: number;
+}
+
+export const replicasOf = ({ fields }: RedisInfo): ReplicaInfo[] =>
+  [...fields].flatMap(([name, value]) => {
+    if (!/^slave\d+$/.test(name)) return [];
+    const [, host = '', port, state, lag] = /^ip=(.*),port=(-?\d+),state=(\w+).*,lag=(\d+)/.exec(value) ?? [];
+    return { host, port: Number(port), isOnline: state === 'online', lagS: Number(lag) };
+  });
 
 export const keyCount = (info: RedisInfo, databases: readonly number[]): number =>
   info.databases.reduce((sum, { database, keys }) => sum + (databases.includes(database) ? keys : 0), 0);

@@ -5,17 +5,14 @@ import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { tryPassword } from '../../common/input/credentials.ts';
-import { readPem } from '../../common/input/files.ts';
 import { timerDelay } from '../../base/node-clock.ts';
 import { tlsFault } from '../../common/tls/tls-faults.ts';
-import type { RedisOptions } from './options.ts';
 import { encodeCommand, RespReader } from './resp.ts';
 
 export interface RedisEndpoint {
   /** For messages. */
+  readonly kind: 'Redis' | 'Sentinel';
   readonly address: string;
-  /** The database in the URL, or null. */
-  readonly database: number | null;
   readonly host: string;
   readonly port: number;
   readonly tls: ConnectionOptions | null;
@@ -24,67 +21,52 @@ export interface RedisEndpoint {
   readonly timeoutMs: number;
 }
 
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
+/** Another server with the same credentials and TLS files. */
+export const movedTo = (
+  endpoint: RedisEndpoint,
+  { host, port }: Pick<RedisEndpoint, 'host' | 'port'>,
+): RedisEndpoint => ({
+  ...endpoint,
+  host,
+  port,
+  address: `${host.includes(':') ? `[${host}]` : host}:${port}`,
+});
 
-/** The message does not repeat the URL, which can contain a password. */
-function parseUrl(text: string): { url: URL; username: string; password: string } {
+/** Sends one pipeline on a connection of its own. */
+export async function askOnce(endpoint: RedisEndpoint, commands: Commands): Promise<RedisReply[]> {
+  const socket = new RedisSocket(endpoint);
   try {
-    const url = new URL(text);
-    if (
-      /^rediss?:$/.test(url.protocol) &&
-      url.hostname !== '' &&
-      /^\/?\d*$/.test(url.pathname) &&
-      url.search === ''
-    )
-      return { url, username: decodeURIComponent(url.username), password: decodeURIComponent(url.password) };
-  } catch {
-    // Reported below.
+    await socket.logIn(null);
+    return await socket.ask(commands);
+  } finally {
+    socket.close();
   }
-  throw invalid('expected a URL such as redis://host:6379 or rediss://user:password@host:6379/0');
 }
+
+const ADVICE = {
+  Redis: {
+    password: 'Put the password in the URL or in KVRAFT_REDIS_PASSWORD',
+    files: '--redis-ca, --redis-cert and --redis-key',
+    tls: 'use rediss://',
+  },
+  Sentinel: {
+    password: 'Put the password in KVRAFT_REDIS_SENTINEL_PASSWORD',
+    files: '--sentinel-ca, --sentinel-cert and --sentinel-key',
+    tls: 'add --sentinel-tls on',
+  },
+} as const;
 
 const isRejectedLogin = (error: unknown): boolean =>
   /^(?:NOAUTH|WRONGPASS|ERR invalid password)/.test(messageOf(error));
 
 /** What to check after a connection has failed before its login was complete. */
-function adviceFor(cause: unknown, { tls, password }: RedisEndpoint): string {
-  if (isRejectedLogin(cause))
-    return password === '' ? ' Put the password in the URL or in KVRAFT_REDIS_PASSWORD' : '';
-  if (tlsFault(cause) !== null)
-    return '; check --redis-ca, --redis-cert and --redis-key, and that the port uses TLS';
+function adviceFor(cause: unknown, { kind, tls, password }: RedisEndpoint): string {
+  const advice = ADVICE[kind];
+  if (isRejectedLogin(cause)) return password === '' ? ` ${advice.password}` : '';
+  if (tlsFault(cause) !== null) return `; check ${advice.files}, and that the port uses TLS`;
   return tls === null && messageOf(cause).includes('ECONNRESET')
-    ? '; if the port uses TLS, use rediss://'
+    ? `; if the port uses TLS, ${advice.tls}`
     : '';
-}
-
-function pemOf(file: string | undefined): Buffer | undefined {
-  try {
-    return file === undefined ? undefined : readPem(file);
-  } catch (error) {
-    throw invalid(`cannot read ${file}: ${messageOf(error)}`);
-  }
-}
-
-export function endpointOf(
-  text: string,
-  { timeout, defaultPassword = '', redisCa, redisCert, redisKey }: RedisOptions,
-): RedisEndpoint {
-  const { url, username, password } = parseUrl(text);
-  const isTls = url.protocol === 'rediss:';
-  if (!isTls && (redisCa ?? redisCert ?? redisKey) !== undefined)
-    throw invalid('--redis-ca, --redis-cert and --redis-key require a rediss:// URL');
-  const [host, port] = [url.hostname.replace(/^\[|\]$/g, ''), Number(url.port || 6_379)];
-  const files = { ca: pemOf(redisCa), cert: pemOf(redisCert), key: pemOf(redisKey) };
-  return {
-    address: `${url.hostname}:${port}`,
-    database: url.pathname.length > 1 ? Number(url.pathname.slice(1)) : null,
-    host,
-    port,
-    tls: isTls ? { ...files, ...(isIP(host) === 0 && { servername: host }) } : null,
-    username,
-    password: password || defaultPassword,
-    timeoutMs: timeout,
-  };
 }
 
 /** A timeout is counted in ticks, so that the time in which this process was busy or suspended counts as only one. */
@@ -107,17 +89,20 @@ export class RedisSocket {
   #silentTicks = 0;
   #failure: KvraftError | null = null;
   #isLoggedIn = false;
-  #isReplicating = false;
+  #isStreaming = false;
 
   constructor(endpoint: RedisEndpoint) {
     const { host, port, tls, timeoutMs } = endpoint;
     this.#endpoint = endpoint;
-    this.#socket = tls === null ? connect({ host, port }) : connectTls({ host, port, ...tls });
+    this.#socket =
+      tls === null
+        ? connect({ host, port })
+        : connectTls({ host, port, ...tls, ...(isIP(host) === 0 && { servername: host }) });
     this.#socket.setNoDelay().on('data', this.#receive);
     this.#socket.on('error', (error) => this.#fail(error)).on('close', () => this.close());
     this.#ticks = setInterval(
       () => {
-        if (++this.#silentTicks > TIMEOUT_TICKS && (this.#pending.length > 0 || this.#isReplicating))
+        if (++this.#silentTicks > TIMEOUT_TICKS && (this.#pending.length > 0 || this.#isStreaming))
           this.#fail(new Error('the connection timed out'));
       },
       timerDelay(timeoutMs / TIMEOUT_TICKS),
@@ -125,7 +110,7 @@ export class RedisSocket {
   }
 
   /** `clientName` appears in CLIENT LIST, if the user is allowed to set it. */
-  async logIn(clientName: string): Promise<void> {
+  async logIn(clientName: string | null): Promise<void> {
     const { username, password } = this.#endpoint;
     const attempt = async (each: string): Promise<void> => {
       const [reply] = await this.ask([
@@ -137,7 +122,8 @@ export class RedisSocket {
     try {
       if (username + password !== '') await tryPassword(password, attempt, isRejectedLogin);
       // Either command may be forbidden or renamed.
-      const rejection = (await this.ask([['PING'], ['CLIENT', 'SETNAME', clientName]])).find(isRejectedLogin);
+      const naming = clientName === null ? [] : [['CLIENT', 'SETNAME', clientName]];
+      const rejection = (await this.ask([['PING'], ...naming])).find(isRejectedLogin);
       if (rejection !== undefined) throw rejection;
       this.#isLoggedIn = true;
     } catch (error) {
@@ -162,8 +148,8 @@ export class RedisSocket {
   }
 
   /** Sends the last command that has a reply. `bytes` yields everything after that reply. */
-  async startReplication(command: readonly string[]): Promise<RedisReply> {
-    this.#isReplicating = true;
+  async startStream(command: readonly string[]): Promise<RedisReply> {
+    this.#isStreaming = true;
     return (await this.ask([command]))[0] as RedisReply;
   }
 
@@ -182,8 +168,8 @@ export class RedisSocket {
     throw this.#failure;
   }
 
-  close(): void {
-    this.#fail(new Error('the connection was closed'));
+  close(reason = 'the connection was closed'): void {
+    this.#fail(new Error(reason));
   }
 
   readonly #receive = (chunk: Buffer): void => {
@@ -198,7 +184,7 @@ export class RedisSocket {
           throw reply;
         if (first.replies.push(reply) === first.length) this.#pending.shift()?.resolve(first.replies);
       }
-      if (this.#isReplicating) this.#socket.pause().off('data', this.#receive);
+      if (this.#isStreaming) this.#socket.pause().off('data', this.#receive);
     } catch (error) {
       this.#fail(error);
     }
@@ -207,7 +193,7 @@ export class RedisSocket {
   /** Closes the socket, and returns the error for its first failure. */
   #fail(cause: unknown): KvraftError {
     const advice = this.#isLoggedIn ? '' : adviceFor(cause, this.#endpoint);
-    const message = `Redis at ${this.#endpoint.address}: ${messageOf(cause)}${advice}`;
+    const message = `${this.#endpoint.kind} at ${this.#endpoint.address}: ${messageOf(cause)}${advice}`;
     // `UNAUTHENTICATED` would refer the user to the credentials for kvraft.
     const code = cause instanceof KvraftError ? 'INVALID_ARGUMENT' : 'UNREACHABLE';
     this.#failure ??= new KvraftError(code, message, { cause });

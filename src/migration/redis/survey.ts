@@ -1,6 +1,6 @@
 /** Finds what applications would miss after a move. Managed services forbid CONFIG and ACL, so any question can go unanswered. */
 import { decodeUtf8 } from '../../base/byte-strings.ts';
-import { DATABASES, ReplyError, type RedisReply, type Send } from '../../api/collections/commands.ts';
+import { ReplyError, type RedisReply, type Send } from '../../api/collections/commands.ts';
 import type { AccessInfo } from '../../client/index.ts';
 import { portCommands } from '../../server/protocols/redis/dispatch.ts';
 import { commands } from '../../state/redis/table.ts';
@@ -8,17 +8,18 @@ import { counted } from '../../base/counted.ts';
 import { KeyNames } from '../key-names.ts';
 import type { RedisConnection } from './redis-connection.ts';
 import { readInfo, type RedisInfo } from './redis-info.ts';
+import type { Selection } from './selection.ts';
 
 /** The commands of operators, replicas and monitoring, which an application does not miss. */
 const OPERATIONAL =
   /^(acl|bgrewriteaof|bgsave|cluster|commandlog|config|debug|failover|lastsave|latency|lolwut|memory|module|monitor|pfdebug|pfselftest|psync|replconf|replicaof|save|shutdown|slaveof|slowlog|sync|client\|(un)?pause)(\||$)/;
 
-/** The data that kvraft cannot hold, as far as INFO shows it. `chosen` are the databases, or null for all. */
-export function lossesIn({ databases }: RedisInfo, chosen: readonly number[] | null): string[] {
+/** The data that kvraft cannot hold, as far as INFO shows it. */
+export function lossesIn({ databases }: RedisInfo, selection: Selection): string[] {
   return databases.flatMap(({ database, keys, hashesWithFieldTtls: hashes }) => {
-    if (chosen?.includes(database) === false) return [];
-    if (database >= DATABASES)
-      return `${counted(keys, 'key')} of database ${database}, because kvraft has only the databases 0 to ${DATABASES - 1}`;
+    if (!selection.wants(database)) return [];
+    const obstacle = selection.obstacleTo(database);
+    if (obstacle !== null) return `${counted(keys, 'key')} of database ${database}, because ${obstacle}`;
     return hashes === 0 ? [] : `the TTLs of hash fields in ${counted(hashes, 'key')} of database ${database}`;
   });
 }

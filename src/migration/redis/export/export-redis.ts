@@ -13,7 +13,7 @@ import { copyAll } from './full-copy.ts';
 import type { Connect } from './log-spool.ts';
 import { Mirror } from './mirror.ts';
 import type { RedisExportOptions } from './options.ts';
-import { noteExport, refuseMistakes, surveyTarget } from './safeguards.ts';
+import { noteExport, refuseMistakes, requirePermissions, surveyTarget } from './safeguards.ts';
 import { Target } from './target.ts';
 
 /** The writers are paused during the requests that follow a complete export, so these have a short timeout. */
@@ -36,7 +36,7 @@ export async function exportRedis(
   const databases = options.db ?? (connection.database === null ? ALL_DATABASES : [connection.database]);
   if (databases.some((database) => database >= DATABASES))
     throw new KvraftError('INVALID_ARGUMENT', `kvraft has only the databases 0 to ${DATABASES - 1}`);
-  const target = new Target(connection, databases, options.shared === true);
+  const target = new Target(connection, databases, options.shared === true, run.reporter);
   try {
     await exportTo(target, options, run);
   } catch (error) {
@@ -50,6 +50,8 @@ export async function exportRedis(
 async function exportTo(target: Target, options: RedisExportOptions, run: ExportRun): Promise<void> {
   const { connectFirst, connector, stopped, reporter } = run;
   const { atMs } = await surveyTarget(target, options);
+  await requirePermissions(target);
+  await target.confirmMaster();
   const follows = options.follow === true;
   const reconnect = await reconnecting(await connectFirst(), connector, stopped);
   const source = {

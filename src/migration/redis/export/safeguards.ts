@@ -1,5 +1,7 @@
 /** The checks that run before an export changes Redis. They catch the mistakes that would destroy its data. */
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ReplyError } from '../../../api/collections/commands.ts';
 import { LOAD_PREFIX } from '../../../api/export/own-keys.ts';
 import { textOf } from '../../../base/byte-strings.ts';
 import { counted } from '../../../base/counted.ts';
@@ -8,6 +10,7 @@ import type { Client } from '../../../client/index.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { recordValue } from '../../../state/keys/records.ts';
 import { prefixRange } from '../../../state/namespaces.ts';
+import { readProbes, requireCommands, writeProbes } from '../command-permissions.ts';
 import { importStatus } from '../import-target.ts';
 import { sideOf, type Side } from '../key-reader.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
@@ -53,6 +56,26 @@ export async function surveyTarget(target: Target, { overwrite }: RedisExportOpt
   return { ...seen, keys, clock: (await sideOf(target)).clock, atMs: performance.now() };
 }
 
+/** A copy deletes the old keys first, so it must not find out later that it cannot write the new ones. */
+export async function requirePermissions(target: Target): Promise<void> {
+  const key = randomUUID();
+  const probes = [...writeProbes(key), ...readProbes(key)];
+  const replies = await target.rehearse(probes);
+  requireCommands(probes, replies, '+@all -@dangerous +info');
+  if (replies.some((reply) => reply instanceof ReplyError && reply.message.startsWith('NOPERM')))
+    throw invalid('the Redis user is not allowed to read and write all keys: give it the key pattern ~*');
+}
+
+async function requireDatabases(target: Target, mirror: Mirror): Promise<void> {
+  for (const database of target.databases.filter((each) => mirror.keyCount([each]) > 0))
+    await target.send(database, []).catch((error: unknown) => {
+      if (!(error instanceof KvraftError && error.message.includes('DB index is out of range'))) throw error;
+      throw invalid(
+        `kvraft has keys in database ${database}, but Redis has no such database (DB index is out of range): raise its setting databases, or choose others with --db`,
+      );
+    });
+}
+
 function refuseServer(info: RedisInfo): void {
   if (info.fields.has('kvraft_version')) throw invalid('the URL names a kvraft server, but must name Redis');
   refuseUnlessStandalone(info);
@@ -72,6 +95,7 @@ export async function refuseMistakes(
   await refuseImport(mirror, target);
   // The applications can have fallen back to Redis while the export waited for kvraft.
   const survey = await surveyTarget(target, options);
+  await requireDatabases(target, mirror);
   if (!options.force) {
     refuseClockSkew(survey, mirror);
     refuseNewerData(survey, target, mirror);

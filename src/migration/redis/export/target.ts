@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import {
+  call,
   ReplyError,
   type Commands,
   type RedisKey,
@@ -11,6 +12,8 @@ import {
   type Send,
 } from '../../../api/collections/commands.ts';
 import { KvraftError } from '../../../common/errors.ts';
+import type { Reporter } from '../../../common/reporter.ts';
+import { NotMaster, MasterCheck } from '../master-check.ts';
 import type { RedisConnection } from '../redis-connection.ts';
 import { readInfo, type RedisInfo } from '../redis-info.ts';
 import { isOutOfMemory } from '../transient.ts';
@@ -49,6 +52,7 @@ export class Target {
   count: WriteCount | null = null;
   isRedis6 = false;
   readonly #connection: RedisConnection;
+  readonly #master: MasterCheck;
   readonly #isShared: boolean;
   readonly #home: number;
   readonly #owner = randomUUID();
@@ -61,10 +65,16 @@ export class Target {
   #writing: Promise<unknown> = Promise.resolve();
 
   /** With `isShared`, other clients are allowed to write. */
-  constructor(connection: RedisConnection, databases: readonly number[], isShared: boolean) {
+  constructor(
+    connection: RedisConnection,
+    databases: readonly number[],
+    isShared: boolean,
+    reporter: Reporter,
+  ) {
     this.address = connection.address;
     this.databases = databases.toSorted((a, b) => a - b);
     this.#connection = connection;
+    this.#master = new MasterCheck(connection, reporter);
     this.#isShared = isShared;
     this.#home = Math.min(...databases);
   }
@@ -108,7 +118,7 @@ export class Target {
   /** The address can name another server after a failover. */
   async reconnect(): Promise<void> {
     await this.#writing;
-    this.#connection.reconnect();
+    this.#connection.relocate();
     this.#selectable.clear();
   }
 
@@ -120,6 +130,7 @@ export class Target {
       this.#call([['GET', CHECKPOINT_KEY]]),
     ]);
     const fields = new Map(sections.flatMap((section) => [...section.fields]));
+    this.#master.noteReplicas({ fields, databases: [] });
     const count = writeCountOf(fields);
     this.count ??= count;
     this.isRedis6 = Number.parseInt(fields.get('redis_version') ?? '') < 7;
@@ -143,8 +154,29 @@ export class Target {
     if (error !== undefined) await this.#invalidate(`Redis could not apply a change: ${error.message}`);
   }
 
+  /** Throws if a failover has replaced this Redis, because it will then lose all that it gets. */
+  async confirmMaster(): Promise<void> {
+    await this.#master.confirm().catch((error: unknown) => {
+      throw error instanceof NotMaster ? new Refusal(error.message) : error;
+    });
+  }
+
+  /** Queues commands in a transaction that never runs, and returns the replies, which show whether Redis allows them. */
+  async rehearse(commands: Commands): Promise<readonly RedisReply[]> {
+    const connection = this.#connection.clone();
+    try {
+      await call(connection.send, 0, ['MULTI']);
+      return await connection.send(0, commands);
+    } catch (error) {
+      throw error instanceof KvraftError ? this.#failure(error) : error;
+    } finally {
+      connection.close();
+    }
+  }
+
   /** Removes the checkpoint. */
   async finish(): Promise<void> {
+    await this.confirmMaster();
     await this.#commit(null, async () => []);
   }
 
@@ -193,6 +225,7 @@ export class Target {
 
   /** Like `observe`, but throws unless this export is the only writer. */
   async #inspect(): Promise<Observation> {
+    if (this.#connection.isReplaced()) throw this.#unavailable('has failed over');
     const seen = await this.observe();
     const { fields, count, stored } = seen;
     if (fields.get('role') === 'slave')

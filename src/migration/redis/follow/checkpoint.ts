@@ -18,10 +18,19 @@ export interface Checkpoint extends Position {
   readonly database: number;
   /** All later commands ran after this time, by the clock of Redis. */
   readonly sinceMs: number;
+  /** The offset after the last command that has changed the copy. The default is `offset`. */
+  readonly writtenOffset?: number;
+  /** The text of the import's `DatabaseMap`. */
+  readonly databaseMap?: string;
 }
 
 /** The stream cannot bring the copy up to date, but a new snapshot can. */
 export class SnapshotNeeded extends Error {}
+
+/** The stream has ended, and the checkpoint decides how the import continues. */
+export class SourceChanged extends Error {}
+
+export const failedOver = (): SourceChanged => new SourceChanged('Sentinel has promoted another master');
 
 /** The copy differs from Redis, or would after the next command. */
 export class Diverged extends KvraftError {
@@ -34,8 +43,10 @@ export const parseCheckpoint = (text: string): Checkpoint | null =>
   text === '' ? null : (JSON.parse(text) as Checkpoint);
 
 /** The checkpoint of a copy that cannot resume. It only identifies the source. */
-export const incompleteAt = (position: Position): Checkpoint => ({
-  ...position,
+export const incompleteAt = ({ runId, replicationId, offset }: Position): Checkpoint => ({
+  runId,
+  replicationId,
+  offset,
   isWhole: false,
   database: 0,
   sinceMs: 0,
@@ -47,9 +58,26 @@ export const positionOf = ({ fields }: RedisInfo): Position => ({
   offset: Number(fields.get('master_repl_offset') ?? 0),
 });
 
-/** Throws unless the server has all writes up to the position. Otherwise, kvraft may have the only copy of some. */
-export function requireHistory(info: RedisInfo, position: Position): void {
-  if (hasHistory(info, position)) return;
+/**
+ * Returns the checkpoint from which the import continues on this server. Throws if the server lacks writes, of which kvraft may have the
+ * only copy. With `followsFailovers`, a promoted replica is right even so, and the result requires a new copy.
+ */
+export function continuationOn(
+  info: RedisInfo,
+  checkpoint: Checkpoint,
+  followsFailovers: boolean,
+): Checkpoint {
+  if (hasHistory(info, checkpoint)) return checkpoint;
+  const { fields } = info;
+  if (checkpoint.replicationId === fields.get('master_replid2')) {
+    const lastShared = Number(fields.get('second_repl_offset')) - 1;
+    // An old master keeps sending heartbeats and the messages of Sentinel. The new one starts with a SELECT.
+    if ((checkpoint.writtenOffset ?? checkpoint.offset) <= lastShared)
+      return { ...checkpoint, offset: lastShared };
+    // A server that has restarted from an older RDB file has no earlier part of the stream.
+    const isPromoted = Number(fields.get('repl_backlog_first_byte_offset')) <= lastShared;
+    if (followsFailovers && isPromoted) return incompleteAt(positionOf(info));
+  }
   throw new KvraftError(
     'ABORTED',
     'this Redis may lack writes that kvraft has already copied: it has restarted, has failed over, or is another server. ' +
@@ -57,7 +85,8 @@ export function requireHistory(info: RedisInfo, position: Position): void {
   );
 }
 
-function hasHistory(info: RedisInfo, { runId, replicationId, offset }: Position): boolean {
+/** Whether the server has all writes up to the position. */
+export function hasHistory(info: RedisInfo, { runId, replicationId, offset }: Position): boolean {
   const [now, { fields }] = [positionOf(info), info];
   if (replicationId === now.replicationId && replicationId !== '') return offset <= now.offset;
   if (replicationId === fields.get('master_replid2'))

@@ -4,26 +4,29 @@ import type { ImportStatus } from '../../../api/redis/import.ts';
 import { counted } from '../../../base/counted.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
-import { databaseSizes, ImportTarget, isSessionLost } from '../import-target.ts';
+import { Spool } from '../../spool.ts';
+import { databaseSizes, ImportTarget, isSessionLost, requireLiveImport } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
 import type { ImportOptions } from '../options.ts';
-import { ALL_DATABASES, readInfo } from '../redis-info.ts';
-import { lossesIn, readSetting } from '../survey.ts';
+import { readInfo, refuseIfStale } from '../redis-info.ts';
+import { lossesIn } from '../survey.ts';
 import { isTransient } from '../transient.ts';
+import { ReplicationForbidden } from './attachment.ts';
 import {
+  continuationOn,
   Diverged,
   incompleteAt,
   parseCheckpoint,
   positionOf,
-  requireHistory,
   SnapshotNeeded,
+  SourceChanged,
+  type Checkpoint,
 } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
 import { Follower } from './follower.ts';
-import { loadSnapshot } from './load-snapshot.ts';
-import { masterInfo } from './master.ts';
+import { checkSnapshot, loadSnapshot } from './load-snapshot.ts';
 import { followInPasses } from './passes.ts';
-import { BACKLOG_LOST, ReplicationForbidden, ReplicationLink, RETRY_MS } from './replication-link.ts';
+import { BACKLOG_LOST, ReplicationLink, RETRY_MS } from './replication-link.ts';
 
 export async function follow(
   ends: Omit<LiveEnds, 'target'>,
@@ -31,23 +34,33 @@ export async function follow(
   status: ImportStatus,
   options: ImportOptions,
 ): Promise<void> {
-  const { reporter } = ends;
-  const databases = ends.chosen ?? ALL_DATABASES;
-  const info = await readInfo(ends.source.send);
-  const losses = lossesIn(info, ends.chosen);
+  const { source, selection, reporter } = ends;
+  const info = await readInfo(source.send);
+  const losses = lossesIn(info, selection);
   if (losses.length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.join('; ')}`);
+  await requireLiveImport(kvraft.send);
   const checkpoint = parseCheckpoint(status.checkpoint);
-  if (checkpoint !== null && !options.startOver) requireHistory(info, checkpoint);
-  await warnOfSideEffects(ends, kvraft);
-  await masterInfo(ends.source.endpoint, info).catch((error: unknown) => reporter.warn(messageOf(error)));
-  if (status.following.length === 0) await refuseToOverwrite(kvraft, databases, options);
-  const target = await ImportTarget.begin(kvraft, databases, options.startOver);
+  if (checkpoint !== null && !options.startOver) {
+    refuseOtherMap(checkpoint, String(selection.map));
+    continuationOn(info, checkpoint, source.sentinels !== null);
+  }
+  await warnOfClockSkew(ends, kvraft);
+  const target = new ImportTarget(kvraft, selection);
+  // A new import leaves kvraft as it is until Redis has delivered data that kvraft can hold.
+  const begin = async (): Promise<void> => {
+    if (target.hasBegun) return;
+    await refuseToOverwrite(target, options);
+    await target.begin(options.startOver);
+  };
+  await (status.following.length === 0
+    ? refuseToOverwrite(target, options)
+    : target.begin(options.startOver));
   try {
-    if (options.startOver) await target.advance(incompleteAt(positionOf(info)));
-    await followUntilSwitch({ ...ends, target });
+    if (target.hasBegun && options.startOver) await target.advance(incompleteAt(positionOf(info)));
+    await followUntilSwitch({ ...ends, target }, begin);
     await target.end();
   } catch (error) {
-    if (!(error instanceof KvraftError && error.code === 'LOCK_LOST'))
+    if (target.hasBegun && !(error instanceof KvraftError && error.code === 'LOCK_LOST'))
       reporter.notice(
         'the imported databases stay read-only until the import is completed, or ended with --detach',
       );
@@ -56,9 +69,17 @@ export async function follow(
   reporter.notice('import complete: start the applications on kvraft');
 }
 
+function refuseOtherMap({ databaseMap = '' }: Checkpoint, wanted: string): void {
+  if (databaseMap === wanted) return;
+  const flags = databaseMap === '' ? 'no --map-db' : databaseMap.replace(/^|,/g, ' --map-db ').trim();
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    `an import with ${flags} is incomplete: resume it with the same mapping, or end it with --detach`,
+  );
+}
+
 async function refuseToOverwrite(
-  { send }: RedisAccess,
-  databases: readonly number[],
+  { send, databases }: ImportTarget,
   { existing, deleteOthers }: ImportOptions,
 ): Promise<void> {
   const keys = (await databaseSizes(send, databases)).reduce((sum, size) => sum + size);
@@ -69,7 +90,7 @@ async function refuseToOverwrite(
   );
 }
 
-async function warnOfSideEffects(
+async function warnOfClockSkew(
   { side, reporter }: Pick<LiveEnds, 'side' | 'reporter'>,
   kvraft: RedisAccess,
 ): Promise<void> {
@@ -78,15 +99,17 @@ async function warnOfSideEffects(
     reporter.warn(
       `the clocks of Redis and kvraft differ by ${Math.round(Math.abs(shiftMs) / 1_000)} s, so replicated keys will expire that much ${shiftMs > 0 ? 'earlier' : 'later'}`,
     );
-  if (Number(await readSetting(side.send, 'min-replicas-to-write')) > 0)
-    reporter.warn('Redis counts this import towards min-replicas-to-write');
 }
 
-async function followUntilSwitch(ends: LiveEnds): Promise<void> {
+async function followUntilSwitch(ends: LiveEnds, begin: () => Promise<void>): Promise<void> {
   const { source, target, switchover, reporter } = ends;
   for (let canReplicate = true; ;) {
     try {
-      return await (canReplicate ? replicate(ends) : followInPasses(ends));
+      // After a failover, the clock is that of another machine.
+      const current = { ...ends, side: await sideOf(source) };
+      if (canReplicate) return await replicate(current, begin);
+      await begin();
+      return await followInPasses(current);
     } catch (error) {
       if ((error instanceof Diverged || error instanceof SnapshotNeeded) && target.checkpoint !== null)
         await target.advance(incompleteAt(target.checkpoint));
@@ -97,7 +120,7 @@ async function followUntilSwitch(ends: LiveEnds): Promise<void> {
       switchover.withdraw();
       reporter.notice(recovery);
       await sleep(RETRY_MS, undefined, { signal: switchover.signal });
-      source.reconnect();
+      source.relocate();
     }
   }
 }
@@ -108,21 +131,37 @@ function describeRecovery(error: unknown): string | null {
   if (error instanceof ReplicationForbidden)
     return `Redis forbids replication (${reason}): copying the differences in passes instead. The switch will take up to two passes`;
   if (error instanceof SnapshotNeeded || isSessionLost(error)) return `${reason}: copying all keys again`;
-  return isTransient(error) ? `${reason}: trying again` : null;
+  return isTransient(error) || error instanceof SourceChanged ? `${reason}: trying again` : null;
 }
 
-async function replicate(ends: LiveEnds): Promise<void> {
-  const { source, side, target, switchover, reporter } = ends;
+/** Moves the checkpoint to the history of the current source. */
+async function adoptHistory({ source, target, reporter }: LiveEnds): Promise<void> {
+  const { checkpoint } = target;
+  if (checkpoint === null) return;
+  const info = await readInfo(source.send);
+  refuseIfStale(info);
+  const next = continuationOn(info, checkpoint, source.sentinels !== null);
+  if (checkpoint.isWhole && !next.isWhole)
+    reporter.notice('the new master lacks the last writes of the old one: copying all keys again');
+  if (next !== checkpoint) await target.advance(next);
+}
+
+async function replicate(ends: LiveEnds, begin: () => Promise<void>): Promise<void> {
+  const { source, side, master, target, switchover, reporter } = ends;
+  await adoptHistory(ends);
   const [resumes, sinceMs] = [target.checkpoint?.isWhole === true, timeOn(side)];
-  await using link = new ReplicationLink(source.endpoint, switchover.signal, reporter);
+  await using link = new ReplicationLink(source, master, switchover.signal, reporter);
   const { start, hasSnapshot } = await link.open(target.checkpoint, resumes);
   if (hasSnapshot) {
     if (resumes) reporter.notice(`${BACKLOG_LOST}: copying all keys again`);
+    await using snapshot = new Spool();
+    await checkSnapshot(link.snapshot, snapshot, ends);
+    await begin();
     await target.advance(
       incompleteAt(start),
       target.databases.flatMap((database) => [['SELECT', String(database)], ['FLUSHDB']]),
     );
-    const database = await loadSnapshot(link, ends);
+    const database = await loadSnapshot(snapshot, link, ends);
     await target.advance({ ...start, isWhole: true, database, sinceMs });
   } else reporter.notice(`resuming at offset ${start.offset}`);
   await new Follower(ends, link).run();

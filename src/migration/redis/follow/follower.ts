@@ -7,13 +7,13 @@ import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { counted } from '../../../base/counted.ts';
 import { databaseSizes } from '../import-target.ts';
 import { timeOn } from '../key-reader.ts';
+import { awaitMaster } from '../master.ts';
 import { keyCount, refuseIfStale, type RedisInfo } from '../redis-info.ts';
 import { isTransient } from '../transient.ts';
 import { Diverged, positionOf } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
 import type { Originals } from './inexact-keys.ts';
 import { LiveVerification, requireNoDifference } from './live-verification.ts';
-import { awaitMaster } from './master.ts';
 import { RETRY_MS, type ReplicationLink } from './replication-link.ts';
 import { StreamApplier } from './stream-applier.ts';
 import { QUIET_MS, stillWritten } from './switchover.ts';
@@ -71,6 +71,7 @@ export class Follower {
     const before = this.#applier.lastWrite;
     while (this.#hasInexactKeys && this.#applier.lastWrite === before) await this.#confirm();
     const differing = await verification.compareBusyKeys();
+    await this.#ends.master.confirm();
     do {
       await sleep(ROUND_MS);
       await this.#confirm();
@@ -105,10 +106,11 @@ export class Follower {
   }
 
   async #readSource(): Promise<Originals | null> {
-    const { source } = this.#ends;
+    const { source, master } = this.#ends;
     try {
       const originals = await this.#applier.inexact.read(source.send);
       refuseIfStale(originals.info);
+      master.noteReplicas(originals.info);
       return originals;
     } catch (error) {
       if (!isTransient(error)) throw error;

@@ -23,7 +23,7 @@ import {
   type Side,
 } from '../key-reader.ts';
 import type { RedisConnection } from '../redis-connection.ts';
-import { EXPIRY_TOLERANCE_MS, inDatabases, RedisCopy, storeKey, type OnKeys } from '../redis-copy.ts';
+import { EXPIRY_TOLERANCE_MS, inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
 import { keyCount, readInfo, usedDatabases } from '../redis-info.ts';
 import { isTransient } from '../transient.ts';
 import { Diverged } from './checkpoint.ts';
@@ -53,17 +53,17 @@ export class LiveVerification implements Disposable {
 
   /** Starts in the background. `confirmedMs` returns the time up to which kvraft has all writes. */
   constructor(
-    { connect, side, target, ignored, reporter }: LiveEnds,
+    { source, side, target, selection, ignored, reporter }: LiveEnds,
     applier: StreamApplier,
     confirmedMs: () => number,
   ) {
-    this.#connection = connect();
+    this.#connection = source.clone();
     // A replica keeps the expiry times of its master, so the clock of Redis applies to both sides.
     this.#sides = [
       { ...side, send: this.#connection.send },
       { ...side, send: target.send, write: target.write, hasExpiryTimes: true },
     ];
-    this.#copy = new RedisCopy(...this.#sides, this.#ended.signal);
+    this.#copy = new RedisCopy(...this.#sides, this.#ended.signal, selection.map);
     this.#applier = applier;
     this.#ignored = ignored;
     this.#reporter = reporter;
@@ -88,10 +88,10 @@ export class LiveVerification implements Disposable {
       for await (const keys of this.#batches(database, names)) {
         if (performance.now() > deadlineMs) break;
         for (const name of await this.#differingAmong(database, keys))
-          differing.add(storeKey(database, name));
+          differing.add(this.#copy.storeKey(database, name));
         for (const key of keys) if (!isLarge(key)) left.delete(key.name);
       }
-      for (const name of left) unverified.add(storeKey(database, name));
+      for (const name of left) unverified.add(this.#copy.storeKey(database, name));
     }
     if (unverified.count > 0)
       this.#reporter.warn(
@@ -163,7 +163,7 @@ export class LiveVerification implements Disposable {
     const wrong = KeyNames.of(
       differing
         .filter((name) => unchanged.has(name) && !this.#applier.inexact.has(database, name))
-        .map((name) => storeKey(database, name)),
+        .map((name) => this.#copy.storeKey(database, name)),
     );
     requireNoDifference(wrong);
     this.#busy.set(

@@ -4,13 +4,13 @@ import { counted } from '../../../base/counted.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { KeyNames } from '../../key-names.ts';
 import { sideOf } from '../key-reader.ts';
+import { awaitMaster } from '../master.ts';
 import { copyPass, findOthers } from '../one-pass.ts';
-import { RedisCopy, storeKey } from '../redis-copy.ts';
-import { readInfo } from '../redis-info.ts';
+import { RedisCopy } from '../redis-copy.ts';
+import { isReplica, readInfo } from '../redis-info.ts';
 import { writeCountOf } from '../write-count.ts';
-import { incompleteAt, positionOf, requireHistory } from './checkpoint.ts';
+import { continuationOn, failedOver, incompleteAt, positionOf } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
-import { awaitMaster, isReplica } from './master.ts';
 import { QUIET_MS, stillWritten } from './switchover.ts';
 
 const PAUSE_MS = 1_000;
@@ -40,6 +40,7 @@ async function finish(ends: LiveEnds): Promise<void> {
     return pass(ends, ends.switchover.signal);
   };
   const writesBefore = await countWrites(ends);
+  await ends.master.confirm();
   const quietAtMs = performance.now() + QUIET_MS;
   if ((await finalPass()).count > 0 || performance.now() < quietAtMs) {
     await sleep(QUIET_MS);
@@ -61,20 +62,22 @@ async function countWrites({ source, target, ignored }: LiveEnds): Promise<numbe
 
 /** Returns the keys that differed, except the ignored ones. */
 async function pass(
-  { source, side, target, chosen, ignored, reporter }: LiveEnds,
+  { source, side, master, target, selection, ignored, reporter }: LiveEnds,
   signal: AbortSignal,
 ): Promise<KeyNames> {
   const startMs = performance.now();
   const info = await readInfo(source.send);
-  if (target.checkpoint !== null) requireHistory(info, target.checkpoint);
+  if (source.isReplaced()) throw failedOver();
+  master.noteReplicas(info);
+  if (target.checkpoint !== null) continuationOn(info, target.checkpoint, source.sentinels !== null);
   await target.advance(incompleteAt(positionOf(info)));
-  const copy = new RedisCopy(side, await sideOf(target), signal);
+  const copy = new RedisCopy(side, await sideOf(target), signal, selection.map);
   const changed = new KeyNames();
   copy.onDifference = (database, name) => {
-    if (!ignored.hasKey(name)) changed.add(storeKey(database, name));
+    if (!ignored.hasKey(name)) changed.add(copy.storeKey(database, name));
   };
-  const losses = await copyPass(source.send, copy, chosen, true, reporter);
-  await findOthers(source.send, copy, chosen, true);
+  const losses = await copyPass(source.send, copy, selection, true, reporter);
+  await findOthers(source.send, copy, selection, true);
   if (losses.length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.join('; ')}`);
   const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
   reporter.notice(

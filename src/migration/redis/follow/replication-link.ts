@@ -2,7 +2,8 @@
  * Attaches to Redis as a replica, and stores what it sends in temporary files. Redis drops a replica that reads slowly, so receiving
  * never waits for kvraft.
  *
- * The link announces no port, so Sentinel cannot promote it. It acknowledges only offset 0, so WAIT and FAILOVER do not count it.
+ * The link acknowledges only offset 0, so WAIT, WAITAOF and FAILOVER do not count it. It detaches while Redis would rely on it or wait
+ * for it in other ways (`attachment.ts`).
  */
 import { statfsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,19 +12,24 @@ import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { temporaryDirectory, TemporaryDirectoryFull } from '../../../common/own-directories.ts';
 import type { Reporter } from '../../../common/reporter.ts';
 import { Spool } from '../../spool.ts';
-import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
+import type { MasterCheck } from '../master-check.ts';
+import { IMPORT_CLIENT_NAME, type RedisConnection } from '../redis-connection.ts';
 import { readInfo, refuseIfStale } from '../redis-info.ts';
 import { RedisSocket, type RedisEndpoint } from '../redis-socket.ts';
 import { isTransient } from '../transient.ts';
-import { positionOf, requireHistory, SnapshotNeeded, type Position } from './checkpoint.ts';
+import { objectionOf, ReplicationForbidden } from './attachment.ts';
+import { hasHistory, positionOf, SnapshotNeeded, SourceChanged, type Position } from './checkpoint.ts';
 import { receiveSnapshot } from './snapshot-transfer.ts';
 
 const ACK_MS = 250;
+/** Redis checks as often whether it can shut down. */
+const WATCH_MS = 100;
 export const RETRY_MS = 500;
 /** The default `repl-timeout` of Redis, which sends a heartbeat only every ten seconds. */
 const SILENCE_MS_MIN = 60_000;
 
-export class ReplicationForbidden extends Error {}
+/** Sentinel ignores a replica with this port. It would keep any other in its configuration, and wait for it during a failover. */
+const INVALID_PORT = '-1';
 
 function freeTemporaryBytes(): number {
   const { bavail, bsize } = statfsSync(temporaryDirectory());
@@ -42,20 +48,28 @@ export class ReplicationLink implements AsyncDisposable {
   /** Why the link has ended, or null. */
   failure: unknown = null;
   readonly #endpoint: RedisEndpoint;
+  /** A replica's own connection gets no replies. */
+  readonly #control: RedisConnection;
+  readonly #master: Pick<MasterCheck, 'mayHaveSentinels'>;
   readonly #signal: AbortSignal;
   readonly #reporter: Reporter;
   readonly #waitingBytesMax: number;
   #socket: RedisSocket | null = null;
   #receiving: Promise<unknown> = Promise.resolve();
+  #watching: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   /** The link stays disconnected while `commands` has more than `waitingBytesMax`. */
   constructor(
-    endpoint: RedisEndpoint,
+    source: RedisConnection,
+    master: Pick<MasterCheck, 'mayHaveSentinels'>,
     signal: AbortSignal,
     reporter: Reporter,
     waitingBytesMax = freeTemporaryBytes() / 2,
   ) {
+    const { endpoint } = source;
+    this.#control = source.clone();
+    this.#master = master;
     this.#waitingBytesMax = waitingBytesMax;
     this.#endpoint = { ...endpoint, timeoutMs: Math.max(endpoint.timeoutMs, SILENCE_MS_MIN) };
     this.#signal = signal;
@@ -65,6 +79,7 @@ export class ReplicationLink implements AsyncDisposable {
 
   /** Resolves once the snapshot, if any, has arrived. Redis must have the history up to `known`. */
   async open(known: Position | null, resumes: boolean): Promise<{ start: Position; hasSnapshot: boolean }> {
+    this.#watching = this.#watch();
     const { bytes, hasSnapshot, start } = await this.#attach(known, resumes);
     this.position = start;
     if (hasSnapshot) {
@@ -78,29 +93,52 @@ export class ReplicationLink implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#signal.removeEventListener('abort', this.#close);
     this.#close();
-    await this.#receiving;
+    await Promise.all([this.#receiving, this.#watching]);
     for (const spool of [this.snapshot, this.commands]) await spool[Symbol.asyncDispose]();
   }
 
   readonly #close = (): void => {
     this.#isClosed = true;
     this.#socket?.close();
+    this.#control.close();
   };
+
+  /** Ends the connection at an objection, which `#attach` then throws for as long as it lasts. */
+  async #watch(): Promise<void> {
+    while (!this.#isClosed) {
+      const socket = this.#socket;
+      const objection = await objectionOf(this.#control).catch(() => {
+        this.#control.reconnect();
+        return null;
+      });
+      if (objection !== null) {
+        if (this.position.offset < (objection.lastOffset ?? 0)) await sleep(WATCH_MS);
+        socket?.close(objection.error.message);
+      }
+      await sleep(WATCH_MS);
+    }
+  }
 
   async #attach(
     known: Position | null,
     resumes: boolean,
   ): Promise<{ bytes: AsyncGenerator<Buffer, never>; hasSnapshot: boolean; start: Position }> {
     this.#signal.throwIfAborted();
+    const objection = await objectionOf(this.#control);
+    if (objection !== null) throw objection.error;
     const socket = (this.#socket = new RedisSocket(this.#endpoint));
+    if (this.#isClosed) socket.close();
     await socket.logIn(IMPORT_CLIENT_NAME);
     const info = await readInfo((_, commands) => socket.ask(commands));
     refuseIfStale(info);
-    if (known !== null) requireHistory(info, known);
+    if (known !== null && !hasHistory(info, known))
+      throw new SourceChanged('Redis has restarted or failed over');
+    // Without Sentinel, the port stays 0, which clients that look for replicas in INFO can parse.
+    if (this.#master.mayHaveSentinels) await socket.ask([['REPLCONF', 'listening-port', INVALID_PORT]]);
     const [accepted] = await socket.ask([['REPLCONF', 'capa', 'eof', 'capa', 'psync2']]);
     if (accepted instanceof ReplyError) throw refusalOf(accepted);
     const from = resumes && known !== null ? [known.replicationId, String(known.offset + 1)] : ['?', '-1'];
-    const reply = await socket.startReplication(['PSYNC', ...from]);
+    const reply = await socket.startStream(['PSYNC', ...from]);
     if (reply instanceof ReplyError) throw refusalOf(reply);
     const [verdict, replicationId = from[0] as string, offset = known?.offset] = (reply as string).split(' ');
     const start = { runId: positionOf(info).runId, replicationId, offset: Number(offset) };

@@ -6,6 +6,7 @@ import { silentReporter } from '../../../common/reporter.ts';
 import { Spool } from '../../spool.ts';
 import { ImportTarget } from '../import-target.ts';
 import { encodeCommand, RespReader } from '../resp.ts';
+import { Selection } from '../selection.ts';
 import { Diverged, incompleteAt, SnapshotNeeded } from './checkpoint.ts';
 import { IgnoredWrites } from './ignored-writes.ts';
 import { receiveSnapshot } from './snapshot-transfer.ts';
@@ -43,7 +44,7 @@ test('replies and snapshots can be split anywhere', async () => {
 
 test('commands are translated, skipped or refused', () => {
   const translated = (line: string, database = 0, chosen: number[] | null = [0, 1]): string =>
-    translate(line.split(' '), database, chosen)
+    translate(line.split(' '), database, new Selection(chosen))
       .map((write) => `${write.database} ${write.args.join(' ')}`)
       .join('; ');
   for (const [line, expected] of Object.entries({
@@ -75,11 +76,13 @@ test('a block waits for its EXEC, and a relative TTL of Redis 6 does not grow by
     blocks.push(commands.slice(1)),
     [JSON.stringify(incompleteAt(position))]
   );
-  const target = await ImportTarget.begin({ send: write, write }, [0, 3]);
+  const selection = new Selection([0, 3]);
+  const target = new ImportTarget({ send: write, write }, selection);
+  await target.begin();
   const send: Send = async () => ['string', 20_000, 50];
   await using commands = new Spool(10);
   const source = { send, write: send, hasExpiryTimes: false, clock: { aheadMs: 0, errorMs: 0 } };
-  const ends = { side: source, target, chosen: null, ignored: new IgnoredWrites(), reporter: silentReporter };
+  const ends = { side: source, target, selection, ignored: new IgnoredWrites(), reporter: silentReporter };
   const applier = new StreamApplier({ commands, position }, ends);
   const [start, end] = [encoded('multi', 'select 3', 'setex k 60 v'), encoded('incr n', 'exec')];
   await commands.write(start);
@@ -105,10 +108,11 @@ test('a batch is applied once if the session expires before or after it', async 
       if (attempts === 1) throw new KvraftError('SESSION_EXPIRED', 'expired', { outcome: 'unknown' });
       return ['OK', 1];
     };
-    const target = await ImportTarget.begin(
+    const target = new ImportTarget(
       { send: async () => [JSON.stringify({ checkpoint })], write },
-      [0],
+      new Selection([0]),
     );
+    await target.begin();
     await target.advance(incompleteAt({ runId: 'run', replicationId: 'id', offset: 7 }), [['incr', 'n']]);
     assert.deepEqual([applied, target.checkpoint?.offset], [1, 7]);
   }

@@ -5,6 +5,7 @@ import type { ImportTarget } from '../import-target.ts';
 import { describeKeys, timeOn, type Side } from '../key-reader.ts';
 import { EXPIRY_TOLERANCE_MS } from '../redis-copy.ts';
 import { RespReader } from '../resp.ts';
+import type { Selection } from '../selection.ts';
 import { Diverged, type Checkpoint } from './checkpoint.ts';
 import type { LiveEnds } from './ends.ts';
 import type { IgnoredWrites } from './ignored-writes.ts';
@@ -38,7 +39,7 @@ export class StreamApplier {
   readonly #link: Pick<ReplicationLink, 'commands' | 'position'>;
   readonly #source: Side;
   readonly #target: ImportTarget;
-  readonly #chosen: readonly number[] | null;
+  readonly #selection: Selection;
   readonly #ignored: IgnoredWrites;
   readonly #reporter: Reporter;
   readonly #reader = new RespReader();
@@ -46,6 +47,8 @@ export class StreamApplier {
   readonly #units: Unit[] = [];
   readonly #warnings = new Set<string>();
   #database: number;
+  /** See `Checkpoint`. */
+  #writtenOffset: number;
   #writes: Write[] = [];
   #isInBlock = false;
   /** The reader's position after the last unit. */
@@ -56,16 +59,17 @@ export class StreamApplier {
     {
       side,
       target,
-      chosen,
+      selection,
       ignored,
       reporter,
-    }: Pick<LiveEnds, 'side' | 'target' | 'chosen' | 'ignored' | 'reporter'>,
+    }: Pick<LiveEnds, 'side' | 'target' | 'selection' | 'ignored' | 'reporter'>,
   ) {
-    const { offset, database, sinceMs } = target.checkpoint as Checkpoint;
+    const { offset, database, sinceMs, writtenOffset = offset } = target.checkpoint as Checkpoint;
+    this.#writtenOffset = writtenOffset;
     this.#link = link;
     this.#source = side;
     this.#target = target;
-    this.#chosen = chosen;
+    this.#selection = selection;
     this.#ignored = ignored;
     this.#reporter = reporter;
     this.inexact = new InexactKeys(reporter);
@@ -98,7 +102,7 @@ export class StreamApplier {
     if (name === 'select') this.#database = Number(args[1]);
     else if (name === 'multi' || name === 'exec') this.#isInBlock = name === 'multi';
     else this.#warnOnce(warningFor(name, args));
-    for (const write of translate(args, this.#database, this.#chosen)) this.#writes.push(write);
+    for (const write of translate(args, this.#database, this.#selection)) this.#writes.push(write);
     if (this.#isInBlock && this.#reader.position - this.#unitEnd < BLOCK_BYTES_MAX) return;
     this.#unitEnd = this.#reader.position;
     this.#units.push({
@@ -147,8 +151,9 @@ export class StreamApplier {
       if (expiries.has(write)) commands.push(['PEXPIREAT', args[1] as string, String(expiries.get(write))]);
     }
     const { offset, database, isWhole } = units.at(-1) as Unit;
+    const writtenOffset = units.findLast((unit) => unit.writes.length > 0)?.offset ?? this.#writtenOffset;
     const replies = await this.#target.advance(
-      { ...this.#link.position, offset, database, isWhole, sinceMs: this.sinceMs },
+      { ...this.#link.position, offset, database, isWhole, sinceMs: this.sinceMs, writtenOffset },
       commands,
     );
     const dueMs = timeOn(this.#source) + EXPIRY_TOLERANCE_MS;
@@ -158,6 +163,7 @@ export class StreamApplier {
     });
     if (last !== undefined) this.lastWrite = { text: describe([last]), atMs: performance.now() };
     this.offset = offset;
+    this.#writtenOffset = writtenOffset;
     this.count += writes.length;
     for (const write of writes) {
       this.inexact.add(write);

@@ -2,9 +2,9 @@
  * Converts the commands of a replication stream to those that kvraft has. Redis propagates a conditional write only if it took effect,
  * so conditions can be dropped. Unknown commands and options pass unchanged, and kvraft's refusal stops the import.
  */
-import { DATABASES, type Commands } from '../../../api/collections/commands.ts';
+import type { Commands } from '../../../api/collections/commands.ts';
 import { pairsOf } from '../../../api/collections/read.ts';
-import { ALL_DATABASES } from '../redis-info.ts';
+import { databaseArgument, type Selection } from '../selection.ts';
 import { Diverged, SnapshotNeeded } from './checkpoint.ts';
 
 type Args = readonly string[];
@@ -32,22 +32,20 @@ export const wordOf = (arg = ''): string => arg.toLowerCase();
 export const indexOfWord = (args: Args, word: string, from: number): number =>
   args.findIndex((arg, at) => at >= from && wordOf(arg) === word);
 
-/** `chosen` are the databases to import, or null for all. */
-export function translate(args: Args, database: number, chosen: readonly number[] | null): Write[] {
+export function translate(args: Args, database: number, selection: Selection): Write[] {
   const name = wordOf(args[0]);
   if (IGNORED.has(name)) return [];
   if (name === 'eval' || name === 'evalsha')
     throw new Diverged('Redis replicates scripts instead of their writes: set lua-replicate-commands to yes');
-  if (name === 'flushall')
-    return (chosen ?? ALL_DATABASES).map((each) => ({ database: each, args: ['FLUSHDB'] }));
+  if (name === 'flushall') return selection.databases.map((each) => ({ database: each, args: ['FLUSHDB'] }));
   if (name === 'swapdb') {
-    if (args.slice(1).some((each) => chosen?.includes(Number(each)) ?? true))
+    if (args.slice(1).some((each) => selection.wants(Number(each))))
       throw new SnapshotNeeded('Redis has swapped two databases');
     return [];
   }
   const [isFromChosen, isToChosen] = [
-    isChosen(database, chosen),
-    isChosen(destinationOf(name, args) ?? database, chosen),
+    isChosen(database, selection),
+    isChosen(destinationOf(name, args) ?? database, selection),
   ];
   if (isToChosen && !isFromChosen)
     throw new SnapshotNeeded(`a key has come from database ${database}, which is not imported`);
@@ -65,19 +63,19 @@ export function warningFor(name: string, args: Args): string | null {
   return null;
 }
 
-function isChosen(database: number, chosen: readonly number[] | null): boolean {
-  if (chosen === null && database >= DATABASES)
-    throw new Diverged(
-      `Redis uses database ${database}, which kvraft does not have: choose the others with --db`,
-    );
-  return chosen?.includes(database) ?? true;
+function isChosen(database: number, selection: Selection): boolean {
+  if (!selection.wants(database)) return false;
+  const obstacle = selection.obstacleTo(database);
+  if (obstacle === null) return true;
+  throw new Diverged(
+    `Redis uses database ${database}, but ${obstacle}: end this import with --detach, and choose the others with --db`,
+  );
 }
 
 /** The other database that MOVE or COPY writes to, if any. */
 export function destinationOf(name: string, args: Args): number | null {
-  if (name === 'move') return Number(args[2]);
-  const at = name === 'copy' ? args.map(wordOf).lastIndexOf('db') : -1;
-  return at >= 3 ? Number(args[at + 1]) : null;
+  const at = databaseArgument(name, args);
+  return at === null ? null : Number(args[at]);
 }
 
 /** Removes the conditions from the options of SET or MSETEX. */

@@ -1,0 +1,69 @@
+/** The databases of an import. All code of the import uses the numbers of Redis, and `translating` converts them for kvraft. */
+import { DATABASES, type Send } from '../../api/collections/commands.ts';
+import type { RedisAccess } from '../../client/collections.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { DatabaseMap } from '../database-map.ts';
+import { ALL_DATABASES } from './redis-info.ts';
+
+export class Selection {
+  /** The databases of Redis that are imported. */
+  readonly databases: readonly number[];
+  readonly map: DatabaseMap;
+  readonly #chosen: readonly number[] | null;
+
+  /** `chosen` are the databases that the user has named, or null for all. */
+  constructor(chosen: readonly number[] | null, map = new DatabaseMap()) {
+    this.#chosen = chosen;
+    this.map = map;
+    this.databases = (chosen ?? ALL_DATABASES).filter((database) => this.obstacleTo(database) === null);
+    for (const database of ALL_DATABASES) {
+      const obstacle = this.obstacleTo(database);
+      if (chosen?.includes(database) === true && obstacle !== null)
+        throw new KvraftError('INVALID_ARGUMENT', `cannot import database ${database}, because ${obstacle}`);
+      if (!this.wants(database) && map.targetOf(database) !== database)
+        throw new KvraftError(
+          'INVALID_ARGUMENT',
+          `--map-db names database ${database}, which is not imported`,
+        );
+    }
+  }
+
+  /** The databases of kvraft that the import writes. */
+  get targets(): number[] {
+    return this.databases.map((database) => this.map.targetOf(database));
+  }
+
+  /** Whether the user expects the keys of this database in kvraft. */
+  wants(database: number): boolean {
+    return this.#chosen?.includes(database) ?? true;
+  }
+
+  /** Returns why kvraft has no database for this one, or null. */
+  obstacleTo(database: number): string | null {
+    if (database >= DATABASES) return `kvraft has only the databases 0 to ${DATABASES - 1}`;
+    const other = this.map.sourceOf(this.map.targetOf(database));
+    return other === database ? null : `--map-db gives its number to database ${other}`;
+  }
+
+  translating({ send, write }: RedisAccess): RedisAccess {
+    const { map } = this;
+    if (map.isIdentity) return { send, write };
+    const translate = (args: readonly string[]): readonly string[] => {
+      const at = databaseArgument((args[0] ?? '').toLowerCase(), args);
+      return at === null ? args : args.with(at, String(map.targetOf(Number(args[at]))));
+    };
+    const through =
+      (next: Send): Send =>
+      (database, commands) =>
+        next(map.targetOf(database), commands.map(translate));
+    return { send: through(send), write: through(write) };
+  }
+}
+
+/** The index of the argument that names a database, or null. `name` is in lower case. */
+export function databaseArgument(name: string, args: readonly string[]): number | null {
+  if (name === 'select') return 1;
+  if (name === 'move') return 2;
+  const at = name === 'copy' ? args.findLastIndex((arg) => arg.toLowerCase() === 'db') : -1;
+  return at >= 3 ? at + 1 : null;
+}
