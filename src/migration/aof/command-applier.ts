@@ -8,6 +8,7 @@ import { limits } from '../../common/limits.ts';
 import { keysOf, rightOf } from '../../state/redis/command.ts';
 import { rowOf } from '../../state/redis/table.ts';
 import { destinationOf, indexOfWord, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
+import { databaseArgument } from '../redis/selection.ts';
 import { causeAt, placeholderCommands, type Cause } from './placeholders.ts';
 import type { TemporaryRedis } from './temporary-redis.ts';
 
@@ -114,8 +115,8 @@ export class CommandApplier {
   }
 
   #withTemporaryDestination(name: string, args: Args): Args {
-    if (destinationOf(name, args) === null) return args;
-    const at = name === 'move' ? 2 : args.map(wordOf).lastIndexOf('db') + 1;
+    const at = databaseArgument(name, args);
+    if (at === null) return args;
     const database = this.#temporaryOf(databaseIn(args[at]));
     return args.with(at, String(database));
   }
