@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { DirectoryStorage } from './directory.ts';
@@ -35,3 +38,19 @@ test('a backup file is the old or the complete new one after a fault at every st
       else if (trial.interruption === null) assert.equal(failure, null);
     },
   }));
+
+test('a removal accepts a missing file, and reports why a protected one cannot be deleted', async (t) => {
+  const directory = fs.mkdtempSync(join(tmpdir(), 'kvraft-'));
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+    fs.rmSync(directory, { recursive: true });
+  });
+  const storage = new DirectoryStorage(directory);
+  await storage.remove('missing');
+  fs.writeFileSync(join(directory, 'immutable'), '');
+  const refusal = Object.assign(new Error('operation not permitted'), { code: 'EPERM' });
+  t.mock.method(fs.promises, 'unlink', () => Promise.reject(refusal));
+  syncBuiltinESMExports();
+  await assert.rejects(storage.remove('immutable'), refusal);
+});

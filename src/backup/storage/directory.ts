@@ -1,8 +1,8 @@
 import { createReadStream, statSync } from 'node:fs';
-import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
+import { open, readdir, rename, rm, unlink, type FileHandle } from 'node:fs/promises';
 import { sep } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { isSystemError } from '../../common/errors.ts';
+import { hasCode, isSystemError } from '../../common/errors.ts';
 import { partialName } from '../../common/output-files.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { Chunks, Storage, StoredObject } from './storage.ts';
@@ -55,8 +55,11 @@ export class DirectoryStorage implements Storage {
     }
   }
 
-  remove(name: string): Promise<void> {
-    return rm(this.prefix + name, { force: true });
+  async remove(name: string): Promise<void> {
+    // After EPERM, `rm` treats the file as a directory, and reports ENOTDIR instead.
+    await unlink(this.prefix + name).catch((error: unknown) => {
+      if (!hasCode(error, 'ENOENT')) throw error;
+    });
   }
 }
 
