@@ -27,7 +27,7 @@ test('a survivor has the writes of the backup only if its log reaches their inde
     (
       await checkBackup({ clusterId: 'a', lastIndex, lastTerm, version: 5, backupLocation } as Survivor, {})
     ).join();
-  assert.match(await check(115, 4), /has all writes/);
+  assert.match(await check(115, 4), /has all writes that the backup has/);
   assert.match(await check(112, 4), /change no key/);
   await assert.rejects(check(105, 4), /--ignore-backup/);
   await assert.rejects(check(120, 3), /--ignore-backup/);

@@ -47,7 +47,7 @@ export async function checkBackup(
     .filter(isHeld)
     .reduce((max, each) => Math.max(max, each.version), version);
   const state = `continuous backup in ${location} reaches entry ${end.index} of term ${end.term} at ${markText(end)}`;
-  if (isHeld(end)) return [`This server has all writes: the ${state}.`];
+  if (isHeld(end)) return [`This server has all writes that the backup has: the ${state}.`];
   if (end.version <= known)
     return [`The ${state}. Its newer entries change no key, but can change users, settings or TTLs.`];
   if (ignoreBackup) return [`The ${state}. Its newer writes will not be in the recovered cluster.`];
