@@ -16,6 +16,7 @@ import {
   planFor,
   refuseSkippedVersion,
   select,
+  timelinesOf,
   unrestorable,
   type Plan,
   type Point,
@@ -35,6 +36,8 @@ const AHEAD_COUNT = 16;
 const AHEAD_BYTES = 32 * 1024 * 1024;
 /** A step shows its progress once it has taken this long. */
 const SILENT_MS = 2_000;
+/** By default, deletions are searched for in this much of the end of the backup. */
+const DELETIONS_MS = 60 * 60 * 1_000;
 
 export interface ReplayOptions extends PointSelection {
   /** Reads all objects of the backup, and fails on any fault that a restore would work around. */
@@ -102,11 +105,6 @@ export class Archive {
     return this.inventory.lineage.clusters.reduce((max, { last }) => Math.max(max, last.version), 0);
   }
 
-  /** The last restorable time of a cluster that has ever had keys, or -Infinity. */
-  get endMs(): number {
-    return this.periods.findLast(({ end }) => end.version > 0)?.end.timeMs ?? -Infinity;
-  }
-
   /** Rebuilds the selected state in a temporary directory. */
   async replay(options: ReplayOptions): Promise<Replay> {
     const plan = select(this.inventory, options, this.#storage.prefix);
@@ -143,10 +141,18 @@ export class Archive {
     return state;
   }
 
-  /** Replays everything after `since`, and returns the flushes and mass deletions in it. */
-  async deletions(since: Point, options: ReplayOptions): Promise<Deletion[]> {
+  /** Replays everything after `from`, or else the last hour, and returns the flushes and mass deletions in it. */
+  async deletions(from: Point | undefined, options: ReplayOptions): Promise<Deletion[]> {
+    const { fromCluster = '' } = options;
+    const { prefix } = this.#storage;
+    // The version before a deletion in a clone would select the clone's data in a restore.
+    if (fromCluster === '') this.inventory.lineage.requireOneHead(prefix);
+    const periods = timelinesOf(this.inventory, fromCluster, prefix).flatMap(periodsOf);
+    // A cluster that has never had keys must not hide the last hour of its predecessor.
+    const endMs = periods.findLast(({ end }) => end.version > 0)?.end.timeMs ?? -Infinity;
+    const since = from ?? { by: 'timeMs', value: endMs - DELETIONS_MS };
     const found = new Map<string, Deletion>();
-    for (const period of this.periods.filter(({ end }) => end[since.by] >= since.value)) {
+    for (const period of periods.filter(({ end }) => end[since.by] >= since.value)) {
       const finder = new DeletionFinder(since);
       const start = { by: since.by, value: Math.max(since.value, period.start[since.by]) };
       const state = await this.#run({ ...planFor(period, start), to: endOf(period) }, options, finder);

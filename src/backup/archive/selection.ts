@@ -68,25 +68,35 @@ export function select(
   { to, fromCluster = '' }: PointSelection,
   prefix: string,
 ): Plan {
-  const matching = lineage.clusters.filter(({ clusterId }) => clusterId.startsWith(fromCluster));
-  if (fromCluster !== '' && matching.length > 1)
-    throw ambiguous(
-      matching.map(({ last }) => last),
-      prefix,
-    );
   // A version belongs to one cluster of a family, but a time does not.
   const isOpen = fromCluster === '' && (to === undefined || to.by === 'timeMs');
   const head = isOpen ? lineage.requireOneHead(prefix, to?.value) : undefined;
   const wanted = (to === undefined && head?.clusterId) || fromCluster;
-  const timelines = all.filter(({ clusterId }) => clusterId.startsWith(wanted));
+  const timelines = timelinesOf({ timelines: all, lineage }, wanted, prefix);
+  return to === undefined ? selectNewest(timelines, prefix) : selectPoint(timelines, to, prefix);
+}
+
+/** Returns the timelines of the one cluster whose id starts with `cluster`, or all if that is empty. Throws if there are none. */
+export function timelinesOf(
+  { timelines: all, lineage }: Pick<Inventory, 'timelines' | 'lineage'>,
+  cluster: string,
+  prefix: string,
+): Timeline[] {
+  const matching = lineage.clusters.filter(({ clusterId }) => clusterId.startsWith(cluster));
+  if (cluster !== '' && matching.length > 1)
+    throw ambiguous(
+      matching.map(({ last }) => last),
+      prefix,
+    );
+  const timelines = all.filter(({ clusterId }) => clusterId.startsWith(cluster));
   if (timelines.length === 0) {
-    const which = wanted === '' ? '' : ` of cluster ${wanted}`;
+    const which = cluster === '' ? '' : ` of cluster ${cluster}`;
     throw new KvraftError(
       'NOT_FOUND',
       `${prefix || '.'} has no continuous backup${which}: see kvraft backup --list`,
     );
   }
-  return to === undefined ? selectNewest(timelines, prefix) : selectPoint(timelines, to, prefix);
+  return timelines;
 }
 
 function selectNewest(timelines: readonly Timeline[], prefix: string): Plan {

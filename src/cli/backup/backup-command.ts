@@ -184,7 +184,10 @@ function checkOptions(file: string, options: BackupOptions): void {
   );
   refuseIf(json && file === '-' && !verify, '--json and the backup cannot both go to standard output');
   refuseIf(since !== undefined && !deletions, '--since requires --deletions');
-  refuseIf(options.fromCluster !== undefined && !verify, '--from-cluster requires --verify');
+  refuseIf(
+    options.fromCluster !== undefined && !verify && !deletions,
+    '--from-cluster requires --verify or --deletions',
+  );
 }
 
 interface Run {

@@ -18,8 +18,6 @@ import { withSource } from '../../backup/source.ts';
 import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
 import { verifyBackup } from '../../backup/verify.ts';
 
-const HOUR_MS = 60 * 60 * 1_000;
-
 export interface InspectOptions {
   readonly identity?: readonly string[];
   readonly since?: Point;
@@ -132,7 +130,8 @@ export async function listDeletions(directory: string, options: InspectOptions):
     if (archive.periods.length === 0)
       throw new KvraftError('NOT_FOUND', `${directory} has no continuous backup`);
     for (const { message } of archive.holes) reporter.warn(message);
-    return archive.deletions(options.since ?? { by: 'timeMs', value: archive.endMs - HOUR_MS }, {
+    return archive.deletions(options.since, {
+      fromCluster: options.fromCluster,
       reporter,
       ignoreStateHash: true,
     });

@@ -74,6 +74,32 @@ for (const kind of ['continuous', 'single'])
     );
   });
 
+test('the deletions of a clone are not listed as those of its original', async (t) => {
+  const production = await withLocation(t);
+  const { location } = production;
+  const start = async ({ cluster }: Pick<typeof production, 'cluster'>): Promise<Program> => {
+    const backup = startBackup(cluster, location);
+    await until('it has begun', async () => /stored|resuming/.test(backup.stderr));
+    return backup;
+  };
+  const first = await start(production);
+  const clone = await redisCluster(t);
+  await clone.ok('restore', location);
+  const second = await start(clone);
+  await clone.redis.set('cache', 1);
+  await clone.redis.flushall();
+  await production.ok('put', 'orders', '2');
+  await Promise.all([first, second].map(stop));
+  const { code, stderr } = await production.run('backup', '--deletions', location);
+  assert.deepEqual([code, /several clusters.*--from-cluster/.test(stderr)], [2, true], stderr);
+  const commandsOf = async ({ cluster }: Pick<typeof production, 'cluster'>): Promise<string[]> => {
+    const { clusterId } = await cluster.converged();
+    const output = await succeeds('backup', '--deletions', location, '--from-cluster', clusterId, '--json');
+    return JSON.parse(output).deletions.map(({ command }: { command: string }) => command);
+  };
+  assert.deepEqual([await commandsOf(production), await commandsOf(clone)], [[], ['FLUSHALL']]);
+});
+
 test('encryption is dropped only on request', async (t) => {
   const { cluster, location, ok, run } = await withLocation(t);
   await ok('backup', location, '--recipient', await identityToRecipient(await generateIdentity()));
