@@ -11,7 +11,7 @@ export const RELEASE = 5;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 5;
+export const DRAFT: number = 6;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -154,6 +154,8 @@ const FEATURES = {
   fileSettings: 5,
   /** A restore records the cluster of its backup, and the backup commands can report on their location. */
   backupNotes: 5,
+  /** An expiry time stays capped at 2^53 - 1 when the cluster's clock moves forward. */
+  cappedExpiryTimes: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -187,6 +187,18 @@ test('release 4 counts the correction of a slow start as downtime', () => {
   assert.equal(machine.downtimeMs, HOUR_MS);
 });
 
+test('a capped expiry time stays at the cap when the clock moves forward, from release 5', () => {
+  for (const [release, excessMs] of [
+    [4, 101],
+    [RELEASE, 0],
+  ] as const) {
+    const redis = new Redis({}, release);
+    redis.call('set', 'key', 'x', 'ex', '9007199254740993');
+    setClock(redis.opened.machine, EPOCH_MS + 101, 1);
+    assert.equal(Number(redis.call('pexpiretime', 'key')), Number.MAX_SAFE_INTEGER + excessMs);
+  }
+});
+
 test('setting the clock back revives no key', () => {
   const redis = new Redis({ eagerKeysMax: 1 });
   const { machine } = redis.opened;

@@ -380,7 +380,11 @@ export class Database {
   /** The wall-clock time at which the key expires, or null. */
   expiry(key: string): number | null {
     const { expiresAtMs } = this.#slot(key);
-    return expiresAtMs === 0 ? null : expiresAtMs + this.context.epochMs;
+    if (expiresAtMs === 0) return null;
+    const { epochMs, release } = this.context;
+    // A relative TTL moves with the cluster's clock, so it can pass the cap of `setExpiry`.
+    const atMs = expiresAtMs + epochMs;
+    return supports(release, 'cappedExpiryTimes') ? Math.min(atMs, Number.MAX_SAFE_INTEGER) : atMs;
   }
 
   /** See `Slot.isAbsolute`. */
