@@ -86,7 +86,7 @@ async function refuseToOverwrite(
   if (keys === 0 || (existing === 'replace' && deleteOthers)) return;
   throw new KvraftError(
     'INVALID_ARGUMENT',
-    `--follow replaces whole databases, and kvraft has ${counted(keys, 'key')} in them: choose others with --db, or add --existing replace --delete-others`,
+    `--follow replaces whole databases, and kvraft has ${counted(keys, 'key')} in them: import into others with --map-db, leave them out with --db, or add --existing replace --delete-others`,
   );
 }
 
