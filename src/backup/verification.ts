@@ -66,7 +66,7 @@ export async function keepVerifying({
     const failure = (await verify(clusterId)) && (await verify(clusterId));
     if (signal.aborted) return;
     if (failure === '') reporter.info(`verified that the backup of cluster ${clusterId} can be restored`);
-    else reporter.warn(`the backup cannot be restored: ${failure}`);
+    else reporter.warn(`the backup failed its verification: ${failure}`);
     await using client = await connect();
     if (client.clusterId === clusterId)
       await sendNote(client, signal, { topic: 'verification', number: Math.ceil(everyMs), text: failure });

@@ -198,7 +198,7 @@ export const backupUnverified = perCluster(({ backupReport }, { nowMs, command }
       severity: 'warning',
       summary: `the backup failed its verification ${ageText(nowMs - triedAtMs)} ago: ${failure}`,
       nextStep:
-        'take a backup to another location now; then run `kvraft backup --verify` on this one, and correct what it reports',
+        'correct that cause, and check with `kvraft backup --verify`; if the backup itself is damaged, take one to another location now',
     };
   if (nowMs - triedAtMs <= everyMs + Math.max(everyMs, VERIFICATION_DELAY_MS_MIN)) return null;
   return {
