@@ -223,8 +223,10 @@ groups:
 
       - alert: KvraftQuotaNearlyUsed
         expr: >-
-          max by (prefix) (kvraft_quota_keys{job="kvraft"}) / max by (prefix) (kvraft_quota_keys_max{job="kvraft"}) > 0.9
-          or max by (prefix) (kvraft_quota_bytes{job="kvraft"}) / max by (prefix) (kvraft_quota_bytes_max{job="kvraft"}) > 0.9
+          max by (prefix) (kvraft_quota_keys{job="kvraft"} - kvraft_quota_evictable_keys or kvraft_quota_keys{job="kvraft"})
+          / max by (prefix) (kvraft_quota_keys_max{job="kvraft"}) > 0.9
+          or max by (prefix) (kvraft_quota_bytes{job="kvraft"} - kvraft_quota_evictable_bytes or kvraft_quota_bytes{job="kvraft"})
+          / max by (prefix) (kvraft_quota_bytes_max{job="kvraft"}) > 0.9
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -6,6 +6,7 @@ import { assert } from '../base/assert.ts';
 import { KvraftError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { PasswordHash } from '../common/password-hash.ts';
+import { isEvictionPolicy, type EvictionPolicy } from './eviction-policies.ts';
 import { isSettingChanges, type SettingChanges } from './settings.ts';
 
 /** The key prefixes on which a role grants each permission. An empty prefix matches all keys. */
@@ -79,6 +80,8 @@ export interface QuotaLimits {
   readonly bytes?: number | undefined;
   /** Requests per second on each server. */
   readonly requests?: number | undefined;
+  /** Deletes keys to stay within `keys` and `bytes`, instead of refusing writes. From release 5. */
+  readonly evict?: EvictionPolicy | undefined;
 }
 
 export type QuotaChange =
@@ -279,7 +282,13 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
   },
   'remove-token': { token: isTokenId, version },
   switch: { on: (value) => typeof value === 'boolean', version },
-  'set-quota': { prefix: isPrefix, keys: isLimit, bytes: isLimit, requests: isLimit },
+  'set-quota': {
+    prefix: isPrefix,
+    keys: isLimit,
+    bytes: isLimit,
+    requests: isLimit,
+    evict: isOptional(isEvictionPolicy),
+  },
   'remove-quota': { prefix: isPrefix },
   'set-settings': { settings: isSettingChanges },
   'set-alarm': {
@@ -308,4 +317,6 @@ export interface ShownQuota {
   readonly used: Usage;
   /** True once all keys that existed before the quota have been counted. */
   readonly isCounted: boolean;
+  /** Present if the quota evicts: the part of `used` that its policy covers, and the number of keys that it has evicted. */
+  readonly eviction?: { readonly evictable: Usage; readonly evicted: number };
 }

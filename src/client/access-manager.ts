@@ -11,12 +11,12 @@ import {
   checkedPassword,
   checkedRole,
   checkedTokenId,
-  emptyQuota,
+  checkQuota,
   settingsUnsupported,
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
 import type { SettingInfo, Settings } from './settings.ts';
-import { tokenDetails, type Grants, type RangeGrant } from '../api/wire/access-page.ts';
+import { evictionOf, tokenDetails, type Grants, type RangeGrant } from '../api/wire/access-page.ts';
 import type {
   Access,
   AccessInfo,
@@ -248,8 +248,14 @@ export class QuotaManager implements Quotas {
       if (!Number.isSafeInteger(limit) || limit < 0) throw invalid(`${what} must be a non-negative integer`);
       return [[what, limit] as const];
     });
-    if (limits.length === 0) throw emptyQuota();
-    const change = { action: 'set-quota', prefix: prefixOf(prefix), ...Object.fromEntries(limits) } as const;
+    checkQuota(options);
+    const { evict } = options;
+    const change = {
+      action: 'set-quota',
+      prefix: prefixOf(prefix),
+      ...Object.fromEntries(limits),
+      ...(evict !== undefined && { evict }),
+    } as const;
     await changeAccess(this.#sender, change, options);
   }
 
@@ -304,10 +310,15 @@ export class SettingsManager implements Settings {
 
 const prefixOf = (prefix: Bytes): string => bytesText(prefix, 'a prefix');
 
-const infoOf = ({ prefix, limits, used, isCounted }: AccessPage['quotas'][number]): QuotaInfo => ({
-  prefix: shownBytes(prefix),
-  keys: { used: used.keys, max: limits.keys ?? null },
-  bytes: { used: used.bytes, max: limits.bytes ?? null },
-  requests: limits.requests ?? null,
-  isCounted,
-});
+function infoOf(quota: AccessPage['quotas'][number]): QuotaInfo {
+  const { prefix, limits, used, isCounted } = quota;
+  const eviction = evictionOf(quota);
+  return {
+    prefix: shownBytes(prefix),
+    keys: { used: used.keys, max: limits.keys ?? null },
+    bytes: { used: used.bytes, max: limits.bytes ?? null },
+    requests: limits.requests ?? null,
+    isCounted,
+    ...(eviction && { eviction }),
+  };
+}

@@ -46,7 +46,7 @@ export const optionNames = {
   }),
   user: names<UserOptions>({ ...call, password: true, roles: true, ifAbsent: true, ifPresent: true }),
   role: names<RoleOptions>({ ...call, read: true, write: true, manage: true, backup: true, deny: true }),
-  quota: names<QuotaOptions>({ ...call, keys: true, bytes: true, requests: true }),
+  quota: names<QuotaOptions>({ ...call, keys: true, bytes: true, requests: true, evict: true }),
   token: names<TokenOptions>({ ...call, ttl: true, label: true }),
   lease: names<LeaseOptions>({ ...call, ttl: true }),
   lock: names<LockOptions>({ ...call, ttl: true }),

@@ -1,5 +1,8 @@
 /** The public types for quotas, which limit key prefixes so that one tenant cannot crowd out the others. */
+import type { EvictionPolicy } from '../api/eviction-policies.ts';
 import type { Bytes, CallOptions } from './options.ts';
+
+export type { EvictionPolicy };
 
 /** The limits of a quota. Omitted limits are unlimited. */
 export interface QuotaOptions extends CallOptions {
@@ -8,12 +11,22 @@ export interface QuotaOptions extends CallOptions {
   readonly bytes?: number;
   /** The maximum number of key reads and writes per second, per server. */
   readonly requests?: number;
+  /** Deletes keys by this policy to stay within `keys` and `bytes`, instead of refusing writes. */
+  readonly evict?: EvictionPolicy;
 }
 
 export interface QuotaUse {
   readonly used: number;
   /** The limit, or `null` if there is none. */
   readonly max: number | null;
+}
+
+export interface EvictionInfo {
+  readonly policy: EvictionPolicy;
+  /** The part of the usage that the policy covers. */
+  readonly evictable: { readonly keys: number; readonly bytes: number };
+  /** The number of keys that the quota has evicted. */
+  readonly evicted: number;
 }
 
 export interface QuotaInfo {
@@ -24,6 +37,8 @@ export interface QuotaInfo {
   readonly requests: number | null;
   /** `false` while the cluster is still counting the keys that existed before the quota was set. */
   readonly isCounted: boolean;
+  /** Present if the quota evicts. */
+  readonly eviction?: EvictionInfo;
 }
 
 /** Manages quotas. A key is subject to the quotas of all its prefixes. */
@@ -31,8 +46,8 @@ export interface Quotas {
   /** Lists all quotas for an administrator. Other users see the quotas on keys that they can read. */
   list(options?: CallOptions): Promise<QuotaInfo[]>;
   /**
-   * Sets or replaces the quota for a prefix. The empty prefix matches all keys. Existing data is kept, even
-   * if it exceeds the quota.
+   * Sets or replaces the quota for a prefix. The empty prefix matches all keys. Unless it evicts, existing data
+   * is kept, even if it exceeds the quota.
    */
   set(prefix: Bytes, options: QuotaOptions): Promise<void>;
   remove(prefix: Bytes, options?: CallOptions): Promise<void>;

@@ -11,7 +11,7 @@ export const RELEASE = 5;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 6;
+export const DRAFT: number = 7;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -156,6 +156,8 @@ const FEATURES = {
   backupNotes: 5,
   /** An expiry time stays capped at 2^53 - 1 when the cluster's clock moves forward. */
   cappedExpiryTimes: 5,
+  /** A quota can evict keys, which the leader names in an expire command. */
+  eviction: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -3,6 +3,7 @@ import { RELEASE, supports } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
+import type { Victim } from './eviction/sweep.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
 import { tooNew } from '../api/operations.ts';
@@ -111,6 +112,8 @@ export type Command =
       readonly isNearlyFull?: boolean;
       /** Lowers the number of records that the purge after a flush examines. From release 2. */
       readonly purges?: number;
+      /** The keys to evict. From release 5. */
+      readonly victims?: readonly Victim[];
     };
 
 export type ExpireCommand = Extract<Command, { command: 'expire' }>;
@@ -234,11 +237,19 @@ const idBytes = (backup: string): Uint8Array => Buffer.from(backup, 'hex');
 const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Uint8Array =>
   packer.pack(access === undefined ? fields : [...fields, access]);
 
-const EXPIRE_DEFAULTS = [true, null, null, null, null];
+const EXPIRE_DEFAULTS = [true, null, null, null, null, null];
 
 /** Omits the trailing fields that have their default values, so that releases without those fields can decode the command. */
-function expireFields({ scans, oldest, purges, oldestRedis, isNearlyFull }: ExpireCommand): unknown[] {
-  const fields = [scans, oldest, purges, oldestRedis, isNearlyFull];
+function expireFields({
+  scans,
+  oldest,
+  purges,
+  oldestRedis,
+  isNearlyFull,
+  victims,
+}: ExpireCommand): unknown[] {
+  const evicted = victims?.map(([key, version]) => [encodeKey(key), version]);
+  const fields = [scans, oldest, purges, oldestRedis, isNearlyFull, evicted];
   const count = fields.findLastIndex((field) => field !== undefined) + 1;
   return EXPIRE_DEFAULTS.slice(0, count).map((byDefault, at) => fields[at] ?? byDefault);
 }
@@ -293,6 +304,7 @@ function known(decoded: Command | null, clusterRelease: number): Command | null 
   if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
   if (command !== null && 'oldestRedis' in command && !supports(clusterRelease, 'historyShares')) return null;
   if (command !== null && 'isNearlyFull' in command && !supports(clusterRelease, 'spaceReserve')) return null;
+  if (command !== null && 'victims' in command && !supports(clusterRelease, 'eviction')) return null;
   if (
     command?.command === 'note-backup' &&
     command.everyMs !== undefined &&
@@ -365,6 +377,8 @@ function parseExpire(fields: readonly unknown[]): Command | null {
   if (typeof scans !== 'boolean' || !(oldest === null || isUint(oldest))) return null;
   if (!(isNearlyFull === null || typeof isNearlyFull === 'boolean')) return null;
   if (!(purges === null || isId(purges)) || !(oldestRedis === null || isUint(oldestRedis))) return null;
+  const victims = fields.length > 5 ? parseVictims(fields[5]) : undefined;
+  if (victims === null) return null;
   const command: ExpireCommand = {
     command: 'expire',
     ...(!scans && { scans }),
@@ -372,9 +386,22 @@ function parseExpire(fields: readonly unknown[]): Command | null {
     ...(purges !== null && { purges }),
     ...(oldestRedis !== null && { oldestRedis }),
     ...(isNearlyFull !== null && { isNearlyFull }),
+    ...(victims !== undefined && { victims }),
   };
   // Trailing fields with their default values are invalid, as are unknown ones.
   return expireFields(command).length === fields.length ? command : null;
+}
+
+function parseVictims(field: unknown): Victim[] | null {
+  if (!Array.isArray(field)) return null;
+  const victims: Victim[] = [];
+  for (const pair of field as readonly unknown[]) {
+    const [name, version, ...more] = Array.isArray(pair) ? (pair as readonly unknown[]) : [];
+    const key = decodeKey(name);
+    if (key === null || !isUint(version) || more.length > 0) return null;
+    victims.push([key, version]);
+  }
+  return victims;
 }
 
 const parseResume = ([, lastStampMs, durationMs, ...more]: readonly unknown[]): Command | null =>

@@ -19,6 +19,7 @@ import { formerLeaseName, OldKeys, versionError } from './history/old-keys.ts';
 import { noteUpgrade } from './redis/past-collections.ts';
 import { Revisions } from './history/revisions.ts';
 import { type HistoryScope, scopeOf, scopeOfKey } from './history/shares.ts';
+import type { KeyUses } from './eviction/key-uses.ts';
 import type { FileSpace } from './file-space.ts';
 import type { MemberMemory } from './member-memory.ts';
 import { Listings } from './listings.ts';
@@ -74,6 +75,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly access: AccessView;
   /** The quotas on key prefixes, and their current usage. */
   readonly quotas: QuotaView;
+  /** The reads that eviction takes into account. They are not replicated. */
+  readonly keyUses: Pick<KeyUses, 'takeReads' | 'addReads'>;
   readonly alarms: Pick<Alarms, 'active' | 'isCorrupt' | 'refuses'>;
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly listings: Listings;
@@ -110,6 +113,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts = parts;
     this.access = parts.access;
     this.quotas = parts.quotas;
+    this.keyUses = parts.keys.uses;
     this.alarms = parts.alarms;
     this.redis = parts.redisExecutor;
     this.records = parts.keys;

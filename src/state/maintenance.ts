@@ -3,6 +3,7 @@ import type { StateStorage } from '../replication/store/store.ts';
 import type { Access } from './access/access.ts';
 import type { AtomicRemoval } from './keys/atomic-removal.ts';
 import type { ExpireCommand } from './commands.ts';
+import type { Eviction } from './eviction/eviction.ts';
 import type { FileSpace } from './file-space.ts';
 import type { History } from './history/history.ts';
 import type { KeySpace } from './keys/key-space.ts';
@@ -36,6 +37,7 @@ interface MaintenanceParts {
   readonly migration: Migration;
   readonly expiryMigration: ExpiryMigration;
   readonly quotas: Quotas;
+  readonly eviction: Eviction;
   readonly sessions: Sessions;
   readonly access: Access;
   readonly redis: RedisState;
@@ -61,7 +63,7 @@ export class Maintenance {
   /** The log time of the next deadline, or null. */
   nextMs(): number | null {
     const { keys, removal, access, migration, quotas, sessions, history, redis } = this.#parts;
-    if (this.#hasSpaceChanged) return 0;
+    if (this.#hasSpaceChanged || this.#mustEvict) return 0;
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
       const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs(), redis.nextMs);
@@ -89,12 +91,13 @@ export class Maintenance {
       ...(this.#mayScan ? {} : { scans: false }),
       ...history.dueCompaction(nowMs),
       ...(this.#hasSpaceChanged ? { isNearlyFull: space.isNearlyFull } : {}),
+      ...(this.#mustEvict ? { victims: this.#parts.eviction.choose(nowMs) } : {}),
       ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
     };
   }
 
   run(
-    { scans, oldest, oldestRedis, isNearlyFull, purges = Infinity }: ExpireCommand,
+    { scans, oldest, oldestRedis, isNearlyFull, purges = Infinity, victims = [] }: ExpireCommand,
     stampMs: number,
   ): Reply {
     const { options, keys, known, removal, access, migration, quotas, sessions, redis } = this.#parts;
@@ -104,6 +107,7 @@ export class Maintenance {
     const before = keys.count;
     this.#parts.atomicRemoval.expire(stampMs);
     removal.run(stampMs, options, scans === false ? 0 : purges);
+    this.#parts.eviction.run(victims);
     access.expireDue(stampMs);
     redis.removeDiscarded(stampMs);
     if (scans !== false) {
@@ -112,6 +116,10 @@ export class Maintenance {
       quotas.run(stampMs, options, keys);
     }
     return { status: 'expired', keys: before - keys.count, sessions: sessions.expireDue(stampMs) };
+  }
+
+  get #mustEvict(): boolean {
+    return this.#parts.eviction.isDue && this.#mayScan;
   }
 
   get #hasSpaceChanged(): boolean {

@@ -1,3 +1,4 @@
+import type { Usage } from '../api/access-change.ts';
 import { limits } from '../common/limits.ts';
 
 /**
@@ -49,6 +50,8 @@ export interface KvOptions {
   /** The maximum number of records and bytes that one expire command examines when purging flushed or deleted records. */
   readonly purgedRecordsMax: number;
   readonly purgedBytesMax: number;
+  /** Writes wait while eviction is behind by this much, or by an eighth of the limit if that is more. From release 5. */
+  readonly evictionHeadroom: Usage;
   /** The memory that the changed pages of a Redis request take before they are spilled (`redis/working-set.ts`), unless its memory limit is low. From release 4. */
   readonly workingSetBytes: number;
   /** The memory that this server reports for one request, or 0 to report none. This may differ between servers. */
@@ -84,6 +87,7 @@ export const defaultKvOptions: KvOptions = {
   eagerBytesMax: 8 * 1024 * 1024,
   purgedRecordsMax: 1_000,
   purgedBytesMax: 4 * 1024 * 1024,
+  evictionHeadroom: { keys: 16_384, bytes: 16 * 1024 * 1024 },
   workingSetBytes: 96 * 1024 * 1024,
   requestMemoryBytes: 0,
   unwrittenPageBytesMax: 16 * 1024 * 1024,

@@ -1,10 +1,12 @@
 /** Creates the parts of the key-value state machine and connects them. */
+import { databasePrefix } from '../api/redis/request.ts';
 import { supports } from '../common/releases.ts';
 import type { StateStorage } from '../replication/store/store.ts';
 import { Access } from './access/access.ts';
 import { AtomicRemoval } from './keys/atomic-removal.ts';
 import { ClusterClock } from './clock.ts';
 import { Alarms } from './alarms.ts';
+import { Eviction } from './eviction/eviction.ts';
 import { FileSpace } from './file-space.ts';
 import { History, type HistoryLimits } from './history/history.ts';
 import { PagedValues } from './history/paged-values.ts';
@@ -122,12 +124,19 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     sessions.raise(above);
     leases.raise(above);
   };
+  const restore = new Restore({ ...state, liveImport, raiseIds });
+  // A restore and an import promise an exact copy.
+  quotas.isProtected = (prefix) =>
+    restore.isInFlight ||
+    liveImport.databases
+      .map(databasePrefix)
+      .some((imported) => imported.startsWith(prefix) || prefix.startsWith(imported));
   return {
     ...state,
     txn,
     redisExecutor,
     liveImport,
-    maintenance: new Maintenance(state),
-    restore: new Restore({ ...state, liveImport, raiseIds }),
+    maintenance: new Maintenance({ ...state, eviction: new Eviction(state) }),
+    restore,
   };
 }

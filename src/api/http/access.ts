@@ -1,4 +1,5 @@
 /** The JSON of `/v1/access` and `/v1/me`, which the server writes and the console reads. */
+import type { EvictionPolicy } from '../eviction-policies.ts';
 
 export type Permission = 'read' | 'write' | 'manage';
 
@@ -80,6 +81,15 @@ export interface Quota {
   readonly requests: number | null;
   /** False while the keys that existed before the quota are still being counted. */
   readonly isCounted: boolean;
+  /** Present if the quota evicts. */
+  readonly eviction?:
+    | {
+        readonly policy: EvictionPolicy;
+        /** The part of the usage that the policy covers. */
+        readonly evictable: { readonly keys: number; readonly bytes: number };
+        readonly evicted: number;
+      }
+    | undefined;
 }
 
 /** The users, roles and quotas that the current user is allowed to see. */
@@ -100,6 +110,7 @@ export interface QuotaLimits {
   readonly keys?: number;
   readonly bytes?: number;
   readonly requests?: number;
+  readonly evict?: EvictionPolicy;
 }
 
 export type AccessChange =

@@ -8,7 +8,9 @@ import {
   isCommandName,
   isTokenLabel,
   type AccessChange,
+  type QuotaLimits,
 } from '../access-change.ts';
+import { EVICTION_POLICIES, isEvictionPolicy } from '../eviction-policies.ts';
 import type { OpStatus } from '../replies.ts';
 import { releaseOfChanges, type SettingChanges } from '../settings.ts';
 
@@ -56,8 +58,13 @@ export function checkedLabel(label: unknown): string {
   throw invalid(`a label must have 1 to ${limits.nameCharsMax} characters, and no control characters`);
 }
 
-export const emptyQuota = (): KvraftError =>
-  invalid('a quota must set at least one of keys, bytes and requests');
+export function checkQuota({ keys, bytes, requests, evict }: QuotaLimits): void {
+  if (evict !== undefined && !isEvictionPolicy(evict))
+    throw invalid(`invalid eviction policy ${quoted(evict)}: use one of ${EVICTION_POLICIES.join(', ')}`);
+  if ((keys ?? bytes) !== undefined) return;
+  if (evict !== undefined) throw invalid('a quota that evicts must set keys or bytes');
+  if (requests === undefined) throw invalid('a quota must set at least one of keys, bytes and requests');
+}
 
 export const settingsUnsupported = (changes: SettingChanges = {}): KvraftError =>
   new KvraftError(
@@ -80,6 +87,8 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
       'UNSUPPORTED_VERSION',
       'labeling a token requires version 0.5.0 or newer on the servers',
     );
+  if (status === 'not-applied' && change.action === 'set-quota' && change.evict !== undefined)
+    return new KvraftError('UNSUPPORTED_VERSION', 'eviction requires version 0.5.0 or newer on the servers');
   if (status === 'not-applied')
     return invalid(
       'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',

@@ -23,6 +23,10 @@ export const tokenDetails = ({ label, createdAtMs, usedAtMs }: ShownToken) => ({
   lastUsedAt: usedAtMs ?? null,
 });
 
+/** The eviction of a quota, as the typed client and HTTP show it. */
+export const evictionOf = ({ limits: { evict }, eviction }: ShownQuota) =>
+  evict && eviction && { policy: evict, ...eviction };
+
 export interface ShownUser {
   readonly name: string;
   readonly roles: readonly string[];

@@ -1,4 +1,5 @@
-import { InvalidArgumentError, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
@@ -9,7 +10,7 @@ import { jsonBytes } from '../client/output.ts';
 import type { ClientSession } from '../client/session.ts';
 import { tableOf } from '../terminal/table.ts';
 
-type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests'>;
+type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests' | 'evict'>;
 
 export function registerQuota(program: Command, session: ClientSession): void {
   const quota = program
@@ -24,18 +25,25 @@ export function registerQuota(program: Command, session: ClientSession): void {
     .option('--keys <number>', 'maximum number of keys', parseNumber)
     .option('--bytes <size>', 'maximum size of keys and values, such as 500MB or 1GiB', parseSize)
     .option('--requests <number>', 'maximum reads and writes per second on each server', parseNumber)
+    .addOption(
+      new Option('--evict [policy]', 'delete keys to stay within the limits, instead of refusing writes')
+        .choices(EVICTION_POLICIES)
+        .preset('allkeys-lru'),
+    )
     .addOption(databaseOption())
     .addHelpText(
       'after',
       '\nExamples:\n  kvraft quota set sessions/ --keys 1000000 --bytes 1GiB --requests 1000' +
-        '\n  kvraft quota set events: --db 0 --keys 50000',
+        '\n  kvraft quota set events: --db 0 --keys 50000' +
+        '\n  kvraft quota set cache: --db 0 --bytes 2GiB --evict',
     )
-    .action((prefix: string, { keys, bytes, requests }: Limits, command: Command) =>
+    .action((prefix: string, { keys, bytes, requests, evict }: Limits, command: Command) =>
       runOnKeys(session, command, async ({ quotas }, signal, names) => {
         const limits = {
           ...(keys !== undefined && { keys }),
           ...(bytes !== undefined && { bytes }),
           ...(requests !== undefined && { requests }),
+          ...(evict !== undefined && { evict }),
         };
         await quotas.set(names.prefix(prefix), { ...limits, signal });
         await session.write('OK\n');
@@ -64,7 +72,9 @@ export function registerQuota(program: Command, session: ClientSession): void {
       runOnKeys(session, command, async ({ quotas }, signal, names) => {
         const all = named(await quotas.list({ signal }), names);
         if (json) return session.write(`${JSON.stringify({ quotas: all.map(jsonOf) })}\n`);
-        await session.write(tableOf([['prefix', 'keys', 'bytes', 'requests/s'], ...all.map(rowOf)]));
+        const evicts = all.some(({ eviction }) => eviction !== undefined);
+        const titles = ['prefix', 'keys', 'bytes', 'requests/s', ...(evicts ? ['eviction', 'evicted'] : [])];
+        await session.write(tableOf([titles, ...all.map((quota) => rowOf(quota).slice(0, titles.length))]));
       }),
     );
 }
@@ -85,7 +95,7 @@ function parseSize(text: string): number {
   return bytes;
 }
 
-function rowOf({ prefix, keys, bytes, requests, isCounted }: QuotaInfo): string[] {
+function rowOf({ prefix, keys, bytes, requests, isCounted, eviction }: QuotaInfo): string[] {
   const of = ({ used, max }: QuotaUse, text: (number: number) => string): string =>
     `${isCounted ? '' : 'at least '}${text(used)}${max === null ? '' : ` of ${text(max)}`}`;
   return [
@@ -93,6 +103,8 @@ function rowOf({ prefix, keys, bytes, requests, isCounted }: QuotaInfo): string[
     of(keys, String),
     of(bytes, bytesText),
     requests === null ? '-' : String(requests),
+    eviction?.policy ?? '-',
+    String(eviction?.evicted ?? '-'),
   ];
 }
 

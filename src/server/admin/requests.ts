@@ -10,6 +10,7 @@ import { RaftEngine } from '../../replication/replica/raft-engine.ts';
 import type { Diagnostics } from '../cluster/diagnostics.ts';
 import { kindsOfHolding } from '../cluster/holders.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
+import { decodeReads } from '../cluster/read-sharing.ts';
 import { pointsSince } from '../cluster/series.ts';
 import { visibleRequests, withoutClient } from '../cluster/slow-requests.ts';
 import { answerTop, mapKeys, readTop, TOP_ROWS_MAX } from '../cluster/top.ts';
@@ -252,6 +253,14 @@ export const adminRequests = {
     needs: 'secret',
     shape: fields({ cursor: optional(whole(0)) }),
     handle: ({ service }: AdminHost, { cursor }) => service.activity.feed.read(cursor),
+  }),
+  'key-reads': peer({
+    needs: 'secret',
+    shape: fields({ hashes: text }),
+    handle({ machine }: AdminHost, { hashes }) {
+      machine.keyUses.addReads(decodeReads(hashes));
+      return {};
+    },
   }),
   series: peer({ needs: 'secret', shape: none, handle: ({ diagnostics }: AdminHost) => diagnostics.hour }),
   integrity: peer({ needs: 'secret', shape: none, handle: ({ integrity }: AdminHost) => integrity.report() }),

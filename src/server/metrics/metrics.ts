@@ -366,6 +366,21 @@ function addQuotas(to: PrometheusText, { machine }: MeasuredParts, principal: Pr
   to.gauges('kvraft_quota_keys_max', 'Key limit of a quota.', 'prefix', limits('keys'));
   to.gauges('kvraft_quota_bytes', 'Bytes counted against a quota.', 'prefix', used('bytes'));
   to.gauges('kvraft_quota_bytes_max', 'Byte limit of a quota.', 'prefix', limits('bytes'));
+  const evicting = quotas.flatMap(({ of, eviction }) =>
+    eviction === undefined ? [] : [{ of, ...eviction }],
+  );
+  for (const what of ['keys', 'bytes'] as const)
+    to.gauges(
+      `kvraft_quota_evictable_${what}`,
+      `The ${what} that a quota is allowed to evict.`,
+      'prefix',
+      evicting.map(({ of, evictable }) => [of, evictable[what]]),
+    );
+  to.counters(
+    'kvraft_quota_evictions_total',
+    'Keys that a quota has evicted.',
+    evicting.map(({ of, evicted }) => [{ prefix: of }, evicted]),
+  );
 }
 
 function addCertificate(to: PrometheusText, { tls }: MeasuredParts): void {

@@ -5,20 +5,13 @@ import { memoryUsage } from '../../base/memory-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { keepAliveDelayMs } from '../listeners/socket-port.ts';
 import { programVersion } from '../../common/program-version.ts';
-import type { Fields } from '../protocols/redis/cluster-view.ts';
+import { sizeFields, type Fields } from '../protocols/redis/cluster-view.ts';
 
 const MS_PER_S = 1_000;
 const US_PER_S = 1_000_000;
 
 /** Redis's ids have 40 hexadecimal digits. */
 const idOf = (text: string): string => createHash('sha1').update(text).digest('hex');
-
-/** A field with a size, and its twin for people. */
-function sizeFields(name: string, bytes: number): Fields {
-  const power = Math.floor(Math.log2(Math.max(1, bytes)) / 10);
-  const human = power === 0 ? `${bytes}B` : (bytes / 1_024 ** power).toFixed(2) + 'BKMGTP'.charAt(power);
-  return { [name]: bytes, [`${name}_human`]: human };
-}
 
 function memoryInfo(): Fields {
   const { rss, heapUsed, external } = memoryUsage();

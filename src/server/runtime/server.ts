@@ -63,6 +63,7 @@ import type { KnownAddresses } from '../members/known-addresses.ts';
 import { logReach, serverPortWarnings, type Reach } from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
 import { programVersion } from '../../common/program-version.ts';
+import { ReadSharing } from '../cluster/read-sharing.ts';
 import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from '../status/status.ts';
 import { configuredSettings } from '../status/configured-settings.ts';
 import { ClockCheck } from '../status/clock-check.ts';
@@ -330,9 +331,11 @@ export class Server implements OpenServer {
       tls,
     });
     this.#followAddresses(parts.known);
+    const reads = new ReadSharing(machine.keyUses, (server, message) => this.admin.ask(server, message));
     this.#selfChecks = startSelfChecks(nodeClock, logger, setup, () => {
       parts.known?.save();
       service.gate.tokenUses.tick();
+      reads.send(directory.servers.flatMap(({ id }) => (id === serverId ? [] : [id])));
       this.#updateRecord();
       if (this.#keys.takeWithdrawal()) this.#reconnect();
     });

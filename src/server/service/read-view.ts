@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { KeyRange } from '../../api/access-change.ts';
+import type { KeyRange, ShownQuota } from '../../api/access-change.ts';
 import type { KeyChange } from '../../state/history/key-changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
@@ -17,6 +17,7 @@ import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
 import {
   hasManyArguments,
+  REDIS_PREFIX,
   type RedisRequest,
   type RequestOrigin,
   type WatchedKey,
@@ -132,6 +133,13 @@ export class ReadView {
   get redisEvents(): string {
     this.#admit(AUTHENTICATED);
     return this.#source.machine.pubsub.events;
+  }
+
+  /** The quota on all Redis keys, or null if there is none or the principal can read none of them. */
+  get redisQuota(): ShownQuota | null {
+    this.#admit(AUTHENTICATED);
+    const isVisible = this.#principal.enforcedPermissions?.mayReadSome(REDIS_PREFIX) ?? true;
+    return isVisible ? this.#source.machine.quotas.find(REDIS_PREFIX) : null;
   }
 
   /** The number of stored Lua scripts. */

@@ -65,7 +65,7 @@ export interface IntegrityStatus {
   readonly disputedIndex: number | null;
 }
 
-/** A limit of a storage quota that is more than 90% used. The prefix has one character per byte. */
+/** A limit of a storage quota that is more than 90% used by keys that it cannot evict. The prefix has one character per byte. */
 export interface NearlyUsedQuota {
   readonly prefix: string;
   readonly unit: 'keys' | 'bytes';
@@ -228,10 +228,11 @@ export const backupDueAt = ({ takenAtMs, everyMs }: BackupSchedule): number =>
 const QUOTA_SHARE_MAX = 0.9;
 
 export const nearlyUsedQuotas = ({ quotas }: Pick<KvStateMachine, 'quotas'>): NearlyUsedQuota[] =>
-  [...quotas].flatMap(({ prefix, limits, used }) =>
+  [...quotas].flatMap(({ prefix, limits, used, eviction }) =>
     (['keys', 'bytes'] as const).flatMap((unit) => {
       const limit = limits[unit] ?? Infinity;
-      return used[unit] > QUOTA_SHARE_MAX * limit ? { prefix, unit, used: used[unit], limit } : [];
+      const kept = used[unit] - (eviction?.evictable[unit] ?? 0);
+      return kept > QUOTA_SHARE_MAX * limit ? { prefix, unit, used: kept, limit } : [];
     }),
   );
 

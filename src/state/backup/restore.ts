@@ -340,7 +340,11 @@ export class Restore {
   #isSound([key, record]: BackupEntry): boolean {
     // Release 2 rejects the quota on the empty prefix.
     if (key === namespaces.quota && !supports(this.#parts.release(), 'emptyPrefixQuota')) return false;
-    if (key.startsWith(namespaces.quota)) return quotaOf(key, record) !== null;
+    if (key.startsWith(namespaces.quota)) {
+      const quota = quotaOf(key, record);
+      if (quota?.action !== 'set-quota') return false;
+      return quota.evict === undefined || supports(this.#parts.release(), 'eviction');
+    }
     if (key === REPLICATED_SETTINGS_KEY) {
       const saved = savedSettings(record);
       return saved !== null && releaseOfChanges(saved) <= this.#parts.release();

@@ -6,12 +6,14 @@ import { rangeOf } from '../access/permissions.ts';
 import type { ChangeLog } from '../legacy/change-log.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from '../change-event.ts';
 import type { ClusterClock } from '../clock.ts';
+import { KeyUses } from '../eviction/key-uses.ts';
 import type { History } from '../history/history.ts';
 import { HiddenRanges, type ScannedKey } from './hidden-ranges.ts';
 import { KeyExpiry } from './key-expiry.ts';
 import { member, type Leases } from '../leases/leases.ts';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
+import type { KvOptions } from '../options.ts';
 import type { Quotas } from './quotas.ts';
 import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
 import type { RangePage, RangeQuery } from './range.ts';
@@ -33,6 +35,8 @@ import type { LazyValues, ValueStorage } from '../values/value-storage.ts';
 const RECORDS = prefixRange(namespaces.record);
 /** A scan lets the replica send a heartbeat after this many hidden records. */
 const PULSE_RECORDS = 256;
+/** The table of key uses can take this share of the memory for a request. */
+const USES_SHARE = 1 / 8;
 
 /** The saved state of a `KeySpace`, apart from its records. */
 export interface KeySpaceState {
@@ -56,6 +60,7 @@ type KeyChangeType = ChangeType | 'announcedDelete' | 'announcedExpire';
 export type OnHidden = (record: Uint8Array, key: string) => boolean;
 
 interface KeySpaceParts {
+  readonly options: KvOptions;
   readonly storage: ValueStorage;
   readonly records: LazyValues;
   readonly hash: StateHash;
@@ -94,6 +99,7 @@ export class KeySpace {
   readonly clock: ClusterClock;
   readonly expiry: KeyExpiry;
   readonly tombstones: RangeTombstones;
+  readonly uses: KeyUses;
   #version = 0;
   #count = 0;
   #flushedThrough = 0;
@@ -113,6 +119,7 @@ export class KeySpace {
   #lastRecordKey = recordKey('');
 
   constructor({
+    options,
     storage,
     records,
     hash,
@@ -141,6 +148,11 @@ export class KeySpace {
     this.clock = clock;
     this.expiry = new KeyExpiry(storage, clock);
     this.tombstones = new RangeTombstones(storage, hash, history);
+    this.uses = new KeyUses(
+      quotas,
+      () => this.#version,
+      USES_SHARE * (options.requestMemoryBytes || Infinity),
+    );
   }
 
   get version(): number {
@@ -227,7 +239,9 @@ export class KeySpace {
   /** Returns the key's record as a reader sees it, or undefined if it is missing, expired or flushed. */
   visible(key: string): Uint8Array | undefined {
     const record = this.stored(key);
-    return record !== undefined && this.isVisible(record, key) ? record : undefined;
+    if (record === undefined || !this.isVisible(record, key)) return undefined;
+    if (this.#quotas.evicting.length > 0) this.uses.note(key, true);
+    return record;
   }
 
   /** Returns a page of visible keys. */
@@ -316,7 +330,10 @@ export class KeySpace {
   /** Returns the stored `record` as a write at `stampMs` sees it. A hidden or expired record is removed first. */
   current(key: string, stampMs: number, record: Uint8Array | undefined): Uint8Array | undefined {
     if (record === undefined) return undefined;
-    if (!this.#isDeleted(record, key) && !this.#isDue(record, stampMs)) return record;
+    if (!this.#isDeleted(record, key) && !this.#isDue(record, stampMs)) {
+      if (this.#quotas.evicting.length > 0) this.uses.note(key, false);
+      return record;
+    }
     this.removeGone(key, record);
     return undefined;
   }
@@ -344,6 +361,7 @@ export class KeySpace {
   /** Replaces the record with one of the same version. This is not a change, and watches do not see it. */
   touch(key: string, old: Uint8Array, record: Uint8Array): void {
     assert(recordVersion(record) === recordVersion(old), 'a touch keeps the version');
+    if (this.#quotas.evicting.length > 0) this.#quotas.changed(key, old, record);
     this.#nameTransaction(record);
     this.#replace(key, old, record);
   }
@@ -384,6 +402,13 @@ export class KeySpace {
 
   delete(key: string, old: Uint8Array): void {
     this.#remove(key, old, 'delete');
+  }
+
+  /** Deletes a key for a quota, in a transaction of its own. */
+  evict(key: string, old: Uint8Array): void {
+    this.beginTransaction(1);
+    this.delete(key, old);
+    this.#redis.removed(key, 'evicted');
   }
 
   /** Deletes the keys of a range with one change. Their records stay until they are removed. */
@@ -476,7 +501,7 @@ export class KeySpace {
 
   #remove(key: string, old: Uint8Array, type: Exclude<KeyChangeType, 'put' | 'flush'>): void {
     this.#change(type, key, null, old);
-    if (type === 'expire' || type === 'announcedExpire') this.#redis.expired(key);
+    if (type === 'expire' || type === 'announcedExpire') this.#redis.removed(key, 'expired');
     if (type === 'delete' || type === 'expire') this.#redis.observer?.changed(key, type === 'expire');
     this.#count--;
     if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, undefined);

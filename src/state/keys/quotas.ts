@@ -15,10 +15,11 @@ import {
   type ShownQuota,
   type Usage,
 } from '../../api/access-change.ts';
+import type { EvictionPolicy } from '../../api/eviction-policies.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { prefixEnd, includesRange, type KeyRange } from '../../api/transaction.ts';
-import { contentBytes, recordVersion } from './records.ts';
+import { contentBytes, recordLease, recordVersion, storedExpiryMs } from './records.ts';
 import type { OpStatus } from '../../api/replies.ts';
 
 /** A quota and its usage. */
@@ -33,6 +34,22 @@ export interface Quota {
   dueMs: number;
   /** The version of a range tombstone over the whole prefix. Older records are not counted. From release 3. */
   countsFrom?: number;
+  /** Present if the limits have an eviction policy. From release 5. */
+  readonly eviction?: EvictionState;
+}
+
+interface EvictionState {
+  /** The part of the usage that the policy covers. */
+  evictable: Usage;
+  /** The lowest usage since the limits were set. Above a lowered limit, it replaces that as the start of the headroom. */
+  lowest: Usage;
+  /** The number of evicted keys. */
+  evicted: number;
+}
+
+export interface EvictingQuota extends Quota {
+  readonly limits: QuotaLimits & { readonly evict: EvictionPolicy };
+  readonly eviction: EvictionState;
 }
 
 /** A key's record before and after a change, or undefined if the key is absent. */
@@ -66,6 +83,11 @@ interface StoredKeys {
 /** The pause after counting each batch, in log time, which lets other requests run. */
 const INTERVAL_MS = 20;
 
+/** See `KvOptions.evictionHeadroom`. */
+const HEADROOM_SHARE = 1 / 8;
+
+const NO_USAGE: Usage = { keys: 0, bytes: 0 };
+
 export class Quotas {
   readonly #storage: StateStorage;
   /** Keyed and sorted by prefix. */
@@ -75,6 +97,10 @@ export class Quotas {
   readonly #unsaved = new Set<Quota>();
   /** The log time of the next counting batch, Infinity if there is none, or undefined if it must be recomputed. */
   #nextMs: number | undefined = undefined;
+  /** The quotas that have an eviction policy, in order. */
+  evicting: readonly EvictingQuota[] = [];
+  /** Whether the keys under a prefix must stay as they are. A quota then refuses writes, whatever its policy. */
+  isProtected: (prefix: string) => boolean = () => false;
 
   constructor(storage: StateStorage) {
     this.#storage = storage;
@@ -85,8 +111,13 @@ export class Quotas {
   }
 
   *[Symbol.iterator](): Generator<ShownQuota, undefined> {
-    for (const { prefix, limits, keys, bytes, cursor } of this.#quotas.values())
-      yield { prefix, limits, used: { keys, bytes }, isCounted: cursor === null };
+    for (const quota of this.#quotas.values()) yield shown(quota);
+  }
+
+  /** Returns the quota on exactly this prefix, or null. */
+  find(prefix: string): ShownQuota | null {
+    const quota = this.#quotas.get(prefix);
+    return quota === undefined ? null : shown(quota);
   }
 
   /** Returns the quotas that apply to the key. */
@@ -133,14 +164,27 @@ export class Quotas {
       this.#storage.delete(keyOf(prefix));
     } else {
       if (old === undefined && this.#quotas.size >= limits.quotasMax) return 'too-large';
-      const { keys, bytes, requests } = change;
-      const quota = {
-        ...(old ?? { prefix, keys: 0, bytes: 0, cursor: prefix, dueMs: Math.max(stampMs, 1) }),
-        limits: { keys, bytes, requests },
+      const { keys, bytes, requests, evict } = change;
+      // A policy that covers other keys needs another count.
+      const isKept =
+        old !== undefined && (evict === undefined || coverageOf(evict) === coverageOf(old.limits.evict));
+      const { eviction, ...counts }: Omit<Quota, 'limits'> = isKept
+        ? old
+        : { prefix, keys: 0, bytes: 0, cursor: prefix, dueMs: Math.max(stampMs, 1) };
+      const quota: Quota = {
+        ...counts,
+        limits: { keys, bytes, requests, ...(evict !== undefined && { evict }) },
+        ...(evict !== undefined && {
+          eviction: {
+            evictable: eviction?.evictable ?? NO_USAGE,
+            lowest: { keys: counts.keys, bytes: counts.bytes },
+            evicted: old?.eviction?.evicted ?? 0,
+          },
+        }),
       };
       this.#quotas.set(prefix, quota);
       this.#unsaved.add(quota);
-      if (old === undefined) this.#storage.prepareScan?.(namespaces.record);
+      if (!isKept) this.#storage.prepareScan?.(namespaces.record);
     }
     this.#arrange();
     return 'ok';
@@ -156,7 +200,7 @@ export class Quotas {
     if (changes.length === 1) {
       // Fast path for the common case, in which no changes need to be summed.
       const growth = growthOf(first.key, first.old, first.record);
-      return this.matching(first.key).every((quota) => hasCapacity(quota, growth)) ? null : 0;
+      return this.matching(first.key).every((quota) => this.#admits(quota, growth)) ? null : 0;
     }
     const exceeded = this.#exceededBy(changes, rule);
     return exceeded.length === 0 ? null : Math.min(...exceeded.map(([, { last }]) => last));
@@ -184,16 +228,54 @@ export class Quotas {
         else if (bytes < 0 && rule === 'moving') sum.isSource = true;
       }
     }
-    return [...sums].filter(([quota, sum]) => !sum.isSource && !hasCapacity(quota, sum));
+    return [...sums].filter(([quota, sum]) => !sum.isSource && !this.#admits(quota, sum));
+  }
+
+  #admits(quota: Quota, growth: Usage): boolean {
+    return hasCapacity(quota, growth) || this.canEvict(quota);
+  }
+
+  /** Whether the quota makes space by evicting keys, or may turn out to once they are counted. */
+  canEvict({ eviction, cursor, prefix }: Quota): boolean {
+    if (eviction === undefined || this.isProtected(prefix)) return false;
+    return eviction.evictable.keys > 0 || cursor !== null;
+  }
+
+  /** The share of its headroom by which eviction is behind. */
+  backlogOf(quota: EvictingQuota, headroom: Usage): number {
+    if (quota.cursor !== null) return 0;
+    const shareOf = (unit: keyof Usage): number => {
+      const limit = quota.limits[unit];
+      if (limit === undefined) return 0;
+      const behind = quota[unit] - Math.max(limit, quota.eviction.lowest[unit]);
+      return behind / Math.max(HEADROOM_SHARE * limit, headroom[unit]);
+    };
+    return Math.max(shareOf('keys'), shareOf('bytes'));
+  }
+
+  /** Whether changes have to wait for eviction, because they add to a quota that has used up its headroom. */
+  mustWait(changes: readonly RecordChange[], headroom: Usage): boolean {
+    return this.evicting.some(
+      (quota) =>
+        this.backlogOf(quota, headroom) >= 1 &&
+        this.canEvict(quota) &&
+        addedBytes(changes.filter(({ key }) => key.startsWith(quota.prefix))) > 0,
+    );
+  }
+
+  /** Call this after a key was evicted for the quota. */
+  evicted(quota: EvictingQuota): void {
+    const { keys, bytes } = quota.eviction.lowest;
+    quota.eviction.lowest = { keys: Math.min(keys, quota.keys), bytes: Math.min(bytes, quota.bytes) };
+    quota.eviction.evicted++;
+    this.#unsaved.add(quota);
   }
 
   /** Updates usage after a key's record changed from `old` to `next` (undefined if absent). */
   changed(key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): void {
     for (const quota of this.matching(key)) {
       if (quota.cursor !== null && key >= quota.cursor) continue;
-      const { keys, bytes } = growthOf(key, ifCounted(quota, old), ifCounted(quota, next));
-      quota.keys += keys;
-      quota.bytes += bytes;
+      count(quota, key, ifCounted(quota, old), ifCounted(quota, next));
       this.#unsaved.add(quota);
     }
   }
@@ -202,7 +284,7 @@ export class Quotas {
   flushed(): void {
     this.#nextMs = undefined;
     for (const quota of this.#quotas.values())
-      this.#unsaved.add(Object.assign(quota, { keys: 0, bytes: 0, cursor: null }));
+      this.#unsaved.add(Object.assign(reset(quota), { cursor: null }));
   }
 
   /** Resets the usage of the prefixes that a range tombstone includes. Other quotas count its records until they are removed. */
@@ -210,7 +292,7 @@ export class Quotas {
     this.#nextMs = undefined;
     for (const quota of this.#quotas.values()) {
       if (!includesRange(range, { start: quota.prefix, end: prefixEnd(quota.prefix) })) continue;
-      this.#unsaved.add(Object.assign(quota, { keys: 0, bytes: 0, cursor: null, countsFrom: version }));
+      this.#unsaved.add(Object.assign(reset(quota), { cursor: null, countsFrom: version }));
     }
   }
 
@@ -248,28 +330,28 @@ export class Quotas {
         }
         records++;
         bytes += record.length;
-        if (keys.isFlushed(record)) continue;
-        quota.keys++;
-        quota.bytes += sizeOf(key, record);
+        if (!keys.isFlushed(record)) count(quota, key, undefined, record);
       }
       quota.cursor = null;
+      if (quota.eviction !== undefined) quota.eviction.lowest = { keys: quota.keys, bytes: quota.bytes };
       return;
     }
   }
 
   /** Resets the usage counters, for a caller that recounts the stored keys. */
   forget(): void {
-    for (const quota of this.#quotas.values()) Object.assign(quota, { keys: 0, bytes: 0 });
+    for (const quota of this.#quotas.values()) reset(quota);
   }
 
   /** The numbers that the state hash covers. */
   get counters(): readonly number[] {
     return [...this.#quotas.values()].flatMap(
-      ({ prefix, limits, keys, bytes, cursor, dueMs, countsFrom }) => [
+      ({ prefix, limits, keys, bytes, cursor, dueMs, countsFrom, eviction }) => [
         crc32(bytesOf(prefix)),
         ...[limits.keys, limits.bytes, limits.requests].map((limit) => (limit === undefined ? 0 : limit + 1)),
         ...[keys, bytes, cursor === null ? 0 : crc32(bytesOf(cursor)) + 1, dueMs],
         ...(countsFrom === undefined ? [] : [countsFrom]),
+        ...(eviction === undefined ? [] : [crc32(limits.evict ?? ''), ...countersOf(eviction)]),
       ],
     );
   }
@@ -280,6 +362,7 @@ export class Quotas {
     const lengths = new Set([...this.#quotas.keys()].map((prefix) => prefix.length));
     this.#nextMs = undefined;
     this.#lengths = [...lengths].sort((a, b) => a - b);
+    this.evicting = [...this.#quotas.values()].filter((quota): quota is EvictingQuota => 'eviction' in quota);
   }
 }
 
@@ -289,6 +372,7 @@ export type HeldQuota = Pick<Quota, 'prefix' | 'limits'>;
 /** The read-only view of `Quotas` for code outside the state machine. */
 export interface QuotaView extends Iterable<ShownQuota> {
   readonly isEmpty: boolean;
+  find(prefix: string): ShownQuota | null;
   matching(key: string): readonly HeldQuota[];
 }
 
@@ -304,6 +388,42 @@ export function* quotaEntries(state: SavedState): IterableIterator<[StateKey, Ui
 export function quotaOf(key: StateKey, bytes: Uint8Array): QuotaChange | null {
   const change = decodeAccessChange(bytes);
   return change?.action === 'set-quota' && key === keyOf(change.prefix) ? change : null;
+}
+
+const shown = ({ prefix, limits, keys, bytes, cursor, eviction }: Quota): ShownQuota => ({
+  ...{ prefix, limits, used: { keys, bytes }, isCounted: cursor === null },
+  ...(eviction && { eviction: { evictable: eviction.evictable, evicted: eviction.evicted } }),
+});
+
+const countersOf = ({ evictable, lowest, evicted }: EvictionState): number[] => [
+  ...[evictable.keys, evictable.bytes, lowest.keys, lowest.bytes, evicted],
+];
+
+/** `allkeys` or `volatile`. */
+const coverageOf = (policy: EvictionPolicy | undefined): string | undefined => policy?.split('-')[0];
+
+/** A key with a lease is never evicted, because it may be a lock. */
+export const isEvictable = ({ limits: { evict } }: Quota, record: Uint8Array): boolean =>
+  evict !== undefined &&
+  recordLease(record) === 0 &&
+  (evict.startsWith('allkeys') || storedExpiryMs(record) !== 0);
+
+/** Adds the change of a key's record to the usage. */
+function count(quota: Quota, key: string, old: Uint8Array | undefined, next: Uint8Array | undefined): void {
+  const growth = growthOf(key, old, next);
+  quota.keys += growth.keys;
+  quota.bytes += growth.bytes;
+  const { eviction } = quota;
+  if (eviction === undefined) return;
+  const ifEvictable = (record: Uint8Array | undefined): Uint8Array | undefined =>
+    record !== undefined && isEvictable(quota, record) ? record : undefined;
+  const { keys, bytes } = growthOf(key, ifEvictable(old), ifEvictable(next));
+  eviction.evictable = { keys: eviction.evictable.keys + keys, bytes: eviction.evictable.bytes + bytes };
+}
+
+function reset(quota: Quota): Quota {
+  if (quota.eviction !== undefined) quota.eviction.evictable = NO_USAGE;
+  return Object.assign(quota, NO_USAGE);
 }
 
 /** True if the quota allows this growth. A change that does not increase usage always fits. */

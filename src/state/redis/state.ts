@@ -35,6 +35,7 @@ export interface KeyStatistics {
   hits: number;
   misses: number;
   expired: number;
+  evicted: number;
 }
 
 /** The row of a script; see `lua/script-store.ts`. */
@@ -69,7 +70,7 @@ export class RedisState {
   isAudited = false;
   /** Null unless a client of this server uses client-side caching. */
   observer: KeyObserver | null = null;
-  readonly keyStatistics: KeyStatistics = { hits: 0, misses: 0, expired: 0 };
+  readonly keyStatistics: KeyStatistics = { hits: 0, misses: 0, expired: 0, evicted: 0 };
   expiries = new ExpiryTotals(null);
 
   constructor(storage: PageStorage, hash: StateHash, options?: PageOptions) {
@@ -157,13 +158,14 @@ export class RedisState {
     }
   }
 
-  expired(key: string): void {
+  /** Reports a key that no client has deleted. */
+  removed(key: string, event: 'expired' | 'evicted'): void {
     const database = databaseOf(key);
     if (database === null) return;
-    this.keyStatistics.expired++;
+    this.keyStatistics[event]++;
     this.onEvent?.({
-      group: 'x',
-      event: 'expired',
+      group: event === 'expired' ? 'x' : 'e',
+      event,
       database,
       key: key.slice(databasePrefix(database).length),
     });

@@ -98,6 +98,7 @@ function runAtomic(txn: Txn, ops: readonly KeyOp[], timer: OperationTimer | null
   if (!results.some(isFailure)) {
     const excess = txn.excess();
     if (excess === null) {
+      if (txn.awaitsEviction()) return txn.abort(ops.map(() => DEFERRED));
       const { status } = txn.commit(DONE);
       assert(status === 'ok', 'the steps have passed all limits');
       return results;

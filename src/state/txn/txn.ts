@@ -401,10 +401,18 @@ export class Txn {
     return index === null ? null : { status: 'quota-exceeded', step: (this.#writes[index] as Write).step };
   }
 
+  /** Whether the buffered writes must be deferred until eviction has made space. */
+  awaitsEviction(rule: QuotaRule = 'enforced'): boolean {
+    const { quotas } = this.#state;
+    if (quotas.evicting.length === 0 || rule === 'waived') return false;
+    return quotas.mustWait(this.#writes, this.options.evictionHeadroom);
+  }
+
   /** Applies the buffered writes and returns the result, or aborts and returns the limit that they or the result exceed. */
   commit(result: OpResult, quotaRule: QuotaRule = 'enforced'): OpResult {
     const excess = this.excess(quotaRule);
     if (excess !== null) return this.abort(this.#refusal(excess, quotaRule));
+    if (this.awaitsEviction(quotaRule)) return this.abort(failed('deferred'));
     const replyBytes = result.value?.length ?? 0;
     if (!this.fitsReply(replyBytes)) return this.abort(this.unfitReply);
     const charged = this.#hidden.length === 0 ? this.#charge() : this.#chargeWithTombstones();

@@ -140,7 +140,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'A block or a script that creates a key and deletes it again does not change it. It invalidates no cached copy, and a transaction that watches the key succeeds.',
   },
   'Internal details': {
-    text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM estimates `radix-tree-keys` and reports 0 for `radix-tree-nodes`, and help texts are kvraft's own. OBJECT ENCODING depends only on the current contents, REFCOUNT is 1, and IDLETIME and FREQ return an error, because reads are not recorded. PFCOUNT caches its result in the value only if it is allowed to write the key.",
+    text: "MEMORY USAGE estimates kvraft's own storage, XINFO STREAM estimates `radix-tree-keys` and reports 0 for `radix-tree-nodes`, and help texts are kvraft's own. OBJECT ENCODING depends only on the current contents, REFCOUNT is 1, and IDLETIME and FREQ return an error, because reads are not replicated. PFCOUNT caches its result in the value only if it is allowed to write the key.",
     avoids: (name, args) =>
       name.endsWith('|help') ||
       // Redis allocates memory for this many ids, and can fail.

@@ -173,6 +173,7 @@ const examples: Record<PeerRequestName, object> = {
   top: { seconds: 60, sort: 'rate', limit: 9 },
   'slow-log': { limit: 9 },
   'command-feed': {},
+  'key-reads': { hashes: 'AAAAAA==' },
   series: {},
   integrity: {},
   disk: {},

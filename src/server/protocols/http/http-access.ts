@@ -3,6 +3,7 @@ import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { makeToken } from '../../../common/token.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
+import { EVICTION_POLICIES } from '../../../api/eviction-policies.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import { tokenOf, type Principal } from '../../service/access/principal.ts';
 import type { WriteOutcome } from '../../service/kv-service.ts';
@@ -14,9 +15,9 @@ import {
   checkedPassword,
   checkedRole,
   checkedTokenId,
-  emptyQuota,
+  checkQuota,
 } from '../../../api/wire/access-changes.ts';
-import { tokenDetails, type AccessPage } from '../../../api/wire/access-page.ts';
+import { evictionOf, tokenDetails, type AccessPage } from '../../../api/wire/access-page.ts';
 import { presentedBy } from './http-credentials.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { consistency } from './http-fields.ts';
@@ -92,6 +93,7 @@ const changeShape = operation({
     keys: limit,
     bytes: limit,
     requests: limit,
+    evict: optional(oneOf(...EVICTION_POLICIES)),
   }),
   'remove-quota': record({ op: oneOf('remove-quota'), prefix: prefixBytes }),
   enable: record({ op: oneOf('enable') }),
@@ -144,7 +146,20 @@ const pageShape = record({
     Infinity,
   ),
   quotas: list(
-    record({ prefix: text, keys: use, bytes: use, requests: orNull(whole(0)), isCounted: flag }),
+    record({
+      prefix: text,
+      keys: use,
+      bytes: use,
+      requests: orNull(whole(0)),
+      isCounted: flag,
+      eviction: optional(
+        record({
+          policy: oneOf(...EVICTION_POLICIES),
+          evictable: record({ keys: whole(0), bytes: whole(0) }),
+          evicted: whole(0),
+        }),
+      ),
+    }),
     Infinity,
   ),
   unnamed: list(record({ address: text, connections: whole(1) }), Infinity),
@@ -224,12 +239,13 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
       backup,
       deny,
     })),
-    quotas: page.quotas.map(({ prefix, limits, used, isCounted }) => ({
-      prefix: escapeBytes(prefix),
-      keys: { used: used.keys, max: limits.keys ?? null },
-      bytes: { used: used.bytes, max: limits.bytes ?? null },
-      requests: limits.requests ?? null,
-      isCounted,
+    quotas: page.quotas.map((quota) => ({
+      prefix: escapeBytes(quota.prefix),
+      keys: { used: quota.used.keys, max: quota.limits.keys ?? null },
+      bytes: { used: quota.used.bytes, max: quota.limits.bytes ?? null },
+      requests: quota.limits.requests ?? null,
+      isCounted: quota.isCounted,
+      eviction: evictionOf(quota),
     })),
     unnamed: page.unnamed.map(([address, connections]) => ({ address, connections })),
     next: page.next === null ? null : Buffer.from(page.next).toString('base64url'),
@@ -279,9 +295,9 @@ class Changing {
       case 'remove-token':
         return this.#apply({ action: request.op, token: request.id });
       case 'set-quota': {
-        const { op: action, prefix, keys, bytes, requests } = request;
-        if ((keys ?? bytes ?? requests) === undefined) throw emptyQuota();
-        return this.#apply({ action, prefix, keys, bytes, requests });
+        const { op: action, ...quota } = request;
+        checkQuota(quota);
+        return this.#apply({ action, ...quota });
       }
       case 'remove-quota':
         return this.#apply({ action: request.op, prefix: request.prefix });

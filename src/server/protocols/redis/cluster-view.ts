@@ -55,3 +55,10 @@ export interface RedisCluster {
   /** Calls back later, with null if the server does not respond or cannot serve. */
   probe(server: number, done: (progress: PeerProgress | null) => void): void;
 }
+
+/** A field with a size, and its twin for people. */
+export function sizeFields(name: string, bytes: number): Fields {
+  const power = Math.floor(Math.log2(Math.max(1, bytes)) / 10);
+  const human = power === 0 ? `${bytes}B` : (bytes / 1_024 ** power).toFixed(2) + 'BKMGTP'.charAt(power);
+  return { [name]: bytes, [`${name}_human`]: human };
+}

@@ -130,7 +130,7 @@ test('connection and server commands reply as in Redis', async (t) => {
     ['INFO', /redis_version:7\.2\.0 .*maxmemory_policy:noeviction .*loading:0 .*role:master .*db0:keys=1/],
     ['CONFIG GET maxmemory*', '*4 $9 maxmemory $1 0 $16 maxmemory-policy $10 noeviction'],
     ['CONFIG SET list-max-listpack-size 5 maxmemory 0', '+OK'],
-    ['CONFIG SET maxmemory 100', /^-ERR CONFIG SET failed/],
+    ['CONFIG SET timeout 100', /^-ERR CONFIG SET failed/],
     ['CONFIG SET requirepass x', /^-ERR Unknown option/],
     ['COMMAND INFO get nosuch', /^\*2 \*10 \$3 get :2 \*2 \+readonly \+fast :1 :1 :1 .* \$-1$/],
     ['COMMAND GETKEYS ZUNIONSTORE to 2 a b', '*3 $2 to $1 a $1 b'],

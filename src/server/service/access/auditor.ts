@@ -214,7 +214,7 @@ function detailsOf(change: AccessChange): object | undefined {
     case 'set-settings':
       return change.settings;
     case 'set-quota':
-      return { keys: change.keys, bytes: change.bytes, requests: change.requests };
+      return { keys: change.keys, bytes: change.bytes, requests: change.requests, evict: change.evict };
     default:
       return undefined;
   }

@@ -24,9 +24,9 @@ const subcommand = (name: string, describe: (db: Database, key: string, type: Ke
 export const objectCommands: readonly Command[] = since('objectCommands', [
   subcommand('encoding', encodingOf),
   subcommand('refcount', () => 1),
-  // Reads leave no trace, and programs delete keys by these numbers. Redis also refuses whichever of the two it does not track.
-  subcommand('idletime', () => fail('kvraft does not evict keys, idle time not tracked.')),
-  subcommand('freq', () => fail('An LFU maxmemory policy is not selected, access frequency not tracked.')),
+  // Reads are not replicated, and programs delete keys by these numbers. Redis also refuses whichever of the two it does not track.
+  subcommand('idletime', () => fail('kvraft does not replicate reads, idle time not tracked.')),
+  subcommand('freq', () => fail('kvraft does not replicate reads, access frequency not tracked.')),
 ]);
 
 const isInteger = (text: string): boolean => parseInteger(text) !== null;

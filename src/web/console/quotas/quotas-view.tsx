@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks';
+import type { EvictionPolicy } from '../../../api/eviction-policies.ts';
 import type { Quota, QuotaLimits, Usage } from '../../../api/http/access.ts';
 import { parseBytes } from '../../../common/input/parse-bytes.ts';
 import { trimWord } from '../../../common/input/words.ts';
@@ -16,14 +17,17 @@ const NEARLY_FULL = 0.9;
 
 interface MeterProps {
   readonly usage: Usage;
+  /** The part of the usage that the quota can evict. */
+  readonly evictable: number | undefined;
   readonly isCounted: boolean;
   readonly text: (amount: number) => string;
 }
 
-function Meter({ usage: { used, max }, isCounted, text }: MeterProps) {
+function Meter({ usage: { used, max }, evictable = 0, isCounted, text }: MeterProps) {
   const amount = `${isCounted ? '' : 'at least '}${text(used)}`;
   if (max === null) return <>{amount}</>;
-  const level = used >= max ? 'full' : used >= max * NEARLY_FULL ? 'nearly-full' : 'low';
+  const kept = used - evictable;
+  const level = kept >= max ? 'full' : kept >= max * NEARLY_FULL ? 'nearly-full' : 'low';
   return (
     <span class="usage">
       <span>
@@ -31,7 +35,7 @@ function Meter({ usage: { used, max }, isCounted, text }: MeterProps) {
         {level === 'nearly-full' && <Badge tone="warn">Nearly full</Badge>}
       </span>
       <span class={`meter is-${level}`} aria-hidden="true">
-        <span style={{ width: `${level === 'full' ? 100 : (used / max) * 100}%` }} />
+        <span style={{ width: `${used >= max ? 100 : (used / max) * 100}%` }} />
       </span>
     </span>
   );
@@ -41,16 +45,25 @@ const columns: readonly Column<Quota>[] = [
   { title: 'Prefix', cell: ({ prefix }) => <Prefix prefix={prefix} /> },
   titled({
     title: 'Keys',
-    cell: ({ keys, isCounted }) => <Meter usage={keys} isCounted={isCounted} text={countText} />,
+    cell: ({ keys, isCounted, eviction }) => (
+      <Meter usage={keys} evictable={eviction?.evictable.keys} isCounted={isCounted} text={countText} />
+    ),
   }),
   titled({
     title: 'Size',
-    cell: ({ bytes, isCounted }) => <Meter usage={bytes} isCounted={isCounted} text={bytesText} />,
+    cell: ({ bytes, isCounted, eviction }) => (
+      <Meter usage={bytes} evictable={eviction?.evictable.bytes} isCounted={isCounted} text={bytesText} />
+    ),
   }),
   titled({
     title: 'Rate limit',
     isNumber: true,
     cell: ({ requests }) => (requests === null ? 'none' : `${countText(requests)}/s`),
+  }),
+  titled({
+    title: 'Eviction',
+    cell: ({ eviction }) =>
+      eviction === undefined ? 'none' : `${eviction.policy}, ${countText(eviction.evicted)} evicted`,
   }),
 ];
 
@@ -122,6 +135,16 @@ const limitFields = [
   },
 ] as const;
 
+const policies: Readonly<Record<EvictionPolicy, string>> = {
+  'allkeys-lru': 'Evict the least recently used keys',
+  'allkeys-lfu': 'Evict the least frequently used keys',
+  'allkeys-random': 'Evict random keys',
+  'volatile-lru': 'Evict the least recently used keys that have a TTL',
+  'volatile-lfu': 'Evict the least frequently used keys that have a TTL',
+  'volatile-random': 'Evict random keys that have a TTL',
+  'volatile-ttl': 'Evict the keys that expire first',
+};
+
 const units = [
   ['TiB', 2 ** 40],
   ['TB', 1e12],
@@ -147,6 +170,7 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
     bytes: quota?.bytes.max == null ? '' : exactSize(quota.bytes.max),
     requests: String(quota?.requests ?? ''),
   });
+  const [evict, setEvict] = useState<EvictionPolicy | ''>(quota?.eviction?.policy ?? '');
   const prefix = quota?.prefix ?? prefixOf(typedPrefix);
   const isTaken =
     quota === null &&
@@ -158,6 +182,7 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
   });
   const invalid = parsed.filter(([, limit]) => limit === null).map(([name]) => name);
   const limits: QuotaLimits = Object.fromEntries(parsed.filter(([, limit]) => limit !== null));
+  const isIncomplete = evict === '' ? parsed.length === 0 : (limits.keys ?? limits.bytes) === undefined;
   const isExceeded =
     quota !== null &&
     (quota.keys.used > (limits.keys ?? Infinity) || quota.bytes.used > (limits.bytes ?? Infinity));
@@ -166,7 +191,9 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
       title={quota === null ? 'New quota' : 'Edit quota'}
       verb={quota === null ? 'Create quota' : 'Save'}
       change={
-        isTaken || parsed.length === 0 || invalid.length > 0 ? null : { op: 'set-quota', prefix, ...limits }
+        isTaken || isIncomplete || invalid.length > 0
+          ? null
+          : { op: 'set-quota', prefix, ...limits, ...(evict !== '' && { evict }) }
       }
       done={quota === null ? 'Quota created.' : 'Quota saved.'}
     >
@@ -192,7 +219,26 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
           onInput={({ currentTarget }) => setTyped({ ...typed, [name]: currentTarget.value })}
         />
       ))}
-      {isExceeded ? (
+      <label class="field">
+        <span class="field-label">At the limit</span>
+        <select
+          class="input"
+          value={evict}
+          onChange={({ currentTarget }) => setEvict(currentTarget.value as EvictionPolicy | '')}
+        >
+          <option value="">Refuse writes</option>
+          {Object.entries(policies).map(([policy, title]) => (
+            <option key={policy} value={policy}>
+              {title}
+            </option>
+          ))}
+        </select>
+      </label>
+      {evict !== '' ? (
+        <Notice tone="warn">
+          Set a number of keys or a size. Keys beyond it are deleted, including existing ones.
+        </Notice>
+      ) : isExceeded ? (
         <Notice tone="warn">
           The usage already exceeds this limit. Existing keys are kept, but writes that add data will fail.
         </Notice>

@@ -7,6 +7,7 @@ import type { Fields } from '../cluster-view.ts';
 import type { RedisClient, ResultOrTask } from '../redis-client.ts';
 import { replicationInfo, sentinelInfo } from '../sentinel/roles.ts';
 import { verbatim } from '../wire/resp-replies.ts';
+import { maxmemoryInfo } from './maxmemory.ts';
 
 export const LATENCY_PERCENTILES = [50, 99, 99.9];
 
@@ -26,7 +27,7 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
   Memory: (_client, view) => ({
     ...(view !== null && { number_of_cached_scripts: view.redisScriptCount }),
     ...{ number_of_functions: 0, number_of_libraries: 0, active_defrag_running: 0 },
-    ...{ maxmemory: 0, maxmemory_human: '0B', maxmemory_policy: 'noeviction' },
+    ...maxmemoryInfo(view?.redisQuota ?? null),
   }),
   Persistence: (client, view) => ({
     ...{ loading: Number(view === null), async_loading: 0 },
@@ -106,7 +107,7 @@ function statsInfo({ setup }: RedisClient): Fields {
     rejected_connections: totals.connections - totals.admitted,
     ...{
       expired_keys: keys.expired,
-      evicted_keys: 0,
+      evicted_keys: keys.evicted,
       keyspace_hits: keys.hits,
       keyspace_misses: keys.misses,
     },
@@ -162,10 +163,9 @@ export function info(client: RedisClient, args: readonly string[]): ResultOrTask
   const describe = (outcome: ReadOutcome): Reply => {
     const texts = Object.entries(sections).flatMap(([title, fieldsOf]) => {
       if (!isWanted(client, title.toLowerCase(), wanted)) return [];
-      const fields = Object.entries({
-        ...fieldsOf(client, outcome.ok ? outcome : null),
-        ...setup.cluster.info(title),
-      });
+      const own = fieldsOf(client, outcome.ok ? outcome : null);
+      // The fields of the process come last, but do not replace others.
+      const fields = Object.entries({ ...own, ...setup.cluster.info(title), ...own });
       return `# ${title}\r\n${fields.map(([name, value]) => `${name}:${value}\r\n`).join('')}`;
     });
     client.hasReadInfo = true;

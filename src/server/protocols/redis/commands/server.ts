@@ -1,4 +1,5 @@
 /** The commands that describe and configure the server. They report only values that are true of kvraft. */
+import { capacityError, type AccessChange, type QuotaLimits } from '../../../../api/access-change.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
@@ -11,6 +12,7 @@ import { type ResultOrTask, type PortCommand, type RedisClient, type Result } fr
 import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { REPLICA_PRIORITY, role } from '../sentinel/roles.ts';
 import { info, lastSave, LATENCY_PERCENTILES } from './info.ts';
+import { maxmemoryChange, maxmemoryParameters, parseMaxmemory } from './maxmemory.ts';
 
 /** Redis's name for `redisTrackedKeysMax`. */
 const TRACKED_KEYS = 'tracking-table-max-keys';
@@ -28,8 +30,6 @@ const withOldNames = (fields: Fields): Fields =>
 const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...{ databases: DATABASES, port: setup.cluster.own().port, maxclients: setup.admission.connectionsMax },
   ...{
-    maxmemory: 0,
-    'maxmemory-policy': 'noeviction',
     'proto-max-bulk-len': setup.settings.redisValueBytesMax,
     timeout: 0,
   },
@@ -47,9 +47,9 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...setup.cluster.parameters,
 });
 
-/** Parameters that only tune Redis's encodings, background work and persistence. Setting one has no effect. */
+/** Parameters that only tune Redis's encodings, eviction, background work and persistence. Setting one has no effect. */
 const TUNING =
-  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$)/;
+  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|maxmemory-(samples|eviction-tenacity)$|lfu-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$)/;
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
@@ -59,6 +59,7 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     );
     const all: Fields = {
       ...fixedParameters(client),
+      ...maxmemoryParameters(view.redisQuota),
       ...Object.fromEntries(settings),
       ...client.setup.service.activity.slowLog.settings,
       [TRACKED_KEYS]: client.setup.service.store.settings.redisTrackedKeysMax,
@@ -73,6 +74,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   if (args.length % 2 !== 0) return SYNTAX_ERROR;
   const fixed = fixedParameters(client);
   let events: string | null = null;
+  let maxmemory: QuotaLimits | null = null;
   const settings: Partial<Record<SettingName, number>> = {};
   const { activity } = client.setup.service;
   const slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
@@ -82,7 +84,10 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     const failed = (reason: string): Reply =>
       error(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${reason}`);
     const setting = name === TRACKED_KEYS ? 'redisTrackedKeysMax' : settingNamed(name);
-    if (setting !== undefined) {
+    const limit = parseMaxmemory(name, value);
+    if (typeof limit === 'string') return failed(limit);
+    if (limit !== null) maxmemory = { ...(maxmemory ?? {}), ...limit };
+    else if (setting !== undefined) {
       const fault = settingFault(setting, (settings[setting] = parseSetting(setting, value) ?? NaN));
       if (fault !== null) return failed(fault);
     } else if (name === EVENTS) {
@@ -111,13 +116,25 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
         principal.guard.run(() => (failure === null ? setSlowLog() : done(failure))),
       );
     };
-    if (Object.keys(settings).length === 0) return setEvents();
-    const op = { op: 'access', change: { action: 'set-settings', settings } } as const;
-    setup.service.write(
-      [op],
-      deadlineMs,
-      (outcome) => (outcome.ok ? setEvents() : done(outcome.error)),
-      principal,
+    const write = (change: AccessChange | null, next: () => void): void => {
+      if (change === null) return next();
+      setup.service.write(
+        [{ op: 'access', change }],
+        deadlineMs,
+        (outcome) => {
+          if (!outcome.ok) return done(outcome.error);
+          const isFull = outcome.results[0]?.status === 'too-large';
+          return isFull ? done(capacityError(change)) : next();
+        },
+        principal,
+      );
+    };
+    const setSettings = (): void =>
+      write(Object.keys(settings).length === 0 ? null : { action: 'set-settings', settings }, setEvents);
+    const given = maxmemory;
+    if (given === null) return setSettings();
+    setup.service.read(principal, deadlineMs, (view) =>
+      view.ok ? write(maxmemoryChange(view.redisQuota, given), setSettings) : done(view.error),
     );
   });
 }

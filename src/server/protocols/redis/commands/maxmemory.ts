@@ -1,0 +1,41 @@
+/** `maxmemory` and `maxmemory-policy`, which are the byte limit and the eviction policy of the quota on all Redis keys. */
+import type { QuotaChange, QuotaLimits, ShownQuota } from '../../../../api/access-change.ts';
+import { EVICTION_POLICIES } from '../../../../api/eviction-policies.ts';
+import { parseMemory } from '../../../../api/redis/numbers.ts';
+import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
+import { sizeFields, type Fields } from '../cluster-view.ts';
+
+const NO_EVICTION = 'noeviction';
+
+export const maxmemoryParameters = (quota: ShownQuota | null): Fields => ({
+  maxmemory: quota?.limits.bytes ?? 0,
+  'maxmemory-policy': quota?.limits.evict ?? NO_EVICTION,
+});
+
+/** Programs compare `used_memory` with `maxmemory`, so with a limit it reports what the limit counts. */
+export const maxmemoryInfo = (quota: ShownQuota | null): Fields => ({
+  ...(quota?.limits.bytes !== undefined && sizeFields('used_memory', quota.used.bytes)),
+  ...sizeFields('maxmemory', quota?.limits.bytes ?? 0),
+  maxmemory_policy: quota?.limits.evict ?? NO_EVICTION,
+});
+
+/** Returns the limit that a parameter of CONFIG SET gives, the reason why its value is invalid, or null for another parameter. */
+export function parseMaxmemory(name: string, value: string): QuotaLimits | string | null {
+  if (name === 'maxmemory') {
+    const bytes = parseMemory(value);
+    return bytes === null ? 'argument must be a memory value' : { bytes: bytes === 0 ? undefined : bytes };
+  }
+  if (name !== 'maxmemory-policy') return null;
+  const evict = EVICTION_POLICIES.find((policy) => policy === value.toLowerCase());
+  return evict !== undefined || value.toLowerCase() === NO_EVICTION
+    ? { evict }
+    : `argument(s) must be one of the following: ${[...EVICTION_POLICIES, NO_EVICTION].join(', ')}`;
+}
+
+/** Keeps the quota's other limits. Returns null if there is nothing to change. */
+export function maxmemoryChange(quota: ShownQuota | null, given: QuotaLimits): QuotaChange | null {
+  const limits = { ...quota?.limits, ...given };
+  if (Object.values(limits).some((limit) => limit !== undefined))
+    return { action: 'set-quota', prefix: REDIS_PREFIX, ...limits };
+  return quota === null ? null : { action: 'remove-quota', prefix: REDIS_PREFIX };
+}

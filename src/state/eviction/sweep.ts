@@ -1,0 +1,150 @@
+/**
+ * Chooses the keys to evict under one quota. Only the leader does this, and it writes its choice to the log.
+ *
+ * A sweep circles through the stored keys and takes those whose score is among the highest. Neighboring keys tend to be alike, so
+ * it compares each score with a sample of the whole last round, and not with those nearby.
+ */
+import type { Usage } from '../../api/access-change.ts';
+import type { EvictionPolicy } from '../../api/eviction-policies.ts';
+import { hashText } from '../../api/redis/encoding.ts';
+import type { RangeOptions, StateKey } from '../../replication/store/store.ts';
+import { parseExpiryKey } from '../keys/expiry.ts';
+import { EXPIRY_NAMESPACES } from '../keys/key-expiry.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import { isEvictable, sizeOf, type EvictingQuota } from '../keys/quotas.ts';
+import { recordExpiresAtMs, recordKey, recordVersion } from '../keys/records.ts';
+import { namespaces, prefixRange } from '../namespaces.ts';
+import { removedBytes } from '../pages/pages.ts';
+import type { ValueStorage } from '../values/value-storage.ts';
+import { prefixEnd } from '../../api/transaction.ts';
+
+/** The share of the keys that a round takes, unless it is in a hurry. */
+const SHARE_MIN = 1 / 6;
+const SAMPLES_MAX = 512;
+/** How often a round computes its threshold again. */
+const RESORTS = 16;
+/** A new sweep takes its first samples from this many consecutive keys. */
+const FIRST_SAMPLES = 128;
+/** Below this share of keys with a TTL, the expiry indexes are a shorter way to them. */
+const SPARSE_SHARE = 1 / 8;
+
+const EXPIRY_RANGES = /* @__PURE__ */ EXPIRY_NAMESPACES.toSorted().map(prefixRange);
+
+/** A key to evict, unless it has been written since. */
+export type Victim = readonly [key: string, version: number];
+
+/** What one command can still do. All sweeps share it. */
+export interface SweepBudget {
+  examined: number;
+  victims: number;
+  /** The size of the victims' names, and of their records. */
+  keyBytes: number;
+  recordBytes: number;
+}
+
+export const isUsedUp = (budget: SweepBudget): boolean =>
+  Math.min(budget.examined, budget.victims, budget.keyBytes, budget.recordBytes) <= 0;
+
+export interface SweepParts {
+  readonly storage: ValueStorage;
+  readonly keys: KeySpace;
+}
+
+export class Sweep {
+  readonly policy: EvictionPolicy;
+  readonly #parts: SweepParts;
+  /** The storage key at which the round continues. */
+  #cursor: StateKey = '';
+  /** The scores of keys at even distances, oldest first. */
+  readonly #samples: number[] = [];
+  #untilSample = 0;
+
+  constructor(parts: SweepParts, policy: EvictionPolicy) {
+    this.#parts = parts;
+    this.policy = policy;
+  }
+
+  /** Adds victims until they make up the `excess` or the budget is used up. With an `urgency` of 1, it takes every key that it meets. */
+  choose(
+    quota: EvictingQuota,
+    { keys, bytes }: Usage,
+    { urgency, nowMs }: { readonly urgency: number; readonly nowMs: number },
+    budget: SweepBudget,
+    victims: Map<string, number>,
+  ): void {
+    const { evictable } = quota.eviction;
+    const share = Math.min(1, Math.max(SHARE_MIN, urgency, keys / evictable.keys, bytes / evictable.bytes));
+    const samplesMax = Math.min(SAMPLES_MAX, evictable.keys);
+    const samplesMin = Math.min(FIRST_SAMPLES, samplesMax);
+    const left = { keys, bytes };
+    let threshold: number | null = null;
+    let unsorted = 0;
+    for (const [key, record] of this.#evictable(quota, budget)) {
+      if (victims.has(key)) continue;
+      const score = this.#scoreOf(key, record, nowMs);
+      if (this.#samples.length < samplesMin || --this.#untilSample <= 0) {
+        this.#samples.splice(0, this.#samples.push(score) - samplesMax);
+        this.#untilSample = Math.floor(evictable.keys / samplesMax);
+        if (++unsorted >= samplesMax / RESORTS) threshold = null;
+      }
+      if (this.#samples.length < samplesMin) continue;
+      if (threshold === null) [threshold, unsorted] = [this.#threshold(share), 0];
+      if (score < threshold) continue;
+      victims.set(key, recordVersion(record));
+      budget.victims--;
+      budget.keyBytes -= key.length;
+      budget.recordBytes -= removedBytes(record);
+      left.keys--;
+      left.bytes -= sizeOf(key, record);
+      if (left.keys <= 0 && left.bytes <= 0) return;
+    }
+  }
+
+  /** The lowest score within the highest `share` of the samples. */
+  #threshold(share: number): number {
+    if (share === 1) return -Infinity;
+    const sorted = Float64Array.from(this.#samples).sort();
+    return sorted[Math.floor((1 - share) * sorted.length)] as number;
+  }
+
+  /** A key with a higher score is evicted first. */
+  #scoreOf(key: string, record: Uint8Array, nowMs: number): number {
+    const { policy } = this;
+    const { uses, clock, version } = this.#parts.keys;
+    if (policy === 'volatile-ttl') return nowMs - recordExpiresAtMs(record, clock.offsets);
+    if (policy.endsWith('random')) return hashText(version + key);
+    const { age, count } = uses.of(key, recordVersion(record));
+    // Dividing the age lets a key that was once popular go in the end.
+    return policy.endsWith('lfu') ? (age + 1) / count ** 2 : age;
+  }
+
+  /** Continues the round, and then runs up to two more: one to renew the samples, and one to use them. */
+  *#evictable(quota: EvictingQuota, budget: SweepBudget): Generator<[string, Uint8Array], undefined> {
+    const { storage, keys } = this.#parts;
+    const isSparse =
+      this.policy.startsWith('volatile') && quota.eviction.evictable.keys < SPARSE_SHARE * quota.keys;
+    for (let round = 0; round < 3; round++, this.#cursor = '') {
+      for (const { start, end } of isSparse ? EXPIRY_RANGES : [recordRange(quota.prefix)]) {
+        const range = { start: this.#cursor > start ? this.#cursor : start, end };
+        for (const [storageKey, value] of range.start < end ? storage.lazyRange(range) : []) {
+          if (isUsedUp(budget)) return undefined;
+          budget.examined--;
+          this.#cursor = `${storageKey}\0`;
+          const key = isSparse ? parseExpiryKey(storageKey).key : storageKey.slice(1);
+          const record = !isSparse ? value : key.startsWith(quota.prefix) ? keys.stored(key) : undefined;
+          if (record !== undefined && isEvictable(quota, record) && keys.isVisible(record, key))
+            yield [key, record];
+        }
+      }
+    }
+    return undefined;
+  }
+}
+
+function recordRange(prefix: string): RangeOptions {
+  const end = prefixEnd(prefix);
+  return {
+    start: recordKey(prefix),
+    end: end === null ? prefixRange(namespaces.record).end : recordKey(end),
+  };
+}
