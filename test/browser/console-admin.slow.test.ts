@@ -112,6 +112,14 @@ describe('administration in the console', { skip: noBrowser }, () => {
       (await client.quotas.list()).map(({ prefix, keys, bytes }) => [prefix, keys.max, bytes.max]),
       [['app/ ', 10, 1_234_567]],
     );
+    await button('Edit', row('app/')).click();
+    await page.getByLabel('At the limit').selectOption('allkeys-lfu');
+    await submit('Save');
+    await row(/allkeys-lfu, 0 evicted/).waitFor();
+    await button('Edit', row('app/')).click();
+    await fill('Maximum number of keys', '20');
+    await submit('Save');
+    await row(/of 20.*allkeys-lfu/).waitFor();
   });
 
   test('locks, clients and slow requests show the names of their clients', async () => {

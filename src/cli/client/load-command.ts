@@ -7,6 +7,7 @@ import { DatabaseMap } from '../../migration/database-map.ts';
 import { redisFormatOf } from '../../migration/load/recognize.ts';
 import { mapDbOption } from '../migration/map-db-option.ts';
 import { createReporter } from './reporter.ts';
+import { warningOfEvictions } from './evictions.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { createProgress } from './progress.ts';
 import { runOnKeys } from './command-keys.ts';
@@ -71,8 +72,10 @@ export function registerLoad(program: Command, session: ClientSession): void {
           if (mapDb !== undefined) throw invalid('--map-db applies only to the files of Redis: use --db');
           const progress = createProgress('loading', 'bytes');
           const onProgress = (bytes: number, total: number): void => progress.update(bytes, total);
-          const result = await loadFile(client, source, { again, format, base, signal, onProgress }).finally(
-            () => progress.end(),
+          const result = await warningOfEvictions(client, () =>
+            loadFile(client, source, { again, format, base, signal, onProgress }).finally(() =>
+              progress.end(),
+            ),
           );
           await session.write(`${summary(file, result)}\n`);
           result.warnings.forEach(warn);
@@ -99,13 +102,15 @@ async function loadRedis(
   signal: AbortSignal,
 ): Promise<string> {
   const { loadRedisData } = await import('../../migration/load/load-redis-data.ts');
-  const { name, keys, expired } = await loadRedisData(client, source.path, {
-    name: source.name,
-    skipUnsupported,
-    databases: new DatabaseMap(mapDb),
-    signal,
-    reporter: createReporter({}),
-  });
+  const { name, keys, expired } = await warningOfEvictions(client, () =>
+    loadRedisData(client, source.path, {
+      name: source.name,
+      skipUnsupported,
+      databases: new DatabaseMap(mapDb),
+      signal,
+      reporter: createReporter({}),
+    }),
+  );
   return `loaded ${counted(keys, 'Redis key')} of ${name}${expired === 0 ? '' : `, and skipped ${expired} that had expired`}`;
 }
 

@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { warningOfEvictions } from '../client/evictions.ts';
 import { connectBy } from '../client/one-shot-session.ts';
 import { parseDatabase } from '../client/key-naming.ts';
 import { createReporter } from '../client/reporter.ts';
@@ -41,7 +42,9 @@ export async function runRedisImport(
     const switchover = new Switchover(stop, reporter);
     switchover.signal.addEventListener('abort', () => source.close());
     const ends = { source, client, selection, switchover, reporter };
-    const running = options.check ? checkImport(ends).then(printCheck) : importRedis(ends, options);
+    const running = options.check
+      ? checkImport(ends).then(printCheck)
+      : warningOfEvictions(client, () => importRedis(ends, options));
     // The connections wrap the signal's reason in errors of their own.
     const hasSucceeded = await running.finally(() => switchover.signal.throwIfAborted());
     if (!hasSucceeded) process.exitCode = exitCodes.failed;

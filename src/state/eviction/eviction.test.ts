@@ -74,6 +74,14 @@ test('the hit rate is close to that of an exact LRU, even if the popular keys ar
   assert(lru > exact - 0.015 && lfu > exact && random < exact - 0.03, String([exact, lru, lfu, random]));
 });
 
+test('a new leader does not start with the popular keys at the beginning', () => {
+  const cache = new Cache({ keys: 2_000, evict: 'allkeys-lru' });
+  cache.fill('cold', 1_700);
+  cache.fill('accessed', 300);
+  cache.fill('new', 200);
+  assert.deepEqual([cache.count('accessed'), cache.count('new')], [300, 200]);
+});
+
 test('the reads of another server count', () => {
   const [leader, follower] = [0, 1].map(() => new Cache({ keys: 400, evict: 'allkeys-lru' })) as [
     Cache,

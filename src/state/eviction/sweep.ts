@@ -23,8 +23,8 @@ const SHARE_MIN = 1 / 6;
 const SAMPLES_MAX = 512;
 /** How often a round computes its threshold again. */
 const RESORTS = 16;
-/** A new sweep takes its first samples from this many consecutive keys. */
-const FIRST_SAMPLES = 128;
+/** A new sweep only samples during its first round, unless it reaches this urgency. */
+const PATIENCE = 1 / 2;
 /** Below this share of keys with a TTL, the expiry indexes are a shorter way to them. */
 const SPARSE_SHARE = 1 / 8;
 
@@ -75,19 +75,18 @@ export class Sweep {
     const { evictable } = quota.eviction;
     const share = Math.min(1, Math.max(SHARE_MIN, urgency, keys / evictable.keys, bytes / evictable.bytes));
     const samplesMax = Math.min(SAMPLES_MAX, evictable.keys);
-    const samplesMin = Math.min(FIRST_SAMPLES, samplesMax);
     const left = { keys, bytes };
     let threshold: number | null = null;
     let unsorted = 0;
     for (const [key, record] of this.#evictable(quota, budget)) {
       if (victims.has(key)) continue;
       const score = this.#scoreOf(key, record, nowMs);
-      if (this.#samples.length < samplesMin || --this.#untilSample <= 0) {
+      if (--this.#untilSample <= 0) {
         this.#samples.splice(0, this.#samples.push(score) - samplesMax);
-        this.#untilSample = Math.floor(evictable.keys / samplesMax);
+        this.#untilSample += evictable.keys / samplesMax;
         if (++unsorted >= samplesMax / RESORTS) threshold = null;
       }
-      if (this.#samples.length < samplesMin) continue;
+      if (this.#samples.length < samplesMax && urgency < PATIENCE) continue;
       if (threshold === null) [threshold, unsorted] = [this.#threshold(share), 0];
       if (score < threshold) continue;
       victims.set(key, recordVersion(record));

@@ -1,0 +1,26 @@
+import { lineText } from '../../base/escape.ts';
+import type { Client, QuotaInfo } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+
+/** Runs a command that copies data into the cluster, and then warns about each quota that may have evicted some of it. */
+export async function warningOfEvictions<T>(client: Client, copy: () => Promise<T>): Promise<T> {
+  const before = await evictingQuotas(client);
+  const result = await copy();
+  for (const [prefix, { keys, bytes, eviction }] of before.size === 0 ? [] : await evictingQuotas(client)) {
+    const isAbove = [keys, bytes].some(({ used, max }) => used > (max ?? Infinity));
+    if (isAbove || eviction?.evicted !== (before.get(prefix)?.eviction?.evicted ?? 0))
+      console.error(
+        `kvraft: warning: the quota on "${prefix}" is evicting keys, which can include the new ones: see kvraft quota list`,
+      );
+  }
+  return result;
+}
+
+async function evictingQuotas(client: Client): Promise<Map<string, QuotaInfo>> {
+  const quotas = await client.quotas.list().catch((error: unknown) => {
+    if (error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION') return [];
+    throw error;
+  });
+  const evicting = quotas.filter(({ eviction }) => eviction !== undefined);
+  return new Map(evicting.map((quota) => [lineText(Buffer.from(quota.prefix)), quota]));
+}
