@@ -63,7 +63,7 @@ export class Maintenance {
   /** The log time of the next deadline, or null. */
   nextMs(): number | null {
     const { keys, removal, access, migration, quotas, sessions, history, redis } = this.#parts;
-    if (this.#hasSpaceChanged || this.#mustEvict) return 0;
+    if (this.#hasSpaceChanged || this.#parts.eviction.isDue) return 0;
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
       const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs(), redis.nextMs);
@@ -84,14 +84,14 @@ export class Maintenance {
   /** Builds the expire command for log time `nowMs` at this cluster version. */
   command(nowMs: number, release: number): ExpireCommand {
     if (!supports(release, 'extendedCommands')) return { command: 'expire' };
-    const { history, removal, space } = this.#parts;
+    const { history, removal, space, eviction } = this.#parts;
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;
     return {
       command: 'expire',
       ...(this.#mayScan ? {} : { scans: false }),
       ...history.dueCompaction(nowMs),
       ...(this.#hasSpaceChanged ? { isNearlyFull: space.isNearlyFull } : {}),
-      ...(this.#mustEvict ? { victims: this.#parts.eviction.choose(nowMs) } : {}),
+      ...(eviction.isDue ? { victims: eviction.choose(nowMs) } : {}),
       ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
     };
   }
@@ -116,10 +116,6 @@ export class Maintenance {
       quotas.run(stampMs, options, keys);
     }
     return { status: 'expired', keys: before - keys.count, sessions: sessions.expireDue(stampMs) };
-  }
-
-  get #mustEvict(): boolean {
-    return this.#parts.eviction.isDue && this.#mayScan;
   }
 
   get #hasSpaceChanged(): boolean {

@@ -46,7 +46,12 @@ class Stage {
       admission: this.#admission,
       settings: requestSettings(),
       requestLimits,
-      stats: new MemcachedStats({ general: () => [], settings: () => [], items: () => 0 }),
+      stats: new MemcachedStats({
+        general: () => [],
+        settings: () => [],
+        evictions: () => 0,
+        items: () => 0,
+      }),
       inFlightBytesMax: 1_500,
       unsentBytesMax: 500,
     };

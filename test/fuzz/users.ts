@@ -83,7 +83,12 @@ class Stage {
             {
               ...setup,
               requestLimits: linesOfMemcached,
-              stats: new MemcachedStats({ general: () => [], settings: () => [], items: () => 3 }),
+              stats: new MemcachedStats({
+                general: () => [],
+                settings: () => [],
+                evictions: () => 0,
+                items: () => 3,
+              }),
             },
             stream,
           );

@@ -68,7 +68,7 @@ export async function allProtocols(t: TestContext, storage?: StateStorage): Prom
     progress: () => ({ term: 1, appliedIndex: 0 }),
     ...{ info: () => ({}), askAll: () => undefined, probe: () => undefined },
   };
-  const facts = { general: () => [], settings: () => [], items: () => 0 };
+  const facts = { general: () => [], settings: () => [], evictions: () => 0, items: () => 0 };
   const listeners: readonly [Listener, Listener, Listener] = [
     textListener({ ...options, dialect: textDialects.kvraft, redirects: null, rpc: rpcService }),
     memcachedListener({ ...options, facts }),

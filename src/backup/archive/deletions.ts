@@ -76,6 +76,8 @@ export class DeletionFinder {
   /** The latest series of each kind, user, command and script. */
   readonly #series = new Map<string, Series>();
   readonly #trims: (Trim & { readonly key: string; readonly origin: Origin })[] = [];
+  /** The evicting quotas that have been set and have yet to reach their limits, with their count of evictions at that time. */
+  readonly #shrinking = new Map<string, { readonly series: Series; readonly evicted: number }>();
   #open: Transaction | null = null;
   /** The log time that the replay has reached. */
   #stampMs = 0;
@@ -117,6 +119,7 @@ export class DeletionFinder {
     const { stampMs } = machine;
     this.#open = null;
     this.#stampMs = stampMs;
+    this.#noteEvictions(machine, open);
     if (open === null) return;
     const moved = movedKeys(open.op);
     const deleted: [string, KeyState][] = [];
@@ -167,6 +170,33 @@ export class DeletionFinder {
     const hasShrunk = deletion.keys >= MASS && series.keyCount - machine.keyCount >= deletion.keys / 2;
     if (deletion.isRange || deletion.elements > 0 || deleted.length >= MASS || hasShrunk)
       this.#found.add(series);
+  }
+
+  /** A cache evicts all the time, so only the keys that exceed a new limit count, as deleted by the change of the quota. */
+  #noteEvictions(machine: KvStateMachine, open: Transaction | null): void {
+    const change = open?.op.op === 'access' ? open.op.change : null;
+    if (open !== null && change?.action === 'set-quota' && !this.#shrinking.has(change.prefix)) {
+      const { prefix } = change;
+      const origin = {
+        ...originOf(machine, open),
+        command: 'set-quota',
+        script: `${open.version} ${prefix}`,
+      };
+      const evicted = machine.quotas.find(change.prefix)?.eviction?.evicted ?? 0;
+      this.#shrinking.set(change.prefix, {
+        series: this.#seriesOf('delete', origin, change.prefix),
+        evicted,
+      });
+    }
+    for (const [prefix, { series, evicted }] of this.#shrinking) {
+      const { eviction, isCounted, used, limits } = machine.quotas.find(prefix) ?? {};
+      if (eviction !== undefined) series.deletion.keys = eviction.evicted - evicted;
+      if (series.deletion.keys >= MASS) this.#found.add(series);
+      const isAbove = (['keys', 'bytes'] as const).some(
+        (unit) => (used?.[unit] ?? 0) > (limits?.[unit] ?? Infinity),
+      );
+      if (eviction === undefined || (isCounted === true && !isAbove)) this.#shrinking.delete(prefix);
+    }
   }
 
   /** Notes that a key got a TTL, or a much shorter one. A restore needs the moment before that, not before the expiry. */

@@ -3,6 +3,7 @@ import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { jsonOption } from '../client/arguments.ts';
 import { databaseOption, KeyNaming, parseDatabase, type DatabaseOptions } from '../client/key-naming.ts';
+import { warningOfEvictions } from '../client/evictions.ts';
 import { createReporter } from '../client/reporter.ts';
 import type { ClientAction, ClientSession } from '../client/session.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
@@ -79,7 +80,10 @@ export function registerRestore(program: Command, session: ClientSession): void 
         const reporter = createReporter({ json, quiet: quiet ?? json });
         const notice = (message: string): void => reporter.notice(naming.inMessage(message));
         const request = { ...options, reporter: { ...reporter, notice }, signal };
-        const result = await restoreBackup(client, file, request).catch((error: unknown) => {
+        const restore = () => restoreBackup(client, file, request);
+        // A full restore suspends eviction, and the cluster answers nothing else until it is complete.
+        const restoring = options.prefix === undefined ? restore() : warningOfEvictions(client, restore);
+        const result = await restoring.catch((error: unknown) => {
           throw naming.inError(error);
         });
         if (json) await session.write(`${reportJson(result, options, naming)}\n`);

@@ -104,5 +104,7 @@ function eviction({ fields }: RedisInfo): string[] | null {
   const policy = fields.get('maxmemory_policy');
   if (policy === undefined) return null;
   if (policy === 'noeviction' || fields.get('maxmemory') === '0') return [];
-  return [`Redis evicts keys when it is full (${policy}), but kvraft never does: give cached keys a TTL`];
+  return [
+    `Redis evicts keys when it is full (${policy}), but the import does not copy that: after the switch, set maxmemory and its policy in kvraft`,
+  ];
 }

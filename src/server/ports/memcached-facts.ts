@@ -22,8 +22,10 @@ interface FactsContext {
 export function memcachedFacts(port: number, context: FactsContext): MemcachedFacts {
   const { service, clock, admission, machine } = context;
   const startedMs = clock.monotonicMs();
+  const evictions = () => [...machine.quotas].flatMap(({ eviction }) => eviction ?? []);
   return {
     items: () => machine.keyCount,
+    evictions: () => evictions().reduce((sum, { evicted }) => sum + evicted, 0),
     general() {
       const { userCPUTime, systemCPUTime } = process.resourceUsage();
       return [
@@ -49,7 +51,7 @@ export function memcachedFacts(port: number, context: FactsContext): MemcachedFa
       ['udpport', 0],
       ['inter', 'NULL'],
       ['verbosity', 0],
-      ['evictions', 'off'],
+      ['evictions', evictions().length > 0 ? 'on' : 'off'],
       ['cas_enabled', 'yes'],
       ['item_size_max', service.settings.requests.valueBytesMax],
       ['maxconns_fast', 'yes'],

@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { KeyRange, ShownQuota } from '../../api/access-change.ts';
+import type { EvictionPolicy } from '../../api/eviction-policies.ts';
 import type { KeyChange } from '../../state/history/key-changes.ts';
 import type { KvStateMachine } from '../../state/machine.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../../state/keys/range.ts';
@@ -16,6 +17,7 @@ import type { Activity } from './activity/activity.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
 import {
+  databasePrefix,
   hasManyArguments,
   REDIS_PREFIX,
   type RedisRequest,
@@ -140,6 +142,15 @@ export class ReadView {
     this.#admit(AUTHENTICATED);
     const isVisible = this.#principal.enforcedPermissions?.mayReadSome(REDIS_PREFIX) ?? true;
     return isVisible ? this.#source.machine.quotas.find(REDIS_PREFIX) : null;
+  }
+
+  /** The policy of a quota that can evict any key of a Redis database, if the principal can read some of them. */
+  redisEviction(database: number): EvictionPolicy | undefined {
+    this.#admit(AUTHENTICATED);
+    const prefix = databasePrefix(database);
+    if (this.#principal.enforcedPermissions?.mayReadSome(prefix) === false) return undefined;
+    return this.#source.machine.quotas.matching(prefix).findLast(({ limits }) => limits.evict !== undefined)
+      ?.limits.evict;
   }
 
   /** The number of stored Lua scripts. */

@@ -116,6 +116,34 @@ test('a quota without evictable keys refuses writes, until a key gets a TTL', ()
   assert.equal(cache.put('c'), 'quota-exceeded');
 });
 
+test('a write that exceeds the whole limit is refused, and evicts nothing', () => {
+  const cache = new Cache({ bytes: 1_000, evict: 'allkeys-lru' });
+  cache.fill('a', 5);
+  assert.equal(cache.send({ commands: [['set', 'c:large', 'x'.repeat(1_000)]] }).status, 'quota-exceeded');
+});
+
+test('the keys of a flushed database do not push out those of another', () => {
+  const cache = new Cache({ keys: 1e6 }, { purgedRecordsMax: 100 });
+  cache.fill('a', 50);
+  cache.send({ database: 1, commands: [['eval', "for n = 1, 2000 do redis.call('set', n, n) end", '0']] });
+  cache.limit({ keys: 1e6, evict: 'allkeys-lru' }, 'redis/');
+  cache.settle();
+  cache.send({ database: 1, commands: [['flushdb']] });
+  cache.limit({ keys: 50, evict: 'allkeys-lru' }, 'redis/');
+  cache.settle();
+  assert.equal(cache.count(), 50);
+});
+
+test('many keys with a TTL elsewhere do not slow down a volatile policy', (t) => {
+  const cache = new Cache({ keys: 110, evict: 'volatile-lru' });
+  cache.call('eval', "for n = 1, 10000 do redis.call('setex', n, 1000, n) end", 0);
+  cache.fill('kept', 100);
+  cache.fill('early', 11, 1e9);
+  const apply = t.mock.method(cache.machine, 'apply');
+  cache.fill('late', 20, 1e9);
+  assert(apply.mock.callCount() <= 2 * 20 + 5, String(apply.mock.callCount()));
+});
+
 test('writes wait while eviction is behind, but not for a limit that was lowered', () => {
   const cache = new Cache({ keys: 80, evict: 'allkeys-lru' }, { evictionHeadroom: { keys: 1, bytes: 1 } });
   for (let at = 0; at < 90; at++) assert.equal(cache.put(at), 'ok');

@@ -5,10 +5,12 @@
  * them against the replicated state before it deletes it.
  */
 import type { Usage } from '../../api/access-change.ts';
+import { intersectionOf } from '../../api/transaction.ts';
+import { rangeOf } from '../access/permissions.ts';
 import type { KvOptions } from '../options.ts';
 import { isEvictable, type EvictingQuota, type Quotas } from '../keys/quotas.ts';
 import { recordVersion } from '../keys/records.ts';
-import { isUsedUp, Sweep, type SweepParts, type Victim } from './sweep.ts';
+import { isUsedUp, PATIENCE, Sweep, type SweepParts, type Victim } from './sweep.ts';
 
 /** Eviction frees this share of a limit more than it has to, so that most writes need no command. */
 const SLACK = 1 / 128;
@@ -70,8 +72,17 @@ export class Eviction {
     }
   }
 
-  readonly #isDue = (quota: EvictingQuota): boolean =>
-    isPositive(excessOf(quota, 0)) && quota.eviction.evictable.keys > 0 && this.#parts.quotas.canEvict(quota);
+  readonly #isDue = (quota: EvictingQuota): boolean => {
+    const { quotas, keys, options } = this.#parts;
+    if (!isPositive(excessOf(quota, 0)) || quota.eviction.evictable.keys === 0) return false;
+    // The keys of a large deletion count until they are removed, which may free enough.
+    const isRemoving = keys.tombstones.list.some(
+      (each) => intersectionOf(each, rangeOf(quota.prefix)) !== null,
+    );
+    return (
+      quotas.canEvict(quota) && (!isRemoving || quotas.backlogOf(quota, options.evictionHeadroom) >= PATIENCE)
+    );
+  };
 
   #sweepOf({ prefix, limits: { evict } }: EvictingQuota): Sweep {
     const known = this.#sweeps.get(prefix);

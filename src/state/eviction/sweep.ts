@@ -23,9 +23,9 @@ const SHARE_MIN = 1 / 6;
 const SAMPLES_MAX = 512;
 /** How often a round computes its threshold again. */
 const RESORTS = 16;
-/** A new sweep only samples during its first round, unless it reaches this urgency. */
-const PATIENCE = 1 / 2;
-/** Below this share of keys with a TTL, the expiry indexes are a shorter way to them. */
+/** Up to this urgency, eviction can wait for a better choice. A new sweep then only samples during its first round. */
+export const PATIENCE = 1 / 2;
+/** Below this share of keys with a TTL, the expiry indexes may be a shorter way to them. */
 const SPARSE_SHARE = 1 / 8;
 
 const EXPIRY_RANGES = /* @__PURE__ */ EXPIRY_NAMESPACES.toSorted().map(prefixRange);
@@ -58,6 +58,9 @@ export class Sweep {
   /** The scores of keys at even distances, oldest first. */
   readonly #samples: number[] = [];
   #untilSample = 0;
+  /** The entries of the expiry indexes in this round, and in the longest. They also list the keys of other prefixes. */
+  #roundLength = 0;
+  #indexLength = 0;
 
   constructor(parts: SweepParts, policy: EvictionPolicy) {
     this.#parts = parts;
@@ -121,13 +124,16 @@ export class Sweep {
   *#evictable(quota: EvictingQuota, budget: SweepBudget): Generator<[string, Uint8Array], undefined> {
     const { storage, keys } = this.#parts;
     const isSparse =
-      this.policy.startsWith('volatile') && quota.eviction.evictable.keys < SPARSE_SHARE * quota.keys;
-    for (let round = 0; round < 3; round++, this.#cursor = '') {
+      this.policy.startsWith('volatile') &&
+      quota.eviction.evictable.keys < SPARSE_SHARE * quota.keys &&
+      this.#indexLength <= quota.keys;
+    for (let round = 0; round < 3; round++) {
       for (const { start, end } of isSparse ? EXPIRY_RANGES : [recordRange(quota.prefix)]) {
         const range = { start: this.#cursor > start ? this.#cursor : start, end };
         for (const [storageKey, value] of range.start < end ? storage.lazyRange(range) : []) {
           if (isUsedUp(budget)) return undefined;
           budget.examined--;
+          if (isSparse) this.#indexLength = Math.max(this.#indexLength, ++this.#roundLength);
           this.#cursor = `${storageKey}\0`;
           const key = isSparse ? parseExpiryKey(storageKey).key : storageKey.slice(1);
           const record = !isSparse ? value : key.startsWith(quota.prefix) ? keys.stored(key) : undefined;
@@ -135,6 +141,7 @@ export class Sweep {
             yield [key, record];
         }
       }
+      [this.#cursor, this.#roundLength] = ['', 0];
     }
     return undefined;
   }

@@ -231,8 +231,10 @@ export class Quotas {
     return [...sums].filter(([quota, sum]) => !sum.isSource && !this.#admits(quota, sum));
   }
 
+  /** Eviction does not help with changes that would exceed the quota all alone. */
   #admits(quota: Quota, growth: Usage): boolean {
-    return hasCapacity(quota, growth) || this.canEvict(quota);
+    if (hasCapacity(quota, growth)) return true;
+    return this.canEvict(quota) && hasCapacity({ limits: quota.limits, keys: 0, bytes: 0 }, growth);
   }
 
   /** Whether the quota makes space by evicting keys, or may turn out to once they are counted. */
@@ -427,7 +429,7 @@ function reset(quota: Quota): Quota {
 }
 
 /** True if the quota allows this growth. A change that does not increase usage always fits. */
-function hasCapacity({ limits, keys, bytes }: Quota, growth: Usage): boolean {
+function hasCapacity({ limits, keys, bytes }: Pick<Quota, 'limits' | keyof Usage>, growth: Usage): boolean {
   if (growth.keys > 0 && limits.keys !== undefined && keys + growth.keys > limits.keys) return false;
   return growth.bytes <= 0 || limits.bytes === undefined || bytes + growth.bytes <= limits.bytes;
 }

@@ -31,7 +31,12 @@ async function serve(t: TestContext): Promise<{ readonly store: GuardedStore; re
       host: '127.0.0.1',
       settings: requestSettings({ valueBytesMax: 1_000, requestTimeoutMs: 10_000 }),
     },
-    facts: { general: () => [['pid', 7]], settings: () => [], items: () => store.machine.keyCount },
+    facts: {
+      general: () => [['pid', 7]],
+      settings: () => [],
+      evictions: () => 0,
+      items: () => store.machine.keyCount,
+    },
   });
   await listener.start();
   t.after(() => new Promise<void>((resolve) => listener.stop(resolve)));

@@ -135,6 +135,32 @@ test('trims and mass expiry are listed, but not those that an application does a
   assert.equal(await redis.ttl('user:0'), -1);
 });
 
+test('a quota that evicts many keys at once is listed, but not the turnover of a cache', async (t) => {
+  const { redis, ok, location, stored } = await backedUp(t);
+  const fill = (prefix: string) =>
+    redis.mset(Array.from({ length: 400 }, (_, id) => [prefix + id, '']).flat());
+  await fill('user:');
+  await ok('quota', 'set', 'cache:', '--db', '0', '--keys', '400', '--evict');
+  await until('the cache is counted', async () => !(await ok('quota', 'list')).includes('at least'));
+  for (const prefix of ['cache:a', 'cache:b']) await fill(prefix);
+  await ok('quota', 'set', 'user:', '--db', '0', '--keys', '10', '--evict');
+  await until('the keys are evicted', async () => (await redis.keys('user:*')).length === 10);
+  await stored();
+  const [, ...rows] = (await succeeds('backup', '--deletions', location)).trim().split('\n');
+  assert.match(rows.join('\n'), /^.* set-quota +390 keys +redis\/0\/user:$/);
+  await ok('quota', 'remove', 'user:', '--db', '0');
+  await ok(
+    'restore',
+    location,
+    '--to',
+    rows[0]!.split(/ +/)[1]!,
+    '--prefix',
+    'redis/0/user:',
+    '--existing=replace',
+  );
+  assert.equal((await redis.keys('user:*')).length, 400);
+});
+
 test('a Unix time is refused as a version, with the form that selects it', async (t) => {
   const source = await redisCluster(t);
   const file = join(source.cluster.folder, 'other.kvb');

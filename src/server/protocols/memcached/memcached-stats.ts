@@ -10,6 +10,7 @@ export interface MemcachedFacts {
   settings(): readonly Stat[];
   /** The number of keys. */
   items(): number;
+  evictions(): number;
 }
 
 /** The counters since startup or the last `stats reset`, under memcached's names. */
@@ -97,7 +98,12 @@ export class MemcachedStats {
     const items = this.#facts.items();
     switch (group) {
       case '':
-        return [...this.#facts.general(), ...this.#counts, ['curr_items', items], ['evictions', 0]];
+        return [
+          ...this.#facts.general(),
+          ...this.#counts,
+          ['curr_items', items],
+          ['evictions', this.#facts.evictions()],
+        ];
       case 'reset':
         this.reset();
         return [];

@@ -96,7 +96,7 @@ export class RedisClient {
   isBlocked = false;
   /** True while it is undecided whether a subscription is allowed. Later commands depend on that. */
   isAuthorizing = false;
-  /** These are only reported, because kvraft evicts nothing and keeps no access times. */
+  /** These are only reported, because kvraft evicts no clients, and every read counts as a use of its key. */
   isNoEvict = false;
   isNoTouch = false;
   /** Null while client-side caching is off. */

@@ -24,10 +24,10 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
     };
   },
   Clients: clientsInfo,
-  Memory: (_client, view) => ({
+  Memory: (client, view) => ({
     ...(view !== null && { number_of_cached_scripts: view.redisScriptCount }),
     ...{ number_of_functions: 0, number_of_libraries: 0, active_defrag_running: 0 },
-    ...maxmemoryInfo(view?.redisQuota ?? null),
+    ...maxmemoryInfo(client, view),
   }),
   Persistence: (client, view) => ({
     ...{ loading: Number(view === null), async_loading: 0 },

@@ -3,7 +3,9 @@ import type { QuotaChange, QuotaLimits, ShownQuota } from '../../../../api/acces
 import { EVICTION_POLICIES } from '../../../../api/eviction-policies.ts';
 import { parseMemory } from '../../../../api/redis/numbers.ts';
 import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
+import type { ReadView } from '../../../service/kv-service.ts';
 import { sizeFields, type Fields } from '../cluster-view.ts';
+import type { RedisClient } from '../redis-client.ts';
 
 const NO_EVICTION = 'noeviction';
 
@@ -12,12 +14,18 @@ export const maxmemoryParameters = (quota: ShownQuota | null): Fields => ({
   'maxmemory-policy': quota?.limits.evict ?? NO_EVICTION,
 });
 
-/** Programs compare `used_memory` with `maxmemory`, so with a limit it reports what the limit counts. */
-export const maxmemoryInfo = (quota: ShownQuota | null): Fields => ({
-  ...(quota?.limits.bytes !== undefined && sizeFields('used_memory', quota.used.bytes)),
-  ...sizeFields('maxmemory', quota?.limits.bytes ?? 0),
-  maxmemory_policy: quota?.limits.evict ?? NO_EVICTION,
-});
+/**
+ * Programs compare `used_memory` with `maxmemory`, so with a limit it reports what the limit counts. Queues check the policy, so it is
+ * that of the client's database.
+ */
+export function maxmemoryInfo({ db }: RedisClient, view: ReadView | null): Fields {
+  const quota = view?.redisQuota;
+  return {
+    ...(quota?.limits.bytes !== undefined && sizeFields('used_memory', quota.used.bytes)),
+    ...sizeFields('maxmemory', quota?.limits.bytes ?? 0),
+    maxmemory_policy: view?.redisEviction(db) ?? NO_EVICTION,
+  };
+}
 
 /** Returns the limit that a parameter of CONFIG SET gives, the reason why its value is invalid, or null for another parameter. */
 export function parseMaxmemory(name: string, value: string): QuotaLimits | string | null {

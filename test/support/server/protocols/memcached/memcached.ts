@@ -29,7 +29,12 @@ export class MemcachedBench {
       admission: this.admission,
       settings: requestSettings(),
       requestLimits: memcachedLimits,
-      stats: new MemcachedStats({ general: () => [['pid', 7]], settings: () => [], items: () => 3 }),
+      stats: new MemcachedStats({
+        general: () => [['pid', 7]],
+        settings: () => [],
+        evictions: () => 0,
+        items: () => 3,
+      }),
       inFlightBytesMax: 100_000,
       unsentBytesMax: 10_000,
       ...changes,
