@@ -11,7 +11,7 @@ function failUnfinished() {
 
 async function run() {
   // Servers have a bundle of their own. See scripts/bundle.mjs.
-  const { main } = ['server', 'pod'].includes(process.argv[2])
+  const { main } = ['server', 'redis-server', 'pod'].includes(process.argv[2])
     ? require('../dist/bundle/server.cjs')
     : await import('../dist/bundle/main.js');
   process.on('beforeExit', failUnfinished);

@@ -6,6 +6,10 @@ export interface PortOptions {
   readonly port: number;
   /** The local address or host name to listen on, or null for all interfaces. */
   readonly host: string | null;
+  /** Keeps the host `::` from taking the IPv4 addresses too. */
+  readonly ipv6Only?: boolean;
+  /** A Unix socket to listen on, instead of the host and the port. */
+  readonly path?: string;
   /** Connections that the kernel holds until they are accepted; Node's default when left out. */
   readonly backlog?: number;
   /**
@@ -21,14 +25,20 @@ type Done = (error: NodeJS.ErrnoException | null) => void;
 const absent: ReadonlySet<string | undefined> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT']);
 
 function listen(server: Server, options: PortOptions, done: Done, copy?: Server): void {
-  const { port, host, backlog, reusesPort } = options;
+  const { port, host, ipv6Only, path, backlog, reusesPort } = options;
   const listens = (): void => {
     server.off('error', done);
     done(null);
   };
   server.once('error', done);
   if (copy !== undefined) return void server.listen(copy, backlog, listens);
-  const address = { port, ...(host !== null && { host }), ...(reusesPort === true && { reusePort: true }) };
+  if (path !== undefined) return void server.listen({ path, backlog }, listens);
+  const address = {
+    port,
+    ipv6Only,
+    ...(host !== null && { host }),
+    ...(reusesPort === true && { reusePort: true }),
+  };
   server.listen({ ...address, ...(backlog !== undefined && { backlog }) }, listens);
 }
 

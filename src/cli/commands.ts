@@ -23,6 +23,8 @@ export const loadCommands: LoadCommands = commandsOf({
     secret: async (program) => (await import('./secure/secret-command.ts')).registerSecret(program),
     cluster: async (program) => (await import('./serve/cluster-command.ts')).registerCluster(program),
     server: async (program) => (await import('./serve/server-command.ts')).registerServer(program),
+    'redis-server': async (program) =>
+      (await import('./redis-server/command.ts')).registerRedisServer(program),
     pod: async (program) => (await import('./serve/pod-command.ts')).registerPod(program),
     upgrade: async (program) => (await import('./admin/upgrade-command.ts')).registerUpgrade(program),
     member: async (program) => (await import('./admin/member-command.ts')).registerMember(program),

@@ -1,14 +1,16 @@
 import { run } from './program/run.ts';
 import { registerServer } from './serve/server-command.ts';
 
-/** Runs `kvraft server` and `kvraft pod`, which have a bundle of their own. The help for all commands is never shown from here. */
+/** Runs `kvraft server`, `redis-server` and `pod`, which have a bundle of their own. The help for all commands is never shown from here. */
 export function main(argv: readonly string[]): Promise<void> {
   return run(argv, {
     description: '',
     firstSteps: '',
     loadCommands: async (program, name) => {
-      const register = name === 'pod' ? (await import('./serve/pod-command.ts')).registerPod : registerServer;
-      register(program.enablePositionalOptions());
+      program.enablePositionalOptions();
+      if (name === 'pod') (await import('./serve/pod-command.ts')).registerPod(program);
+      else if (name === 'server') registerServer(program);
+      else (await import('./redis-server/command.ts')).registerRedisServer(program);
     },
   });
 }

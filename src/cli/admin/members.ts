@@ -13,7 +13,8 @@ import { namesTlsFault } from '../../common/tls/tls-faults.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { AdminClient } from './admin-client.ts';
 import type { Described } from './admin-link.ts';
-import { findConfig, readCurrentConfig, tlsOf, type ServerOptions } from '../client/servers.ts';
+import { findConfig } from '../client/contexts.ts';
+import { readCurrentConfig, tlsOf, type ServerOptions } from '../client/servers.ts';
 import { completesTls, explainRefusal, refusalIn } from './refusals.ts';
 import { askMonitors, askStatus, replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 

@@ -3,7 +3,7 @@
  * as it would read the variables in its file `environment`, so it works from anywhere.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
@@ -12,8 +12,7 @@ import { parseVariables } from '../../common/input/variables.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { inHome } from '../../common/own-directories.ts';
 import type { Environment } from '../../server/config/fields.ts';
-import { imageConfig } from '../image/layout.ts';
-import { DEFAULT_CONFIG } from '../program/options.ts';
+import { DEFAULT_CONFIG, impliedConfig, REDIS_TOKEN_FILE } from '../image/layout.ts';
 
 const LOGIN_VARIABLES = ['KVRAFT_TOKEN', 'KVRAFT_USER', 'KVRAFT_PASSWORD'];
 const FILE_VARIABLES = ['KVRAFT_CA', 'KVRAFT_CERT', 'KVRAFT_KEY'];
@@ -82,7 +81,7 @@ export const namesCluster = ({ servers, config }: ClusterOptions, environment: E
     config ??
     environment['KVRAFT_SERVERS'] ??
     environment['KVRAFT_CONFIG'] ??
-    imageConfig(environment) ??
+    impliedConfig(environment) ??
     '') !== '' || existsSync(DEFAULT_CONFIG);
 
 /** The context that `--context` or KVRAFT_CONTEXT names. The variable gives way to `--servers` and `--config`. */
@@ -126,10 +125,28 @@ export function variablesOf({ name, directory }: Context): Record<string, string
   );
 }
 
+/** Returns the configuration file to use, or null if the servers are specified directly or there is no file. */
+export function findConfig(options: ClusterOptions, environment: Environment): string | null {
+  const { servers, config } = options;
+  if (servers !== undefined || config !== undefined) return config ?? null;
+  const { KVRAFT_SERVERS = '', KVRAFT_CONFIG = '' } = environment;
+  if (KVRAFT_SERVERS !== '' || namedContext(options, environment) !== null) return null;
+  if (KVRAFT_CONFIG !== '') return KVRAFT_CONFIG;
+  return impliedConfig(environment) ?? (existsSync(DEFAULT_CONFIG) ? DEFAULT_CONFIG : null);
+}
+
+/** Adds the token that lies beside the configuration, if there is one. */
+function withLocalToken(options: ClusterOptions, environment: Environment): Environment {
+  const config = 'KVRAFT_TOKEN' in environment ? null : findConfig(options, environment);
+  const file = config === null ? null : join(dirname(config), REDIS_TOKEN_FILE);
+  if (file === null || !existsSync(file)) return environment;
+  return { ...environment, KVRAFT_TOKEN: trimWord(readFileSync(file, 'utf8')) };
+}
+
 /** The variables that locate the cluster and log in. Credentials that were set for other servers are never sent to those of a context. */
 export function environmentFor(options: ClusterOptions, environment: Environment): Environment {
   const context = findContext(options, environment);
-  if (context === null) return environment;
+  if (context === null) return withLocalToken(options, environment);
   const without = (variables: Environment, names: readonly string[]): Environment =>
     Object.fromEntries(Object.entries(variables).filter(([name]) => !names.includes(name)));
   const keepsLogin =

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import type { ServerAddress } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { splitList } from '../../common/input/words.ts';
@@ -8,10 +7,8 @@ import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
 import { FIRST_PORTS } from '../../server/config/plain-config.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import { printNotice } from '../program/errors.ts';
-import { imageConfig } from '../image/layout.ts';
-import { DEFAULT_CONFIG } from '../program/options.ts';
 import { withCurrentMembers } from '../../server/members/cluster-record.ts';
-import { environmentFor, namedContext, type ClusterOptions } from './contexts.ts';
+import { environmentFor, findConfig, type ClusterOptions } from './contexts.ts';
 import { KnownMembers } from './known-members.ts';
 import { hasCredentials } from './credentials.ts';
 
@@ -67,16 +64,6 @@ function configuredCluster(options: ServerOptions, environment: Environment): Cl
 /** Reads a server's configuration, with the members that it knows today. */
 export const readCurrentConfig = (file: string, environment: Environment): ClusterConfig =>
   withCurrentMembers(readConfig(file, { environment }));
-
-/** Returns the configuration file to use, or null if the servers are specified directly or there is no file. */
-export function findConfig(options: ServerOptions, environment: Environment): string | null {
-  const { servers, config } = options;
-  if (servers !== undefined || config !== undefined) return config ?? null;
-  const { KVRAFT_SERVERS = '', KVRAFT_CONFIG = '' } = environment;
-  if (KVRAFT_SERVERS !== '' || namedContext(options, environment) !== null) return null;
-  if (KVRAFT_CONFIG !== '') return KVRAFT_CONFIG;
-  return imageConfig(environment) ?? (existsSync(DEFAULT_CONFIG) ? DEFAULT_CONFIG : null);
-}
 
 function findServers(options: ServerOptions, environment: Environment): ClusterLocation {
   const { KVRAFT_SERVERS = '', KVRAFT_CA: ca, KVRAFT_CERT: cert, KVRAFT_KEY: key } = environment;

@@ -9,8 +9,16 @@ import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText } from '../../common/input/text.ts';
 import type { Environment } from '../../server/config/fields.ts';
 
+export const DEFAULT_CONFIG = 'config.json';
+
 /** Caches the configuration that `--join` fetches, for a later start at which the cluster is unreachable or requires credentials. */
 export const JOINED_FILE = 'joined.json';
+
+/** The subdirectory of Redis's `dir` in which `kvraft redis-server` keeps everything. It has the layout of the image's volume. */
+export const REDIS_VOLUME = 'kvraft';
+
+/** Commands log in with this token, which `kvraft redis-server` writes beside its configuration. */
+export const REDIS_TOKEN_FILE = 'redis-server.token';
 
 /** Redis clients that send only a password log in as this user. */
 const DEFAULT_USER = 'default';
@@ -30,6 +38,8 @@ export interface ImageLayout {
   readonly singleFile: string;
 }
 
+export const singleFileOf = (volume: string): string => join(volume, 'single-server', 'config.json');
+
 /** Returns null outside the image. */
 export function imageLayout(environment: Environment): ImageLayout | null {
   const { KVRAFT_IMAGE_CONFIG: mountedFile = '', KVRAFT_PATH: path = 'data' } = environment;
@@ -39,12 +49,12 @@ export function imageLayout(environment: Environment): ImageLayout | null {
     mountedFile,
     isMounted: existsSync(dirname(mountedFile)),
     volume,
-    singleFile: join(volume, 'single-server', 'config.json'),
+    singleFile: singleFileOf(volume),
   };
 }
 
 /** The names of the data directories on the volume. */
-export function dataDirectories({ volume }: ImageLayout): string[] {
+export function dataDirectories({ volume }: Pick<ImageLayout, 'volume'>): string[] {
   try {
     return readdirSync(volume).filter((name) => /^(?:server|monitor)-\d+$/.test(name));
   } catch {
@@ -61,8 +71,10 @@ export function joinedId(layout: ImageLayout | null): number | undefined {
   return hasJoined && others.length === 0 ? Number(name.replace('server-', '')) : undefined;
 }
 
-/** The configuration of the container's server, or null outside the image. */
-export function imageConfig(environment: Environment): string | null {
+/** The configuration of a `kvraft redis-server` in the working directory, or else of the container's server, or null. */
+export function impliedConfig(environment: Environment): string | null {
+  if (existsSync(singleFileOf(REDIS_VOLUME)) && !existsSync(DEFAULT_CONFIG))
+    return resolve(singleFileOf(REDIS_VOLUME));
   const layout = imageLayout(environment);
   if (layout === null) return null;
   if (existsSync(layout.singleFile)) return layout.singleFile;

@@ -63,6 +63,16 @@ export function prepareSingle(
     );
   const server = { ...SERVER, ...(hasSentinel && { SentinelPort: DEFAULT_PORTS.sentinel }) };
   const text = configFileText([server], { path: '..', bind: '*' });
+  return writeSingle(layout, text, context);
+}
+
+/** Writes a single server's configuration, and its secret if it has none. */
+export function writeSingle(
+  { volume, singleFile }: Pick<ImageLayout, 'volume' | 'singleFile'>,
+  text: string,
+  context: ConfigContext,
+): ClusterConfig {
+  const isNew = !existsSync(singleFile);
   const config = parseConfig(text, singleFile, context);
   // Without a secret, the peer port would give access to all data, even with a password.
   const secretFile = join(dirname(singleFile), SECRET_FILE);
@@ -72,7 +82,7 @@ export function prepareSingle(
     replace(singleFile, text);
   } catch (cause) {
     // A server with a full disk must start, so that clients can delete keys.
-    if (own === '')
+    if (isNew)
       throw invalid(
         `user ${process.getuid?.()} must be able to write to ${volume}: ${messageOf(cause)}`,
         cause,

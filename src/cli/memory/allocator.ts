@@ -17,7 +17,7 @@ export function foreignEnvironment(): NodeJS.ProcessEnv {
 }
 
 /** The commands that run a long-lived server in this process. */
-const SERVERS = ['server', 'pod', 'monitor', 'dev'];
+const SERVERS = ['server', 'redis-server', 'pod', 'monitor', 'dev'];
 
 /** The parts of `process` that are used here, so that tests can replace them. */
 export type OwnProcess = Pick<

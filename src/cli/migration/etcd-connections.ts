@@ -8,7 +8,7 @@ import { clientFiles } from '../../server/config/security.ts';
 import { CLIENT_TLS, refusalIn } from '../admin/refusals.ts';
 import { environmentFor } from '../client/contexts.ts';
 import { findCredentials } from '../client/credentials.ts';
-import { findConfig } from '../client/servers.ts';
+import { findConfig } from '../client/contexts.ts';
 import { refuseItself, type Identity } from '../../migration/etcd/ends.ts';
 import { EtcdClient, type EtcdConnection } from '../../migration/etcd/etcd-client.ts';
 import { askSecret } from '../terminal/secret-input.ts';

@@ -2,14 +2,12 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { DURATION_RULE, parseDuration as readDuration } from '../../common/input/parse-duration.ts';
 import { parseListen, type ListenerConfig } from '../../server/config/listeners.ts';
 import { textDialectNames } from '../../server/protocols/text/wire/text-dialects.ts';
-import { imageConfig } from '../image/layout.ts';
-
-export const DEFAULT_CONFIG = 'config.json';
+import { DEFAULT_CONFIG, impliedConfig } from '../image/layout.ts';
 
 /** The `--config` option, shared by all commands that read a configuration. */
 export const configOption = (): Option =>
   new Option('-c, --config <file>', 'cluster configuration file')
-    .default(imageConfig(process.env) ?? DEFAULT_CONFIG)
+    .default(impliedConfig(process.env) ?? DEFAULT_CONFIG)
     .env('KVRAFT_CONFIG');
 
 /** Adds the options that tell a command how to reach the cluster. */

@@ -14,10 +14,10 @@ const VERSION_FLAGS = ['-v', '-V', '--version'];
 
 /**
  * A version flag counts only on its own or directly after the command name. In later positions it could be
- * meant as a value.
+ * meant as a value. `redis-server` prints its version in the format of Redis.
  */
 const asksVersion = (words: readonly string[]): boolean =>
-  words.length <= 2 && VERSION_FLAGS.includes(words.at(-1) ?? '');
+  words.length <= 2 && words[0] !== 'redis-server' && VERSION_FLAGS.includes(words.at(-1) ?? '');
 
 /** The parts that differ between the full command line and the client-only one. */
 export interface CommandLine {

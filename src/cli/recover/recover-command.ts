@@ -10,7 +10,8 @@ import { isSecure, withCurrentMembers } from '../../server/members/cluster-recor
 import { localServer } from '../install/installation.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { joinedConfig } from '../serve/join.ts';
-import { configOption, DEFAULT_CONFIG, parseServerId } from '../program/options.ts';
+import { DEFAULT_CONFIG } from '../image/layout.ts';
+import { configOption, parseServerId } from '../program/options.ts';
 import { ownId } from '../serve/own-id.ts';
 import { checkBackup, type BackupOptions } from './backup-check.ts';
 import { isAlone, objectionTo, type Survey } from './checks.ts';

@@ -8,10 +8,15 @@ import { ALONE } from '../../server/runtime/start-alone.ts';
 import { startServer } from '../../server/runtime/start-server.ts';
 import type { TextDialectName } from '../../server/protocols/text/wire/text-dialects.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
-import { hasImagePassword, imageLayout, joinedId, type ImageLayout } from '../image/layout.ts';
+import {
+  DEFAULT_CONFIG,
+  hasImagePassword,
+  imageLayout,
+  joinedId,
+  type ImageLayout,
+} from '../image/layout.ts';
 import {
   configOption,
-  DEFAULT_CONFIG,
   dialectOption,
   listenOption,
   logLevelOption,

@@ -1,6 +1,6 @@
 /** Builds the commands that kvraft suggests, so that they can be pasted into a POSIX shell. */
 import type { ServerOptions } from '../client/servers.ts';
-import { DEFAULT_CONFIG } from '../program/options.ts';
+import { DEFAULT_CONFIG } from '../image/layout.ts';
 
 /** Quotes a word if the shell would otherwise interpret it. */
 export const shellWord = (word: string): string =>

@@ -58,12 +58,16 @@ async function selectIn(directory: string, reporter: Reporter): Promise<Selectio
   return log;
 }
 
+/** Whether an append-only file can have writes that a snapshot lacks. */
+export const canBeNewer = async (appendOnly: string, snapshot: string): Promise<boolean> =>
+  !(await isSavedAfter(snapshot, await selectionOf(appendOnly)));
+
 /** For a file that the user has named: it may be an older copy on purpose, so this only warns. */
 async function warnOfNewer(path: string, reporter: Reporter): Promise<void> {
   if (!path.endsWith('.rdb')) return;
   try {
     const appendOnly = findAppendOnly(dirname(path));
-    if (appendOnly !== null && !(await isSavedAfter(path, await selectionOf(appendOnly))))
+    if (appendOnly !== null && (await canBeNewer(appendOnly, path)))
       reporter.warn(
         `${path} can lack the later writes in the append-only file beside it; to get those, load ${appendOnly}`,
       );

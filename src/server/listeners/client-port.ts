@@ -1,3 +1,4 @@
+import type { PortOptions } from '../../base/listening-port.ts';
 import type { ClientConnection, ConnectionStream } from './client-connection.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { Http1Options } from './http1/http1-server.ts';
@@ -28,7 +29,7 @@ export interface ClientPort {
   close(closed: () => void): void;
 }
 
-export interface ClientPortOptions {
+export interface ClientPortOptions extends Pick<PortOptions, 'ipv6Only' | 'path'> {
   /** 0 selects any free port. */
   readonly port: number;
   /** The local address or host name to bind to, or null for all interfaces. */

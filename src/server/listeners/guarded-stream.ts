@@ -9,9 +9,16 @@ export class GuardedStream implements ClientStream {
   readonly guard: Guard;
   readonly #stream: ClientStream;
   readonly #usage: TlsUsage | null;
+  readonly #identity: Partial<Peer> | undefined;
 
-  /** `usage` counts the stream while it is served. */
-  constructor(stream: ClientStream, onException: OnException, usage: TlsUsage | null = null) {
+  /** `usage` counts the stream while it is served. `identity` replaces fields of its peer. */
+  constructor(
+    stream: ClientStream,
+    onException: OnException,
+    usage: TlsUsage | null = null,
+    identity?: Partial<Peer>,
+  ) {
+    this.#identity = identity;
     this.#usage = usage;
     this.#stream = stream;
     this.guard = new Guard(onException, () => stream.destroy());
@@ -19,7 +26,7 @@ export class GuardedStream implements ClientStream {
 
   /** Passes the guard to the connection's principals, and through them to the service. */
   get peer(): Peer {
-    return { ...this.#stream.peer, guard: this.guard };
+    return { ...this.#stream.peer, ...this.#identity, guard: this.guard };
   }
 
   get unsentBytes(): number {

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { unguarded } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { Peer } from '../service/access/peer.ts';
 import type { Admission } from './admission.ts';
 import type { ClientConnection } from './client-connection.ts';
 import type { ClientPort, ClientPortOptions, ClientStream, StreamHandler } from './client-port.ts';
@@ -20,17 +21,27 @@ export interface ListenerOptions extends ClientPortOptions {
   readonly tls?: TlsAcceptor | null;
   /** The client threads that hold the sockets, or null if this thread holds them. */
   readonly threads?: ClientThreads | null;
+  /** Determines the user of a client that has not logged in, whatever its certificate says. */
+  readonly identity?: Pick<Peer, 'certificate' | 'isDefaultUser'>;
+  /** Returns the message with which to refuse a client, or null to accept it. Only a `SocketListener` calls it. */
+  readonly screen?: (peer: Peer) => Uint8Array | null;
 }
 
 /** Creates a port on the client threads if there are any, and on this thread otherwise. Its streams are guarded. */
-export function clientPort({ threads = null, tls = null, ...options }: ListenerOptions): ClientPort {
+export function clientPort({
+  threads = null,
+  tls = null,
+  identity,
+  ...options
+}: ListenerOptions): ClientPort {
   const port = threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
   const { onException } = options.admission;
   return {
     get port() {
       return port.port;
     },
-    open: (accept) => port.open((stream) => accept(new GuardedStream(stream, onException, tls?.usage))),
+    open: (accept) =>
+      port.open((stream) => accept(new GuardedStream(stream, onException, tls?.usage, identity))),
     close: (closed) => port.close(closed),
   };
 }
@@ -122,10 +133,15 @@ export class SocketListener implements Listener {
       stream.destroy();
       return false;
     }
+    const denial = this.#options.screen?.(stream.peer) ?? null;
+    if (denial !== null) {
+      this.#refuse(stream, denial);
+      return false;
+    }
     const { guard = unguarded } = stream;
     const connection = this.#options.connect(stream);
     if (!this.#options.admission.join(connection, guard)) {
-      this.#refuse(stream);
+      this.#refuse(stream, this.#options.refusal);
       return false;
     }
     this.#connections.set(stream, connection);
@@ -139,7 +155,7 @@ export class SocketListener implements Listener {
     return true;
   }
 
-  #refuse(stream: ClientStream): void {
+  #refuse(stream: ClientStream, message: Uint8Array): void {
     if (!this.#options.admission.refuse()) {
       stream.destroy();
       return;
@@ -149,7 +165,7 @@ export class SocketListener implements Listener {
       this.#refused.delete(stream);
       this.#options.admission.dismiss();
     });
-    stream.write(this.#options.refusal);
+    stream.write(message);
     stream.end();
   }
 }

@@ -71,14 +71,14 @@ export class SocketPort implements ClientPort {
   }
 
   async open(accept: Accept): Promise<void> {
-    const { clock, logger, http1, port } = this.#options;
+    const { clock, logger, http1, port, path = `port ${port}` } = this.#options;
     if (http1 !== undefined) this.#http1 = await Http1Server.open(http1);
     this.#accept = accept;
     try {
       await this.#listen();
     } catch (error) {
       this.close(() => undefined);
-      throw refusedBySystem(`cannot listen for clients on port ${port}: ${messageOf(error)}`, error);
+      throw refusedBySystem(`cannot listen for clients on ${path}: ${messageOf(error)}`, error);
     }
     const failures = FailureLog.of(logger, clock);
     this.#server.on('error', (error) => {
@@ -103,8 +103,7 @@ export class SocketPort implements ClientPort {
   };
 
   async #listen(): Promise<void> {
-    const { port, host, reusesPort = false } = this.#options;
-    const options = { port, host, backlog, reusesPort };
+    const options = { backlog, ...this.#options };
     const { copies } = this.#options;
     if (copies === undefined) return promisify(this.#listening.open.bind(this.#listening))(options);
     const takeOver = promisify(this.#listening.takeOver.bind(this.#listening));

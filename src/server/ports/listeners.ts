@@ -1,4 +1,3 @@
-import type { Logger } from '../../base/logger.ts';
 import { refusedPart } from '../listeners/admission.ts';
 import { HttpHosts } from '../protocols/http/http-hosts.ts';
 import { excessConnectionsMax, HttpListener } from '../protocols/http/http-listener.ts';
@@ -25,6 +24,7 @@ import { etcdBackend } from './etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
 import { redisCluster } from './redis-cluster.ts';
+import type { RedisSettings } from './redis-settings.ts';
 import type { ListenerStatus } from '../status/status.ts';
 
 /** The context passed to the listener factories. */
@@ -113,14 +113,14 @@ function redirectsOf(dialect: TextDialect, { directory, own, watch }: FactoryCon
 
 /** All listeners of one server, with shared admission control. */
 export class Listeners {
-  readonly #logger: Logger;
   readonly #acceptor: TlsAcceptor | null;
   readonly #threads: ClientThreads | null;
   #stopped: Promise<unknown> | null = null;
-  readonly #listeners: readonly { readonly config: ListenerConfig; readonly listener: Listener }[];
+  readonly #context: ListenerContext;
+  readonly #listeners: { readonly config: ListenerConfig; readonly listener: Listener }[];
 
   constructor(context: ListenerContext) {
-    this.#logger = context.logger;
+    this.#context = context;
     const { config, clock, logger, admission, replicator, tls } = context;
     const wantsCertificate = config.tls?.clientCertAuth === true;
     const acceptor = tls && new TlsAcceptor({ tls, clock, logger, admission, wantsCertificate });
@@ -158,9 +158,18 @@ export class Listeners {
   async start(): Promise<void> {
     for (const { config, listener } of this.#listeners) {
       await listener.start();
-      this.#logger.debug({ port: listener.port }, `listening for ${listenerName(config)}`);
+      this.#context.logger.debug({ port: listener.port }, `listening for ${listenerName(config)}`);
     }
     await this.#threads?.share();
+  }
+
+  /** Opens the ports of a `redis.conf`. Rejects with `INVALID_CONFIG`. */
+  async addRedis(settings: RedisSettings): Promise<void> {
+    const { RedisPorts } = await import('./redis-ports.ts');
+    if (this.#stopped !== null) return;
+    const listener = new RedisPorts(settings, this.#context);
+    this.#listeners.push({ config: { protocol: 'redis', port: listener.port }, listener });
+    await listener.start();
   }
 
   /**

@@ -30,6 +30,7 @@ import type { ListenerConfig } from '../config/listeners.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
 import { Directory } from '../peers/directory.ts';
 import { Listeners } from '../ports/listeners.ts';
+import type { RedisSettings } from '../ports/redis-settings.ts';
 import { PasswordThread } from '../security/password-thread.ts';
 import { KeyStore } from '../security/key-store.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
@@ -93,6 +94,8 @@ export interface ServerSetup {
   readonly joins?: NewIncarnation | undefined;
   /** Returns a reason to fail the readiness check and refuse clients until authentication is enabled, or an empty string. */
   readonly whyClosed?: (isAuthenticationOn: boolean) => string;
+  /** The only protocol whose clients can log in with a password. Default: all. */
+  readonly passwordProtocol?: 'redis';
   /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
   readonly isDraining?: () => boolean;
   /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
@@ -127,6 +130,10 @@ export interface RunningServer {
    * is stopping.
    */
   accept(stream: ConnectionStream): AcceptedConnection | null;
+  /** Applies the settings of a `redis.conf`, and then opens its ports. Call it at most once. */
+  serveRedis(settings: RedisSettings): Promise<void>;
+  /** The version of the last change of a key. It is still available after `stop`. */
+  readonly version: number;
   /** Transfers leadership, finishes the requests in flight and closes everything. */
   stop(): Promise<void>;
 }
@@ -202,7 +209,7 @@ export class Server implements OpenServer {
   readonly #keys: KeyStore;
   readonly #selfChecks: Timer;
   readonly #rpc: RpcService;
-  readonly #redis: Service['redis'];
+  readonly #service: Service;
   readonly #activity: Service['activity'];
   readonly #refusals: Service['gate']['refusals'];
   readonly #watches: Service['watch'];
@@ -262,11 +269,12 @@ export class Server implements OpenServer {
       machine,
       audit: this.#audit,
       passwords: this.#passwords,
+      passwordProtocol: setup.passwordProtocol,
       memory,
       fileSettings: config.fileSettings,
       clock: nodeClock,
     });
-    this.#redis = service.redis;
+    this.#service = service;
     this.#activity = service.activity;
     this.#refusals = service.gate.refusals;
     this.#watches = service.watch;
@@ -405,7 +413,7 @@ export class Server implements OpenServer {
       ...this.#open,
       transport: this.#transport,
       admission: this.#admission,
-      redis: this.#redis,
+      redis: this.#service.redis,
       activity: this.#activity,
       refusals: this.#refusals,
       lowResources: this.#lowResources,
@@ -614,6 +622,16 @@ export class Server implements OpenServer {
   get others(): readonly Address[] {
     const { serverId } = this.#setup;
     return [...this.#directory.peers].flatMap(([id, addresses]) => (id === serverId ? [] : addresses));
+  }
+
+  get version(): number {
+    return this.#open.machine.version;
+  }
+
+  async serveRedis(settings: RedisSettings): Promise<void> {
+    const { applyRedisSettings } = await import('../ports/redis-settings.ts');
+    await applyRedisSettings(settings, this.#service, this.#open.machine);
+    await this.#listeners.addRedis(settings);
   }
 
   accept(stream: ConnectionStream): AcceptedConnection | null {

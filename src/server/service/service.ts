@@ -56,7 +56,7 @@ import { Watches } from './watch/watches.ts';
 
 export interface ServiceSetup
   extends
-    Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'logger'>,
+    Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'passwordProtocol' | 'logger'>,
     Pick<PolicySetup, 'whyClosed' | 'keepsAuthentication'> {
   readonly replica: Pick<Replicator<Reply>, 'propose' | 'readBarrier'> &
     StateHolder &

@@ -81,12 +81,15 @@ const listed = Object.values(portCommandGroups).flat();
 const helpRows = helpCommands([...dataCommands, ...listed]);
 export const portCommands: readonly PortCommand[] = [...listed, ...helpRows];
 
+/** The commands of all kinds of port. */
+export const allDescriptions = (): Descriptions => describeAll(portCommandGroups, helpRows);
+
 const described: Partial<Record<PortMode, Descriptions>> = {};
 
 /** The commands of the client's port. */
 function commandsOf({ setup: { cluster } }: RedisClient): Descriptions {
   return (described[cluster.mode] ??= new Map(
-    [...describeAll(portCommandGroups, helpRows)].filter(([name]) => isOffered(cluster.mode, name)),
+    [...allDescriptions()].filter(([name]) => isOffered(cluster.mode, name)),
   ));
 }
 

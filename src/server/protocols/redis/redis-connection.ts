@@ -81,6 +81,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   readonly #commands: (CommandStatistics | null)[] = [];
   /** When the steps were planned, or the blocked one was last woken. */
   #startMs = 0;
+  /** When `closeIfIdle` last found the client waiting for the server. */
+  #waitedMs = 0;
   #stepsBytes = 0;
   /** True if the group has only finished replies and started `EagerStep`s, so that later commands can join it. */
   #isGroupOpen = true;
@@ -132,6 +134,15 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     // Waiting for the next tick would leave time to answer a health check, or to name this server as the master.
     if (leader.isLost) this.#end();
     else this.#unregister = leader.onLost(this.principal.guard, () => this.#end());
+  }
+
+  /** Implements Redis's `timeout`, which spares subscribers, monitors and blocked clients. Call it regularly. */
+  closeIfIdle(idleMsMax: number): void {
+    const { isSubscribed, lastCommand, activeMs } = this.#state;
+    const nowMs = this.#setup.clock.monotonicMs();
+    const isTransferring = this.#parser.isInBulk || this.#stream.unsentBytes > 0;
+    if (this.#isBusy || isTransferring || isSubscribed || lastCommand === 'monitor') this.#waitedMs = nowMs;
+    else if (nowMs - Math.max(activeMs, this.#waitedMs) > idleMsMax) this.kill();
   }
 
   // The ClientConnection interface.

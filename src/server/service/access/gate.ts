@@ -30,6 +30,8 @@ export interface GateSetup {
   readonly tokenUses: TokenUses;
   /** Returns a reason to refuse all clients while authentication is disabled, or an empty string. */
   readonly whyClosed?: (() => string) | undefined;
+  /** The only protocol whose clients can log in with a password. Default: all. */
+  readonly passwordProtocol?: string | undefined;
 }
 
 /** The number of addresses for which anonymous connections are counted. */
@@ -174,11 +176,11 @@ export class Gate implements PrincipalHost {
   }
 
   #check(
-    { peer }: Principal,
+    { peer, protocol }: Principal,
     credentials: Credentials,
     done: (login: Login | null | KvraftError) => void,
   ): void {
-    const { clock } = this.#setup;
+    const { clock, passwordProtocol = protocol } = this.#setup;
     if ('token' in credentials) return clock.defer(() => done(this.#byToken(credentials.token)));
     // Without any users, a fast response cannot reveal which ones exist.
     if (this.access.version === 0) return clock.defer(() => done(null));
@@ -190,6 +192,12 @@ export class Gate implements PrincipalHost {
         done(login?.user === name ? login : null);
       });
     }
+    if (protocol !== passwordProtocol && peer.isOwner !== true)
+      return clock.defer(() =>
+        done(
+          unauthenticated(`this server accepts passwords only on its ${passwordProtocol} port: use a token`),
+        ),
+      );
     const user = this.access.users.get(name);
     const hash = user?.password ?? null;
     this.#verifier.check({ address: peer.address, user: name, password, hash }, (matches) => {

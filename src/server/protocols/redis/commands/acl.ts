@@ -26,14 +26,13 @@ const LOG_ENTRIES = 10;
 const tooManyArguments = ([, name]: Args): Reply =>
   error(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ACL HELP.`);
 
-/** Until authentication is enabled, every client is the user `default`, which needs no password. */
-const isOpenUser = ({ principal }: RedisClient, name: string): boolean =>
-  name === DEFAULT_USER && principal.enforcedPermissions === null;
+const isOpenUser = (client: RedisClient, name: string): boolean =>
+  name === DEFAULT_USER && client.isDefaultUserOpen;
 
-/** The users that the client is allowed to see, by their Unicode names. */
+/** The users that the client is allowed to see, by their Unicode names. Until authentication is enabled, every client is `default`. */
 function usersOf(client: RedisClient, view: ReadView): Map<string, Permissions> {
   const users = view.userPermissions();
-  return isOpenUser(client, DEFAULT_USER) ? users.set(DEFAULT_USER, ALL_PERMISSIONS) : users;
+  return client.principal.enforcedPermissions === null ? users.set(DEFAULT_USER, ALL_PERMISSIONS) : users;
 }
 
 /** Redis's rules do not name a database, so the keys are those of the selected one. */

@@ -48,7 +48,11 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
         if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
         if (refusal === null) return done(succeed());
         if (refusal.code !== 'UNAUTHENTICATED') return done(refusal);
-        if (!gate.access.isOn && name === DEFAULT_USER) return done(user === null ? NO_PASSWORD : succeed());
+        if (client.isDefaultUserOpen && name === DEFAULT_USER) {
+          if (user === null) return done(NO_PASSWORD);
+          if (gate.access.isOn) principal.enter(gate.byCertificate(DEFAULT_USER));
+          return done(succeed());
+        }
         logDenial(
           client,
           { reason: 'auth', context: 'toplevel', object: client.lastCommand.toUpperCase() },

@@ -1,0 +1,210 @@
+/** Translates `requirepass`, Redis's ACL rules and `rename-command` to users with key prefixes and denied commands. */
+import { createHash } from 'node:crypto';
+import { resolve } from 'node:path';
+import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
+import { checkedName } from '../../api/wire/access-changes.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { CATEGORIES } from '../../server/protocols/redis/commands/descriptions.ts';
+import { leftOut } from '../../server/protocols/redis/commands/introspection.ts';
+import { allDescriptions } from '../../server/protocols/redis/dispatch.ts';
+import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
+import { channelKey } from '../../state/redis/pubsub.ts';
+import type { Settings } from './settings.ts';
+import { invalid, readLines, refusal, type Directive } from './syntax.ts';
+import { password, refuse } from './values.ts';
+
+/** The administrator as which commands log in. */
+export const OPERATOR = 'kvraft';
+
+export interface RedisUser {
+  readonly name: string;
+  /** Null only for a user `default` that needs none. */
+  readonly password: string | null;
+  /** Whether the user has all keys, all channels, and an administrative command. */
+  readonly isAdministrator: boolean;
+  /** Prefixes in the store. */
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+  readonly deny: readonly string[];
+}
+
+/** What the rules have granted so far. */
+interface Grants {
+  isOn: boolean;
+  needsPassword: boolean;
+  /** By their SHA-256. The value is null if the rules have only that. */
+  readonly passwords: Map<string, string | null>;
+  readonly readable: Set<string>;
+  readonly writable: Set<string>;
+  readonly channels: Set<string>;
+  readonly commands: Set<string>;
+}
+
+const DESCRIPTIONS = allDescriptions();
+const ALWAYS_ALLOWED = /^(auth|hello|quit|reset)$/;
+
+/** The commands that a role can deny. A container that also runs alone, such as COMMAND, cannot be denied without its subcommands. */
+const DENIABLE = [...DESCRIPTIONS.values()].filter(
+  ({ name, subcommands }) =>
+    subcommands.length === 0 && !ALWAYS_ALLOWED.test(name) && !name.endsWith('|help'),
+);
+
+/** The categories of commands that kvraft lacks. */
+const OTHER_CATEGORIES = /^(json|search|timeseries|bloom|cuckoo|cms|topk|tdigest|array)$/;
+
+const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
+
+/** Returns the deniable commands that a name or an `@category` stands for, or null if it is unknown. */
+function commandsOf(given: string): string[] | null {
+  const name = given.toLowerCase();
+  const category = name.startsWith('@') ? name.slice(1) : null;
+  const isKnown =
+    category === null
+      ? DESCRIPTIONS.has(name) || leftOut(name.split('|')) !== null
+      : category === 'all' || CATEGORIES.includes(category) || OTHER_CATEGORIES.test(category);
+  if (!isKnown) return null;
+  return DENIABLE.filter((command) =>
+    category === null
+      ? command.name === name || command.name.startsWith(`${name}|`)
+      : category === 'all' || command.categories.includes(category),
+  ).map((command) => command.name);
+}
+
+/** The commands that `rename-command` removes. */
+export function disabledBy(command: string, newName: string): string[] {
+  const commands = commandsOf(command);
+  if (commands === null || /[@|]/.test(command))
+    return refuse(`kvraft does not know the command ${command}: correct or remove the line`);
+  if (ALWAYS_ALLOWED.test(command.toLowerCase()))
+    return refuse(`${command} cannot be disabled: remove the line`);
+  if (newName === '' || commands.length === 0) return commands;
+  return refuse(`kvraft cannot rename ${command}: disable it with "", or allow it only to one user`);
+}
+
+function prefixOf(pattern: string): string {
+  const [, prefix] = /^((?:[^*?[\\]|\\.)*)\*$/s.exec(pattern) ?? [];
+  if (prefix !== undefined) return decodeUtf8(prefix.replace(/\\(.)/gs, '$1'));
+  return refuse(
+    `kvraft grants only prefixes: replace the pattern ${decodeUtf8(pattern)} by one with a single * at its end`,
+  );
+}
+
+const ALIASES = new Map<string, readonly string[]>([
+  ['allkeys', ['~*']],
+  ['allchannels', ['&*']],
+  ['allcommands', ['+@all']],
+  ['nocommands', ['-@all']],
+  ['reset', ['resetpass', 'resetkeys', 'resetchannels', 'off', '-@all']],
+  ...['sanitize-payload', 'skip-sanitize-payload', 'clearselectors', 'alldbs'].map(
+    (rule) => [rule, []] as const,
+  ),
+]);
+
+function applyRule(grants: Grants, rule: string): void {
+  const { passwords, readable, writable, channels, commands } = grants;
+  const [word, sign, rest] = [rule.toLowerCase(), rule.charAt(0), rule.slice(1)];
+  const [, rights, pattern] = /^(?:%(R|RW|WR))?~(.*)$/is.exec(rule) ?? [];
+  const alias = ALIASES.get(word);
+  if (alias !== undefined) for (const each of alias) applyRule(grants, each);
+  else if (word === 'on' || word === 'off') grants.isOn = word === 'on';
+  else if (word === 'nopass' || word === 'resetpass') {
+    grants.needsPassword = word === 'resetpass';
+    passwords.clear();
+  } else if (word === 'resetkeys') for (const prefixes of [readable, writable]) prefixes.clear();
+  else if (word === 'resetchannels') channels.clear();
+  else if (sign === '>' || sign === '#') {
+    grants.needsPassword = true;
+    if (sign === '>') passwords.set(hashOf(password(rest)), password(rest));
+    else if (!passwords.has(rest)) passwords.set(rest, null);
+  } else if (sign === '<' || sign === '!') passwords.delete(sign === '<' ? hashOf(decodeUtf8(rest)) : rest);
+  else if (pattern !== undefined) (rights?.length === 1 ? readable : writable).add(prefixOf(pattern));
+  else if (sign === '&') channels.add(prefixOf(rest));
+  // Allowing a command that kvraft lacks is harmless, but denying one can be a misspelling.
+  else if (sign === '+' && (!rest.includes('|') || commandsOf(rest) !== null))
+    for (const name of commandsOf(rest) ?? []) commands.add(name);
+  else if (sign === '-')
+    for (const name of commandsOf(rest) ?? refuse(`kvraft does not know ${rest}: correct or remove the rule`))
+      commands.delete(name);
+  else {
+    const shown = /^[%(+]|^db=/.test(rule) ? `the rule ${decodeUtf8(rule)}` : 'one of the rules';
+    refuse(`kvraft cannot express ${shown}: see docs/redis-server.md#users for those that it can`);
+  }
+}
+
+/** A Redis that has rewritten its configuration has both `requirepass` and a rule with the hash of that password. */
+function passwordOf(name: string, { needsPassword, passwords }: Grants, required: string): string | null {
+  const isDefault = name === DEFAULT_USER;
+  if (!needsPassword) {
+    if (!isDefault) refuse('only the user default can have nopass: give this user a password');
+    return required === '' ? null : refuse('nopass contradicts requirepass: remove one of them');
+  }
+  if (passwords.size > 1)
+    refuse('a user can have only one password: remove the others, or add a user for each');
+  const [[hash, text]] = [...passwords] as [[string, string | null]];
+  if (isDefault && required !== '')
+    return hash === hashOf(required)
+      ? required
+      : refuse('this password contradicts requirepass: remove one of them');
+  if (text === '') refuse('the password is empty');
+  return text ?? refuse('kvraft cannot use the hash of a password: write >password instead');
+}
+
+/** Returns null for a user that cannot log in. */
+function userOf(name: string, rules: readonly string[], settings: Settings): RedisUser | null {
+  if (checkedName(name, 'user') === OPERATOR)
+    refuse(`kvraft needs the name ${OPERATOR} itself: choose another one`);
+  const grants: Grants = {
+    ...{ isOn: false, needsPassword: true, passwords: new Map(), commands: new Set() },
+    ...{ readable: new Set(), writable: new Set(), channels: new Set(settings.grantsChannels ? [''] : []) },
+  };
+  for (const rule of rules) applyRule(grants, rule);
+  if (!grants.isOn || (grants.needsPassword && grants.passwords.size === 0)) return null;
+  const { readable, writable, channels, commands } = grants;
+  for (const disabled of settings.disabled) commands.delete(disabled);
+  const inDatabases = (prefixes: Set<string>): string[] =>
+    [...prefixes].flatMap((prefix) => DATABASE_PREFIXES.map((database) => database + prefix));
+  const isAdministrative = DENIABLE.some(({ name, flags }) => commands.has(name) && flags.includes('admin'));
+  const deniesAllOf = (container: string): boolean =>
+    commandsOf(container)?.some((each) => commands.has(each)) === false;
+  const denied = DENIABLE.flatMap(({ name }) => (commands.has(name) ? [] : name)).map((each) => {
+    const container = each.replace(/\|.*/, '');
+    return deniesAllOf(container) ? container : each;
+  });
+  return {
+    name,
+    password: passwordOf(name, grants, settings.password),
+    isAdministrator: isAdministrative && writable.has('') && channels.has(''),
+    read: inDatabases(readable),
+    write: [...inDatabases(writable), ...Array.from(channels, (prefix) => channelKey(prefix))],
+    deny: [...new Set(denied)],
+  };
+}
+
+function declarationsOf({ users, aclFile }: Settings, directory: string): readonly Directive[] {
+  if (aclFile === '') return users;
+  if (users.length > 0)
+    throw invalid('aclfile conflicts with the directive user: move all users to the file');
+  return readLines(resolve(directory, aclFile));
+}
+
+/** The users that can log in. Throws `INVALID_CONFIG` for a rule that kvraft cannot express. */
+export function usersOf(settings: Settings, directory: string): RedisUser[] {
+  const users = new Map<string, RedisUser | null>();
+  for (const directive of declarationsOf(settings, directory)) {
+    const [given, ...rules] = directive.values;
+    if (directive.name !== 'user' || given === undefined)
+      throw invalid(`${directive.origin}: expected user <name> <rules>`);
+    const name = decodeUtf8(given);
+    try {
+      if (users.has(name)) refuse('this user is declared twice');
+      users.set(name, userOf(name, rules, settings));
+    } catch (error) {
+      throw error instanceof KvraftError ? refusal(directive, `${name}: ${error.message}`) : error;
+    }
+  }
+  const login = settings.password === '' ? 'nopass' : `#${hashOf(settings.password)}`;
+  if (!users.has(DEFAULT_USER))
+    users.set(DEFAULT_USER, userOf(DEFAULT_USER, ['on', login, '~*', '&*', '+@all'], settings));
+  return [...users.values()].filter((user) => user !== null);
+}

@@ -1,0 +1,43 @@
+import type { Command } from 'commander';
+import { REDIS_VERSION } from '../../api/redis/request.ts';
+import { programVersion } from '../../common/program-version.ts';
+import { imageLayout } from '../image/layout.ts';
+import { serverExitCodes, withExitCodes } from '../program/help.ts';
+
+const HELP = `
+The arguments are those of Redis: a redis.conf, or - for standard input, and
+then directives as flags, such as --port 6380 --requirepass secret. The data is
+in the directory kvraft, in the working directory or in --dir.
+
+Additional flags:
+  --write-back         write the data to Redis's files, and exit
+  --rdb-version <n>    with --write-back: 9 for Redis 6, 10 for 7.0, or 11
+  --skip-unsupported   load Redis's data without what kvraft cannot represent
+  --use-data <choice>  choose between two states, when a message asks for it
+  -v, --version        print the version
+  -h, --help           print this help`;
+
+export function registerRedisServer(program: Command): void {
+  withExitCodes(program.command('redis-server'), serverExitCodes)
+    .summary('replace a Redis server')
+    .description("run a single server in the place of Redis or Valkey; its first start loads Redis's data")
+    .usage('[redis.conf | -] [--directive value ...]')
+    .argument('[arguments...]')
+    .helpOption(false)
+    .allowUnknownOption()
+    .addHelpText('after', HELP)
+    // Commander's own result would lack a `--`, which can be a password.
+    .action((_arguments, _options, command: Command) => run(program.args.slice(1), command));
+}
+
+async function run(args: readonly string[], command: Command): Promise<void> {
+  const [first = ''] = args;
+  if (['-h', '--help'].includes(first)) command.help();
+  // Scripts read the version of Redis after `v=`.
+  if (['-v', '-V', '--version'].includes(first))
+    return console.log(`Redis server v=${REDIS_VERSION} kvraft=${programVersion}`);
+  const { translate } = await import('./translate.ts');
+  const translation = translate(args, process.cwd(), imageLayout(process.env) !== null);
+  if (translation.writesBack) await (await import('./write-back.ts')).writeBack(translation);
+  else await (await import('./serve-redis.ts')).serveRedis(translation);
+}

@@ -1,0 +1,327 @@
+/** What kvraft does with each directive of Redis 6 to 8 and Valkey. docs/redis-server.md is generated from this table. */
+import { DATABASES } from '../../api/redis/request.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { PORT_MAX } from '../../server/config/listeners.ts';
+import { parseMaxmemory } from '../../server/protocols/redis/commands/maxmemory.ts';
+import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
+import { normalizeEvents } from '../../state/redis/pubsub.ts';
+import { disabledBy } from './acl.ts';
+import type { Settings } from './settings.ts';
+import type { Directive } from './syntax.ts';
+import { fileName, integer, isYes, oneOf, password, refuse } from './values.ts';
+
+export interface Row {
+  /** Separated by white space. A `*` stands for any text. The first row that matches applies. */
+  readonly names: string;
+  readonly action: 'translated' | 'ignored' | 'refused';
+  /** The effect, or the reason and the alternative. */
+  readonly text: string;
+  /** Matches the values that ask for what kvraft does anyway, which it accepts silently. */
+  readonly unless?: RegExp;
+  /** Whether the log repeats the text, because the user may have to act on it. */
+  readonly warns?: true;
+  /** Applies the first value. Throws with a reason. */
+  readonly apply?: (settings: Settings, value: string, directive: Directive) => unknown;
+}
+
+type Apply = NonNullable<Row['apply']>;
+
+const translated = (names: string, text: string, apply: Apply): Row => ({
+  names,
+  action: 'translated',
+  text,
+  apply,
+});
+const ignored = (names: string, text: string): Row => ({ names, action: 'ignored', text });
+const warned = (names: string, unless: RegExp, text: string): Row => ({
+  ...ignored(names, text),
+  unless,
+  warns: true,
+});
+const refused = (names: string, unless: RegExp | null, text: string): Row => ({
+  ...{ names, action: 'refused', text },
+  ...(unless !== null && { unless }),
+});
+
+const ANY = [1, Infinity] as const;
+
+/** The least and the most values of the directives that do not take exactly one. */
+export const ARITIES = new Map<string, readonly [min: number, max: number]>([
+  ...['bind', 'user', 'replicaof', 'slaveof', 'loadmodule', 'rdma-bind', 'client-output-buffer-limit'].map(
+    (name) => [name, ANY] as const,
+  ),
+  ...[
+    'oom-score-adj-values',
+    'latency-tracking-info-percentiles',
+    'shutdown-on-sigint',
+    'shutdown-on-sigterm',
+  ].map((name) => [name, ANY] as const),
+  ['rename-command', [2, 2]],
+  ['save', [0, Infinity]],
+  ['sentinel', [0, Infinity]],
+  ['write-back', [0, 0]],
+  ['skip-unsupported', [0, 0]],
+]);
+
+const LOG_LEVELS = { debug: 'debug', verbose: 'info', notice: 'info', warning: 'warn', nothing: 'silent' };
+const CONNECTIONS_MAX = 1_000_000;
+/** The server needs connections of its own while it starts. */
+const CONNECTIONS_MIN = 4;
+
+const network: readonly Row[] = [
+  translated(
+    'port',
+    'the port without TLS, or none if 0',
+    (settings, value) => (settings.port = integer(value, 0, PORT_MAX)),
+  ),
+  translated('bind', 'the addresses of both ports', (settings, value, { values }) => {
+    settings.bind = values.length > 1 ? values : (splitLine(value) ?? refuse('unbalanced quotes'));
+    // Node.js would take an empty address for all of them.
+    if (settings.bind.some((address) => /^(-?$|--)/.test(address))) refuse('expected addresses');
+  }),
+  translated(
+    'protected-mode',
+    'without a password, only local clients are accepted; the default is `yes`, and `no` in the image',
+    (settings, value) => (settings.isProtected = isYes(value)),
+  ),
+  translated('unixsocket', 'a Unix socket', ({ socket }, value) => (socket.path = decodeUtf8(value))),
+  translated('unixsocketperm', "the socket's permissions", ({ socket }, value) => {
+    socket.mode = /^0*[0-7]{1,3}$/.test(value)
+      ? Number.parseInt(value, 8)
+      : refuse('expected an octal mode, such as 770');
+  }),
+  refused('unixsocketgroup', /^$/, "give the socket's directory that group and the setgid bit instead"),
+  translated('maxclients', 'sets `connectionsMax`', (settings, value) => {
+    settings.connectionsMax = Math.max(CONNECTIONS_MIN, Math.min(integer(value, 1), CONNECTIONS_MAX));
+  }),
+  translated(
+    'timeout',
+    'closes idle connections',
+    (settings, value) => (settings.idleSecondsMax = integer(value, 0)),
+  ),
+  refused('rdma-port', /^0$/, 'kvraft has no RDMA: use port'),
+  refused('client-default-resp', /^2$/, 'connections start with RESP2: let clients send HELLO 3'),
+  refused('socket-mark-id', /^0$/, 'kvraft does not mark its packets: let the firewall match the port'),
+  refused('gopher-enabled', /^no$/i, 'kvraft has no Gopher server: remove the directive'),
+];
+
+const tls: readonly Row[] = [
+  translated('tls-port', 'the port with TLS', ({ tls }, value) => (tls.port = integer(value, 0, PORT_MAX))),
+  translated(
+    'tls-cert-file',
+    'the certificate, which is reloaded when it changes',
+    ({ tls }, value) => (tls.cert = decodeUtf8(value)),
+  ),
+  translated('tls-key-file', "the certificate's key", ({ tls }, value) => (tls.key = decodeUtf8(value))),
+  translated(
+    'tls-ca-cert-file',
+    "the CA of the clients' certificates",
+    ({ tls }, value) => (tls.ca = decodeUtf8(value)),
+  ),
+  translated(
+    'tls-auth-clients',
+    'with `yes`, the default, clients need a certificate as well as the password',
+    ({ tls }, value) => (tls.wantsCertificate = oneOf(value, ['yes', 'no', 'optional']) === 'yes'),
+  ),
+  refused(
+    'tls-auth-clients-user',
+    /^off$/i,
+    'certificates do not select a user here: give the users passwords',
+  ),
+  refused(
+    'tls-ca-cert-dir',
+    /^$/,
+    'concatenate the certificates into one file, and name it in tls-ca-cert-file',
+  ),
+  refused(
+    'tls-key-file-pass',
+    /^$/,
+    'decrypt the key with `openssl pkey`, and protect it with file permissions',
+  ),
+  refused(
+    'tls-protocols',
+    /^$|TLSv1\.2/i,
+    'kvraft offers TLS 1.2 and 1.3; for 1.3 alone, set `NODE_OPTIONS=--tls-min-v1.3` instead',
+  ),
+  refused('tls-ciphers tls-ciphersuites', /^$/, 'set `NODE_OPTIONS=--tls-cipher-list=<ciphers>` instead'),
+  translated(
+    'tls-prefer-server-ciphers tls-session-* tls-dh-params-file tls-auto-reload-interval',
+    'kvraft is always strict: it chooses the cipher, resumes no sessions, and exchanges keys only with elliptic curves',
+    () => undefined,
+  ),
+];
+
+const access: readonly Row[] = [
+  translated(
+    'requirepass',
+    'the password of the user `default`',
+    (settings, value) => (settings.password = password(value)),
+  ),
+  translated('user', 'a [user](#users)', ({ users }, _value, directive) => users.push(directive)),
+  translated(
+    'aclfile',
+    'a file of [users](#users)',
+    (settings, value) => (settings.aclFile = decodeUtf8(value)),
+  ),
+  translated('acl-pubsub-default', 'whether those users start with all channels', (settings, value) => {
+    settings.grantsChannels = oneOf(value, ['allchannels', 'resetchannels']) === 'allchannels';
+  }),
+  translated(
+    'rename-command',
+    'with `""`, denies the command to all those users; another name is refused',
+    ({ disabled }, value, { values }) => disabled.push(...disabledBy(value, values[1] ?? '')),
+  ),
+  translated(
+    'enable-debug-command enable-module-command enable-protected-configs enable-debug-assert',
+    'kvraft is always strict: it has no DEBUG, no modules, and no CONFIG SET of paths',
+    (_settings, value) => oneOf(value, ['no', 'yes', 'local']),
+  ),
+  translated(
+    'hide-user-data-from-log',
+    'the log never has values, but a warning can name a key',
+    (_settings, value) => isYes(value),
+  ),
+];
+
+const data: readonly Row[] = [
+  translated('include', 'reads other files, with wildcards', () => undefined),
+  translated(
+    'dir',
+    "the directory of Redis's files and of `kvraft/`",
+    (_settings, value) => value === '' && refuse('expected a directory'),
+  ),
+  translated(
+    'dbfilename',
+    'the snapshot to load and to write back',
+    ({ files }, value) => (files.snapshot = fileName(value)),
+  ),
+  translated(
+    'appendonly',
+    'whether to load and to write back an append-only file',
+    ({ files }, value) => (files.isAppendOnly = isYes(value)),
+  ),
+  translated(
+    'appendfilename',
+    'the name of that file',
+    ({ files }, value) => (files.appendFile = fileName(value)),
+  ),
+  translated(
+    'appenddirname',
+    'its directory',
+    ({ files }, value) => (files.appendDirectory = fileName(value)),
+  ),
+  translated(
+    'maxmemory maxmemory-policy',
+    'the [quota](quotas.md#caches) on all Redis keys, which applies after the first load',
+    (settings, value, { name }) => {
+      const limit = parseMaxmemory(name, value);
+      settings.maxmemory = typeof limit === 'string' ? refuse(limit) : { ...settings.maxmemory, ...limit };
+    },
+  ),
+  translated('notify-keyspace-events', 'as with CONFIG SET', (settings, value) => {
+    settings.events = normalizeEvents(value) ?? refuse('expected letters from Ag$lshzxeKEtmdn');
+  }),
+  translated(
+    'slowlog-log-slower-than slowlog-max-len latency-monitor-threshold',
+    'as with CONFIG SET',
+    ({ slowLog }, value, { name }) => {
+      slowLog[name] = integer(value, name === 'slowlog-log-slower-than' ? -1 : 0);
+    },
+  ),
+  warned('databases', /^([1-9]|1[0-6])$/, `kvraft always has ${DATABASES} databases`),
+  warned('proto-max-bulk-len', /^$/, 'a value can have 16 MiB'),
+  refused(
+    'replicaof slaveof',
+    /^no one$/i,
+    'kvraft cannot be a replica of Redis: remove this service and grow the master into a cluster, or copy the data with `kvraft import redis --follow`',
+  ),
+  refused(
+    'cluster-enabled',
+    /^no$/i,
+    'kvraft has no Redis Cluster: use one server without this directive, and clients without cluster mode',
+  ),
+  refused(
+    'sentinel',
+    null,
+    'kvraft needs no separate Sentinel: remove this service, and point its clients at the Redis port',
+  ),
+  refused(
+    'loadmodule *.* search-* ts-* bf-* cf-*',
+    null,
+    'kvraft has no modules: remove the directive if the application does not use the module',
+  ),
+  refused(
+    'min-replicas-to-write min-slaves-to-write',
+    /^0$/,
+    'a single server has no replicas: remove the directive, and grow the server into a cluster',
+  ),
+  refused('import-mode', /^no$/i, 'use `kvraft import redis` instead'),
+];
+
+const operation: readonly Row[] = [
+  translated('loglevel', 'the level of the log', (settings, value) => {
+    settings.logLevel = LOG_LEVELS[oneOf(value, ['debug', 'verbose', 'notice', 'warning', 'nothing'])];
+  }),
+  warned('logfile syslog-enabled', /^(no|\/dev\/std(out|err))?$/i, 'kvraft logs to standard error'),
+  warned('daemonize', /^no$/i, 'kvraft stays in the foreground'),
+  warned('supervised', /^no$/i, 'kvraft does not notify a supervisor: under systemd, use `Type=exec`'),
+  ignored(
+    `pidfile syslog-* log-format log-timestamp-format always-show-logo set-proc-title proc-title-template crash-* oom-score-adj
+    oom-score-adj-values disable-thp *-cpulist *_cpulist shutdown-* ignore-warnings use-exit-on-panic watchdog-period debug-context
+    req-res-logfile availability-zone extended-redis-compatibility locale-collate`,
+    'they configure the process of Redis',
+  ),
+  ignored(
+    `save appendfsync no-appendfsync-on-rewrite aof-* auto-aof-* rdb-* rdbchecksum rdbcompression stop-writes-on-bgsave-error
+    sanitize-dump-payload key-load-delay loading-process-events-interval-bytes`,
+    'kvraft syncs every write to its own files, and validates all that it loads',
+  ),
+  ignored(
+    `repl-* replica-* slave-* min-replicas-max-lag min-slaves-max-lag masterauth masteruser primaryauth primaryuser cluster-*
+    slot-migration-* dual-channel-replication-enabled propagation-error-behavior bind-source-addr tls-replication tls-cluster tls-client-*`,
+    'they apply only to connections between Redis servers, which kvraft neither opens nor accepts',
+  ),
+  ignored(
+    `hash-max-* hash-seed list-max-* list-compress-depth set-max-* zset-max-* stream-* hll-sparse-max-bytes array-* vset-* lazyfree-*
+    active-* activedefrag activerehashing jemalloc-bg-thread hz dynamic-hz lfu-* maxmemory-samples maxmemory-eviction-tenacity
+    io-threads io-threads-do-reads events-per-io-thread prefetch-batch-max-size lookahead key-memory-histograms
+    lua-replicate-commands tcp-backlog tcp-keepalive mptcp rdma-* max-new-*`,
+    'they tune the internals of Redis',
+  ),
+  ignored(
+    `client-output-buffer-limit client-query-buffer-limit maxmemory-clients lua-time-limit busy-reply-threshold
+    tracking-table-max-keys acllog-max-len latency-tracking latency-tracking-info-percentiles slowlog-entry-* commandlog-*`,
+    'kvraft has [its own limits](limits.md#redis)',
+  ),
+];
+
+/** Redis does not have these. */
+const own: readonly Row[] = [
+  translated(
+    'write-back',
+    'writes the data [back for Redis](#go-back-to-redis), and exits',
+    (settings) => (settings.writesBack = true),
+  ),
+  translated(
+    'rdb-version',
+    'the format that it writes: 9 for Redis 6, 10 for 7.0, or 11',
+    ({ rdb }, value) => (rdb.rdbVersion = oneOf(value, ['9', '10', '11'])),
+  ),
+  translated(
+    'rdb-listpacks',
+    'as for [`kvraft export`](command-line.md#rdb-files)',
+    ({ rdb }, value) => (rdb.rdbListpacks = oneOf(value, ['padded', 'compact'])),
+  ),
+  translated(
+    'skip-unsupported',
+    'loads the data without what kvraft cannot represent',
+    (settings) => (settings.skipsUnsupported = true),
+  ),
+  translated('use-data', 'chooses between two states, when a message asks for it', ({ choices }, value) =>
+    choices.push(value),
+  ),
+];
+
+export const ROWS: readonly Row[] = [...network, ...tls, ...access, ...data, ...own, ...operation];
+
+export const namesOf = ({ names }: Row): string[] => names.trim().split(/\s+/);

@@ -1,0 +1,120 @@
+/** Redis's own files in its directory: which of them to load, and a fingerprint that shows whether Redis has changed them. */
+import { createHash } from 'node:crypto';
+import { createReadStream, existsSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { VERSION } from '../../api/redis/rdb/format.ts';
+import { messageOf } from '../../common/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import { findAppendOnly, findSnapshot } from '../../migration/load/data-directory.ts';
+import { canBeNewer } from '../../migration/load/select-files.ts';
+import type { FileNames } from './settings.ts';
+import { invalid } from './syntax.ts';
+
+export interface Fingerprint {
+  /** Relative to the directory. */
+  readonly name: string;
+  /** Of the contents, so that it survives a copy. */
+  readonly hash: string;
+  /** The file's metadata. While that stays the same, the file need not be read again. */
+  readonly stamp: string;
+}
+
+/** The value of `--use-data` that confirms `appendonly no`. */
+const SNAPSHOT = 'snapshot';
+
+/** The names of the files and the directory that exist. */
+export const entriesIn = (
+  directory: string,
+  { snapshot, appendFile, appendDirectory }: FileNames,
+): string[] => [snapshot, appendFile, appendDirectory].filter((name) => existsSync(join(directory, name)));
+
+export async function fingerprintsOf(
+  directory: string,
+  names: FileNames,
+  known: readonly Fingerprint[] = [],
+): Promise<Fingerprint[]> {
+  const files = entriesIn(directory, names).flatMap((name) =>
+    name === names.appendDirectory
+      ? readdirSync(join(directory, name))
+          .flatMap((part) => (part.startsWith(names.appendFile) ? `${name}/${part}` : []))
+          .sort()
+      : name,
+  );
+  const fingerprints: Fingerprint[] = [];
+  for (const name of files) {
+    const { ino, size, mtimeNs, ctimeNs } = statSync(join(directory, name), { bigint: true });
+    const stamp = [ino, size, mtimeNs, ctimeNs].join(' ');
+    const same = known.find((each) => each.name === name && each.stamp === stamp);
+    fingerprints.push(same ?? { name, stamp, hash: await hashOf(join(directory, name)) });
+  }
+  return fingerprints;
+}
+
+async function hashOf(path: string): Promise<string> {
+  const hash = createHash('sha256');
+  for await (const chunk of createReadStream(path, { highWaterMark: 1024 * 1024 }))
+    hash.update(chunk as Buffer);
+  return hash.digest('hex');
+}
+
+/** The newest format that the Redis of these files can read, or undefined if it reads all that kvraft writes, or is unknown. */
+export async function rdbVersionOf(
+  directory: string,
+  files: readonly Fingerprint[],
+): Promise<string | undefined> {
+  const heads = await Promise.all(
+    files.map(({ name }) => text(createReadStream(join(directory, name), { end: 8 }))),
+  );
+  const versions = heads.flatMap((head) =>
+    /^(REDIS|VALKEY)\d+$/.test(head) ? Number(head.replace(/\D+/, '')) : [],
+  );
+  const newest = Math.max(VERSION.streams, ...versions);
+  return versions.length > 0 && newest < VERSION.activeTimes ? String(newest) : undefined;
+}
+
+/** Returns the file that Redis would load, or null. Throws if that would leave newer data behind. */
+export async function fileToLoad(
+  directory: string,
+  names: FileNames,
+  choices: readonly string[],
+  logger: Logger,
+): Promise<string | null> {
+  const existing = (...parts: string[]): string | null =>
+    existsSync(join(directory, ...parts)) ? join(directory, ...parts) : null;
+  const snapshot = existing(names.snapshot);
+  const appendOnly =
+    existing(names.appendDirectory, `${names.appendFile}.manifest`) ?? existing(names.appendFile);
+  if (appendOnly === null) {
+    warnOfOthers(directory, snapshot, logger);
+    if (snapshot !== null && names.isAppendOnly)
+      logger.warn({}, `appendonly is yes, but there is no append-only file: using ${snapshot}`);
+    return snapshot;
+  }
+  if (names.isAppendOnly) {
+    if (snapshot !== null)
+      logger.info({}, `appendonly is yes, so like Redis, kvraft does not read ${snapshot}`);
+    return appendOnly;
+  }
+  if (choices.includes(SNAPSHOT) || (snapshot !== null && !(await canBeNewer(appendOnly, snapshot))))
+    return snapshot;
+  const other = snapshot === null ? 'start without data' : `load ${snapshot}`;
+  throw invalid(
+    `appendonly is no, but ${appendOnly} can have the newest data: add --appendonly yes to load it, or --use-data ${SNAPSHOT} to ${other}`,
+  );
+}
+
+/** Files with other names suggest that a part of the configuration is missing. */
+function warnOfOthers(directory: string, snapshot: string | null, logger: Logger): void {
+  const advice = 'if it has your data, see docs/redis-server.md#load-again';
+  try {
+    const other = findAppendOnly(directory) ?? (snapshot === null ? findSnapshot(directory) : null);
+    if (other !== null)
+      logger.warn({}, `not loading ${other}, because the configuration does not name it; ${advice}`);
+  } catch (error) {
+    logger.warn(
+      {},
+      `not loading the files that the configuration does not name (${messageOf(error)}); ${advice}`,
+    );
+  }
+}

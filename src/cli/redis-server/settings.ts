@@ -1,0 +1,69 @@
+/** The result of translating the directives. */
+import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
+import type { RedisSettings } from '../../server/ports/redis-settings.ts';
+import type { Directive } from './syntax.ts';
+
+/** Where Redis keeps its data in its directory. */
+export interface FileNames {
+  snapshot: string;
+  isAppendOnly: boolean;
+  appendFile: string;
+  appendDirectory: string;
+}
+
+/** Paths are as written. An empty string or 0 means none. */
+export interface Settings {
+  bind: readonly string[];
+  port: number;
+  isProtected: boolean;
+  socket: { path: string; mode: number };
+  tls: { port: number; cert: string; key: string; ca: string; wantsCertificate: boolean };
+  password: string;
+  users: Directive[];
+  aclFile: string;
+  grantsChannels: boolean;
+  /** The commands that `rename-command` removes. */
+  disabled: string[];
+  connectionsMax: number;
+  idleSecondsMax: number;
+  maxmemory: RedisSettings['maxmemory'];
+  events: string;
+  slowLog: Record<string, number>;
+  logLevel: string;
+  files: FileNames;
+  writesBack: boolean;
+  skipsUnsupported: boolean;
+  /** The values of `--use-data`. */
+  choices: string[];
+  rdb: { rdbVersion?: string; rdbListpacks?: ListpackForm };
+}
+
+/** The defaults of Redis. Its images turn protected mode off, because all their clients are on other addresses. */
+export const defaultSettings = (isInImage: boolean): Settings => ({
+  bind: ['*', '-::*'],
+  port: 6_379,
+  isProtected: !isInImage,
+  socket: { path: '', mode: 0 },
+  tls: { port: 0, cert: '', key: '', ca: '', wantsCertificate: true },
+  password: '',
+  users: [],
+  aclFile: '',
+  grantsChannels: false,
+  disabled: [],
+  connectionsMax: 0,
+  idleSecondsMax: 0,
+  maxmemory: {},
+  events: '',
+  slowLog: {},
+  logLevel: 'info',
+  files: {
+    snapshot: 'dump.rdb',
+    isAppendOnly: false,
+    appendFile: 'appendonly.aof',
+    appendDirectory: 'appendonlydir',
+  },
+  writesBack: false,
+  skipsUnsupported: false,
+  choices: [],
+  rdb: {},
+});

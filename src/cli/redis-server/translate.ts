@@ -1,0 +1,74 @@
+/** Applies the table of directives to the arguments of `redis-server`. */
+import { statSync } from 'node:fs';
+import { KvraftError } from '../../common/errors.ts';
+import { matchesGlob } from '../../state/redis/glob.ts';
+import { ARITIES, namesOf, ROWS, type Row } from './directives.ts';
+import { defaultSettings, type Settings } from './settings.ts';
+import { COMMAND_LINE, invalid, readDirectives, refusal, type Directive } from './syntax.ts';
+
+export interface Translation extends Readonly<Settings> {
+  /** Redis's `dir`, as an absolute path. */
+  readonly directory: string;
+  /** The names of the directives that have no effect. */
+  readonly ignored: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+const UNSET_VARIABLE = '; if its value comes from a variable, check that the variable is set';
+
+export const rowOf = (name: string): Row | undefined =>
+  ROWS.find((row) => namesOf(row).some((pattern) => matchesGlob(pattern, name)));
+
+/** A flag without its value takes the next flag instead. If that is `--requirepass`, ignoring both would drop the password. */
+function checkValues(directive: Directive, { action }: Row): void {
+  const { name, values, origin } = directive;
+  const [min, max] = ARITIES.get(name) ?? [1, 1];
+  const hint = origin === COMMAND_LINE ? UNSET_VARIABLE : '';
+  if (values.length < min || values.length > max) throw refusal(directive, `wrong number of values${hint}`);
+  const canBeAnyText = /^(requirepass|masterauth|primaryauth)$/.test(name) || action === 'refused';
+  if (!canBeAnyText && values.some((value) => value.startsWith('--')))
+    throw refusal(directive, `expected a value, but found a flag${hint}`);
+}
+
+/** Throws `INVALID_CONFIG` with the place and the reason. */
+export function translate(
+  args: readonly string[],
+  workingDirectory: string,
+  isInImage: boolean,
+): Translation {
+  const { directives, directory } = readDirectives(args, workingDirectory);
+  const settings = defaultSettings(isInImage);
+  /** A later directive overrides an earlier one, even one that would be refused. */
+  const untranslated = new Map<string, readonly [Directive, Row]>();
+  for (const directive of directives) {
+    const { name, values } = directive;
+    const row = rowOf(name);
+    if (row === undefined) throw refusal(directive, 'unknown directive');
+    if (row.action !== 'refused' || row.unless !== undefined) checkValues(directive, row);
+    if (row.action === 'translated' || row.unless?.test(values.join(' ')) === true) untranslated.delete(name);
+    else untranslated.set(name, [directive, row]);
+    try {
+      row.apply?.(settings, values[0] ?? '', directive);
+    } catch (error) {
+      throw error instanceof KvraftError ? refusal(directive, error.message) : error;
+    }
+  }
+  const ignored: string[] = [];
+  const warnings: string[] = [];
+  for (const [name, [directive, { action, text, warns }]] of untranslated) {
+    const reason = text.replaceAll('`', '');
+    if (action === 'refused') throw refusal(directive, reason);
+    if (warns) warnings.push(`ignoring ${name}: ${reason}`);
+    else ignored.push(name);
+  }
+  checkTls(settings);
+  if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true)
+    throw invalid(`dir: there is no directory ${directory}: create it, or name another one with --dir`);
+  return { ...settings, directory, ignored, warnings };
+}
+
+function checkTls({ tls: { port, cert, key, ca, wantsCertificate } }: Settings): void {
+  if (port === 0) return;
+  if (cert === '' || key === '') throw invalid('tls-port needs tls-cert-file and tls-key-file');
+  if (wantsCertificate && ca === '') throw invalid('tls-port needs tls-ca-cert-file, or tls-auth-clients no');
+}

@@ -1,0 +1,71 @@
+/** Gives the server the users of its `redis.conf`. Authentication is always on, so that its other ports are no way around them. */
+import { existsSync, readFileSync } from 'node:fs';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { replaceFile } from '../../base/replace-file.ts';
+import type { Client } from '../../client/index.ts';
+import { limits } from '../../common/limits.ts';
+import { hashOfToken, makeToken } from '../../common/token.ts';
+import type { RunningServer } from '../../server/runtime/server.ts';
+import { ADMIN } from '../../state/access/access.ts';
+import { applyUsers, declaredAccess } from '../serve/declared-users.ts';
+import { OPERATOR, type RedisUser } from './acl.ts';
+import { invalid } from './syntax.ts';
+
+/** Marks the roles that the configuration defines, and through them its users. */
+const ROLE_PREFIX = 'redis.conf/';
+
+const isDeclared = (role: string): boolean => role.startsWith(ROLE_PREFIX);
+
+/** Each prefix counts once for every database, so a user can need several roles. */
+function rolesOf({ name, read, write, deny }: RedisUser): { readonly name: string }[] {
+  const size = limits.rolePrefixesMax;
+  return Array.from({ length: Math.ceil(Math.max(1, read.length, write.length) / size) }, (_, at) => ({
+    name: `${ROLE_PREFIX}${name}/${at}`,
+    read: read.slice(at * size, (at + 1) * size),
+    write: write.slice(at * size, (at + 1) * size),
+    deny: at === 0 ? deny : [],
+  }));
+}
+
+function tokenIn(file: string): { readonly id: string; readonly hash: string } {
+  const stored = existsSync(file) ? hashOfToken(readFileSync(file, 'utf8')) : null;
+  if (stored !== null) return stored;
+  const { text, id, hash } = makeToken();
+  replaceFile(file, `${text}\n`, PRIVATE_FILE);
+  return { id, hash };
+}
+
+/** Also removes the users of an earlier configuration. It leaves those of `kvraft user add` alone. */
+export async function setUsers(
+  server: RunningServer,
+  { access }: Client,
+  users: readonly RedisUser[],
+  tokenFile: string,
+): Promise<void> {
+  const token = tokenIn(tokenFile);
+  const accountOf = (user: RedisUser): object => ({
+    name: user.name,
+    roles: [...(user.isAdministrator ? [ADMIN] : []), ...rolesOf(user).map(({ name }) => name)],
+  });
+  const declared = declaredAccess.read(
+    {
+      roles: users.flatMap(rolesOf),
+      users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }, ...users.map(accountOf)],
+    },
+    'the users',
+  );
+  const current = await access.list();
+  const failures = await applyUsers(server, access, current, declared, [
+    null,
+    ...users.map(({ password }) => password),
+  ]);
+  if (failures.length > 0) throw invalid(`cannot set the users: ${failures.join('; ')}`);
+  for (const { name, roles, tokens } of current.users) {
+    if (name === OPERATOR)
+      for (const { id } of tokens.filter((each) => each.id !== token.id)) await access.removeToken(id);
+    if (roles.some(isDeclared) && !users.some((user) => user.name === name)) await access.removeUser(name);
+  }
+  for (const { name } of current.roles)
+    if (isDeclared(name) && !declared.roles.some((role) => role.name === name)) await access.removeRole(name);
+  if (!current.isOn) await access.enable();
+}

@@ -1,0 +1,123 @@
+/** The ports and the Unix socket of a `redis.conf`. They have their own addresses and TLS, and follow Redis's rules for access. */
+import { chmodSync, lstatSync, rmSync } from 'node:fs';
+import type { Timer } from '../../base/clock.ts';
+import { isLoopback } from '../../base/loopback.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { ClientPortOptions } from '../listeners/client-port.ts';
+import type { Listener } from '../listeners/listener.ts';
+import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
+import type { Fields } from '../protocols/redis/cluster-view.ts';
+import { DEFAULT_USER } from '../protocols/redis/redis-client.ts';
+import { RedisConnection } from '../protocols/redis/redis-connection.ts';
+import { RedisListener } from '../protocols/redis/redis-listener.ts';
+import type { Peer } from '../service/access/peer.ts';
+import type { ListenerContext } from './listener-context.ts';
+import { redisCluster } from './redis-cluster.ts';
+import type { RedisSettings } from './redis-settings.ts';
+
+const IDLE_CHECK_MS = 1_000;
+
+const WILDCARDS: Readonly<Record<string, string>> = { '*': '0.0.0.0', '::*': '::' };
+
+const PROTECTED = Buffer.from(
+  '-DENIED kvraft is running in protected mode and has no password, so it accepts only local clients. ' +
+    'Restart it with --requirepass <password>, or on a trusted network with --protected-mode no.\r\n',
+);
+
+const refuseRemote = ({ address }: Peer): Buffer | null => (isLoopback(address) ? null : PROTECTED);
+
+const yesNo = (flag: boolean): string => (flag ? 'yes' : 'no');
+
+const parametersOf = ({ bind, port, tls, socket, isProtected, idleSecondsMax }: RedisSettings): Fields => ({
+  ...{ bind: bind.join(' '), port, unixsocket: socket?.path ?? '', timeout: idleSecondsMax },
+  ...{ 'tls-port': tls?.port ?? 0, 'tls-auth-clients': yesNo(tls?.wantsCertificate === true) },
+  'protected-mode': yesNo(isProtected),
+});
+
+export class RedisPorts implements Listener {
+  readonly port: number;
+  readonly #settings: RedisSettings;
+  readonly #context: ListenerContext;
+  readonly #acceptor: TlsAcceptor | null;
+  readonly #listeners: Listener[] = [];
+  #idleCheck: Timer | null = null;
+
+  constructor(settings: RedisSettings, context: ListenerContext) {
+    const { port, tls } = settings;
+    this.port = port || (tls?.port ?? 0);
+    this.#settings = settings;
+    this.#context = context;
+    this.#acceptor =
+      tls && new TlsAcceptor({ ...context, tls: tls.keys, wantsCertificate: tls.wantsCertificate });
+  }
+
+  get connections(): number {
+    return this.#listeners.reduce((sum, { connections }) => sum + connections, 0);
+  }
+
+  async start(): Promise<void> {
+    const { bind, port, tls, socket, idleSecondsMax } = this.#settings;
+    for (const address of bind) {
+      if (port !== 0) await this.#bind(address, port, null);
+      if (tls !== null) await this.#bind(address, tls.port, this.#acceptor);
+    }
+    if (socket !== null) await this.#openSocket(socket.path, socket.mode);
+    if (this.#listeners.length === 0)
+      throw new KvraftError(
+        'INVALID_CONFIG',
+        'there is nothing to listen on: check bind, port, tls-port and unixsocket',
+      );
+    if (idleSecondsMax > 0) this.#closeIdleClients();
+  }
+
+  stop(done: () => void): void {
+    this.#idleCheck?.cancel();
+    this.#acceptor?.close();
+    const stops = this.#listeners.map((listener) => new Promise<void>((resolve) => listener.stop(resolve)));
+    void Promise.all(stops).then(done);
+  }
+
+  async #bind(address: string, port: number, tls: TlsAcceptor | null): Promise<void> {
+    const name = address.replace(/^-/, '');
+    try {
+      await this.#open({ host: WILDCARDS[name] ?? name, port, ipv6Only: name.includes(':') }, tls);
+    } catch (error) {
+      const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+      if (code !== 'EAFNOSUPPORT' && !(code === 'EADDRNOTAVAIL' && name !== address)) throw error;
+      this.#context.logger.debug({}, `skipping the address ${name}: ${messageOf(error)}`);
+    }
+  }
+
+  async #openSocket(path: string, mode: number): Promise<void> {
+    if (lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true) rmSync(path);
+    const opened = this.#open({ host: null, port: this.port, path }, null);
+    // The socket already exists, and has not yet accepted a client.
+    if (mode !== 0 && lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true) chmodSync(path, mode);
+    await opened;
+  }
+
+  async #open(address: ClientPortOptions, tls: TlsAcceptor | null): Promise<void> {
+    const { service, clock, logger, admission } = this.#context;
+    const { isDefaultUserOpen, isProtected } = this.#settings;
+    const cluster = redisCluster({ protocol: 'redis', port: address.port }, this.#context);
+    const listener = new RedisListener({
+      ...{ ...address, tls, service, clock, logger, admission, settings: service.settings.requests },
+      cluster: { ...cluster, parameters: { ...cluster.parameters, ...parametersOf(this.#settings) } },
+      // In Redis, a certificate does not replace a password.
+      identity: isDefaultUserOpen
+        ? { certificate: DEFAULT_USER, isDefaultUser: true }
+        : { certificate: null },
+      ...(isDefaultUserOpen && isProtected && address.path === undefined && { screen: refuseRemote }),
+    });
+    await listener.start();
+    this.#listeners.push(listener);
+  }
+
+  #closeIdleClients(): void {
+    const { service, clock } = this.#context;
+    for (const client of service.redis.clients.connected)
+      if (client instanceof RedisConnection)
+        client.principal.guard.run(() => client.closeIfIdle(1_000 * this.#settings.idleSecondsMax));
+    this.#idleCheck = clock.setTimer(IDLE_CHECK_MS, () => this.#closeIdleClients());
+  }
+}

@@ -1,0 +1,54 @@
+/** What a `redis.conf` asks of a running server. `cli/redis-server/` translates the file. */
+import type { QuotaLimits } from '../../api/access-change.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import type { Tls } from '../../common/tls/tls.ts';
+import type { KvStateMachine } from '../../state/machine.ts';
+import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
+import { changeAccess } from '../service/access/own-changes.ts';
+import type { SlowLogSettings } from '../service/kv-service.ts';
+import type { Service } from '../service/service.ts';
+
+const CHANGE_MS_MAX = 60_000;
+
+export interface RedisSettings {
+  /** As in the directive: `*` and `::*` stand for all addresses of a family, and an address after `-` need not exist. */
+  readonly bind: readonly string[];
+  /** 0 for none. */
+  readonly port: number;
+  readonly tls: { readonly port: number; readonly keys: Tls; readonly wantsCertificate: boolean } | null;
+  /** A mode of 0 leaves the permissions to the umask. */
+  readonly socket: { readonly path: string; readonly mode: number } | null;
+  /** Whether clients are the user `default` without logging in. */
+  readonly isDefaultUserOpen: boolean;
+  /** Refuses clients on other machines if `isDefaultUserOpen`. */
+  readonly isProtected: boolean;
+  /** 0 for no limit. */
+  readonly idleSecondsMax: number;
+  readonly maxmemory: Pick<QuotaLimits, 'bytes' | 'evict'>;
+  /** The normalized classes of keyspace events. */
+  readonly events: string;
+  readonly slowLog: Partial<SlowLogSettings>;
+}
+
+/** Does what CONFIG SET would. It writes only what differs, because a server with a full disk must start. */
+export async function applyRedisSettings(
+  { maxmemory: { bytes, evict }, events, slowLog }: RedisSettings,
+  service: Service,
+  machine: KvStateMachine,
+): Promise<void> {
+  const deadlineMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
+  const quota = machine.quotas.find(REDIS_PREFIX);
+  const isCurrent = quota?.limits.bytes === bytes && quota?.limits.evict === evict;
+  const change = isCurrent ? null : maxmemoryChange(quota, { bytes, evict });
+  if (change !== null) await changeAccess(service, change, deadlineMs);
+  if (machine.pubsub.events !== events)
+    await new Promise<void>((resolve, reject) =>
+      service.redis.setEvents(events, deadlineMs, (failure) =>
+        failure === null ? resolve() : reject(failure),
+      ),
+    );
+  await new Promise((resolve) =>
+    service.activity.peers.askSlowLogs({ limit: 0, settings: slowLog }, resolve),
+  );
+}
