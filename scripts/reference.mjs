@@ -1,4 +1,4 @@
-// `npm run reference`: generates docs/client-reference.md from the client's types, and the tables of docs/redis.md.
+// `npm run reference`: generates docs/client-reference.md from the client's types, and the tables of docs/redis*.md.
 import { writeFileSync } from 'node:fs';
 import { build, install } from './build.mjs';
 
@@ -8,3 +8,5 @@ const { CLIENT_REFERENCE, clientReference } = await import('../dist/test/support
 writeFileSync(CLIENT_REFERENCE, await clientReference());
 const { REDIS_PAGE, redisPage } = await import('../dist/test/support/redis-reference.js');
 writeFileSync(REDIS_PAGE, await redisPage());
+const { DIRECTIVES_PAGE, directivesPage } = await import('../dist/test/support/directives-reference.js');
+writeFileSync(DIRECTIVES_PAGE, await directivesPage());

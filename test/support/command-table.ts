@@ -129,6 +129,7 @@ export const invocations: readonly Invocation[] = [
   local('context list'),
   local('dev', '', { env: { KVRAFT_PATH: '{volume}/dev' }, until: /Ctrl-C/ }),
   local('cluster', '--config {clusterConfig}', { until: /Ctrl-C/ }),
+  local('redis-server', '--port {port0} --dir {volume}', { until: /Ready to accept/ }),
   local('recover', '--config {clusterConfig} --yes'),
   local('monitor', '--config {monitorConfig}', { until: /"listening"/ }),
   // Without a service account, it starts and waits for one. The Kubernetes tests run it to the end.

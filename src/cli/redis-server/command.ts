@@ -7,15 +7,7 @@ import { serverExitCodes, withExitCodes } from '../program/help.ts';
 const HELP = `
 The arguments are those of Redis: a redis.conf, or - for standard input, and
 then directives as flags, such as --port 6380 --requirepass secret. The data is
-in the directory kvraft, in the working directory or in --dir.
-
-Additional flags:
-  --write-back         write the data to Redis's files, and exit
-  --rdb-version <n>    with --write-back: 9 for Redis 6, 10 for 7.0, or 11
-  --skip-unsupported   load Redis's data without what kvraft cannot represent
-  --use-data <choice>  choose between two states, when a message asks for it
-  -v, --version        print the version
-  -h, --help           print this help`;
+in the directory kvraft, in the working directory or in --dir.`;
 
 export function registerRedisServer(program: Command): void {
   withExitCodes(program.command('redis-server'), serverExitCodes)
@@ -23,10 +15,14 @@ export function registerRedisServer(program: Command): void {
     .description("run a single server in the place of Redis or Valkey; its first start loads Redis's data")
     .usage('[redis.conf | -] [--directive value ...]')
     .argument('[arguments...]')
+    .option('--write-back', "write the data to Redis's files, and exit")
+    .option('--rdb-version [version]', 'with --write-back: 9 for Redis 6, 10 for 7.0, or 11')
+    .option('--skip-unsupported', "load Redis's data without what kvraft cannot represent")
+    .option('--use-data [choice]', 'choose between two states, when a message asks for it')
     .helpOption(false)
     .allowUnknownOption()
     .addHelpText('after', HELP)
-    // Commander's own result would lack a `--`, which can be a password.
+    // The options are only for the help. Redis's rules apply to the arguments, of which any can be a password.
     .action((_arguments, _options, command: Command) => run(program.args.slice(1), command));
 }
 

@@ -229,7 +229,7 @@ const data: readonly Row[] = [
     },
   ),
   warned('databases', /^([1-9]|1[0-6])$/, `kvraft always has ${DATABASES} databases`),
-  warned('proto-max-bulk-len', /^$/, 'a value can have 16 MiB'),
+  warned('proto-max-bulk-len', /^16mb$/i, 'a value can have 16 MiB'),
   refused(
     'replicaof slaveof',
     /^no one$/i,

@@ -62,7 +62,7 @@ export async function prepareOwnServer(
           config,
           serverId: ALONE,
           rebuild: false,
-          passwordProtocol: 'redis',
+          isRedisOnly: true,
         });
       } catch (error) {
         const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;

@@ -1,5 +1,6 @@
 /** Applies the table of directives to the arguments of `redis-server`. */
-import { statSync } from 'node:fs';
+import { existsSync } from 'node:fs';
+import { sep } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
 import { matchesGlob } from '../../state/redis/glob.ts';
 import { ARITIES, namesOf, ROWS, type Row } from './directives.ts';
@@ -62,7 +63,7 @@ export function translate(
     else ignored.push(name);
   }
   checkTls(settings);
-  if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true)
+  if (!existsSync(`${directory}${sep}`))
     throw invalid(`dir: there is no directory ${directory}: create it, or name another one with --dir`);
   return { ...settings, directory, ignored, warnings };
 }

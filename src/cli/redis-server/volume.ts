@@ -143,13 +143,13 @@ export class Volume {
     for (const path of [this.#data, join(this.volume, 'tmp')]) rmSync(path, { recursive: true, force: true });
   }
 
-  /** Runs `work` with its temporary files in an empty subdirectory, because a container may have no space for them elsewhere. */
+  /** Runs `work` with its temporary files in an empty subdirectory, unless TMPDIR is set. A container may have no other space. */
   async withTemporaryFiles<T>(name: string, work: (path: string) => Promise<T>): Promise<T> {
     const path = join(this.volume, name);
     const { TMPDIR: before } = process.env;
     rmSync(path, { recursive: true, force: true });
     mkdirSync(path, { mode: PRIVATE_DIRECTORY });
-    process.env['TMPDIR'] = path;
+    process.env['TMPDIR'] ||= path;
     try {
       return await work(path);
     } finally {

@@ -94,8 +94,8 @@ export interface ServerSetup {
   readonly joins?: NewIncarnation | undefined;
   /** Returns a reason to fail the readiness check and refuse clients until authentication is enabled, or an empty string. */
   readonly whyClosed?: (isAuthenticationOn: boolean) => string;
-  /** The only protocol whose clients can log in with a password. Default: all. */
-  readonly passwordProtocol?: 'redis';
+  /** Applications use only the ports of `serveRedis`. The others accept no passwords, and the log does not describe them. */
+  readonly isRedisOnly?: true;
   /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
   readonly isDraining?: () => boolean;
   /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
@@ -269,7 +269,7 @@ export class Server implements OpenServer {
       machine,
       audit: this.#audit,
       passwords: this.#passwords,
-      passwordProtocol: setup.passwordProtocol,
+      passwordProtocol: setup.isRedisOnly && 'redis',
       memory,
       fileSettings: config.fileSettings,
       clock: nodeClock,
@@ -484,9 +484,10 @@ export class Server implements OpenServer {
       this.#open.machine.access.isOn || this.#setup.config.initialUsersFile !== null;
     const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: hasUsers() });
     for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
-    this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
-      logReach(logger, reach()),
-    );
+    if (!this.#setup.isRedisOnly)
+      this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
+        logReach(logger, reach()),
+      );
     await this.#listeners.start();
     this.admin.open();
     logger.info(this.status(), 'listening');

@@ -118,7 +118,7 @@ test('completion offers the current names, and an alias if no name matches', asy
   assert.deepEqual(await complete('sl'), ['slow-requests']);
   assert.deepEqual(await complete('leader t'), ['transfer']);
   assert.deepEqual(await complete('member r'), ['replace', 'remove']);
-  assert.deepEqual(await complete('re'), ['redis', 'restore', 'recover']);
+  assert.deepEqual(await complete('re'), ['redis', 'restore', 'recover', 'redis-server']);
   assert.deepEqual(await complete('ex'), ['export']);
   assert.deepEqual(await complete('auth en'), ['enable']);
   assert.deepEqual(await complete('list a'), ['a-key']);

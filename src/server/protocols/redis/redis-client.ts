@@ -143,11 +143,6 @@ export class RedisClient {
     return encodeUtf8(this.principal.user || DEFAULT_USER);
   }
 
-  /** Whether the user `default` needs no password. */
-  get isDefaultUserOpen(): boolean {
-    return this.principal.enforcedPermissions === null || this.principal.peer.isDefaultUser === true;
-  }
-
   /** Also true while authentication is off. */
   get isAdministrator(): boolean {
     return this.principal.enforcedPermissions?.mayAll('manage') !== false;

@@ -26,8 +26,8 @@ const LOG_ENTRIES = 10;
 const tooManyArguments = ([, name]: Args): Reply =>
   error(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ACL HELP.`);
 
-const isOpenUser = (client: RedisClient, name: string): boolean =>
-  name === DEFAULT_USER && client.isDefaultUserOpen;
+const isOpenUser = ({ principal }: RedisClient, name: string): boolean =>
+  name === DEFAULT_USER && (principal.enforcedPermissions === null || principal.peer.isDefaultUser === true);
 
 /** The users that the client is allowed to see, by their Unicode names. Until authentication is enabled, every client is `default`. */
 function usersOf(client: RedisClient, view: ReadView): Map<string, Permissions> {

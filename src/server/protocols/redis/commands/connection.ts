@@ -37,6 +37,12 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
   const name = decodeUtf8(user ?? DEFAULT_USER);
   const password = decodeUtf8(secret);
   const isToken = name === DEFAULT_USER && parseToken(password) !== null;
+  if (principal.peer.isDefaultUser === true && name === DEFAULT_USER && !isToken) {
+    if (user === null) return NO_PASSWORD;
+    principal.enter(gate.byCertificate(DEFAULT_USER));
+    if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
+    return succeed();
+  }
   const before = principal.login;
   return (done) =>
     gate.enter(
@@ -48,11 +54,7 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
         if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
         if (refusal === null) return done(succeed());
         if (refusal.code !== 'UNAUTHENTICATED') return done(refusal);
-        if (client.isDefaultUserOpen && name === DEFAULT_USER) {
-          if (user === null) return done(NO_PASSWORD);
-          if (gate.access.isOn) principal.enter(gate.byCertificate(DEFAULT_USER));
-          return done(succeed());
-        }
+        if (!gate.access.isOn && name === DEFAULT_USER) return done(user === null ? NO_PASSWORD : succeed());
         logDenial(
           client,
           { reason: 'auth', context: 'toplevel', object: client.lastCommand.toUpperCase() },

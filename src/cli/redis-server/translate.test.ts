@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { after, test } from 'node:test';
+import fc from 'fast-check';
+import { DIRECTIVES_PAGE, directivesPage } from '#test/support/directives-reference.js';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { usersOf, type RedisUser } from './acl.ts';
+import { namesOf, ROWS } from './directives.ts';
+import { parseFlags } from './syntax.ts';
+import { rowOf, translate, type Translation } from './translate.ts';
+
+const SEED = Number(process.env['KVRAFT_TEST_SEED'] ?? 1);
+const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+after(() => rmSync(directory, { recursive: true }));
+
+function write(name: string, text: string): string {
+  mkdirSync(dirname(join(directory, name)), { recursive: true });
+  writeFileSync(join(directory, name), text);
+  return name;
+}
+
+const ofArgs = (...args: string[]): Translation => translate(args, directory, false);
+const ofFile = (text: string, ...flags: string[]): Translation => ofArgs(write('redis.conf', text), ...flags);
+const usersIn = (text: string): RedisUser[] => usersOf(ofFile(text), directory);
+
+test('the manual has the current table', async () => {
+  assert.equal(readFileSync(DIRECTIVES_PAGE, 'utf8'), await directivesPage(), 'run npm run reference');
+});
+
+test('no row hides a name of a later one', () => {
+  for (const row of ROWS)
+    for (const name of namesOf(row)) assert.equal(rowOf(name.replaceAll('*', 'x')), row, name);
+});
+
+test('a file can have a byte order mark and CRLF, and flags override it', () => {
+  const text = '\ufeffPORT 1\r\n  # a "comment\r\nrequirepass "a b"\r\nreplicaof other 1\r\n';
+  const { port, password } = ofFile(text, '--port', '2', '--replicaof', 'no', 'one');
+  assert.deepEqual([port, password], [2, 'a b']);
+});
+
+test('include reads matching files in order, relative to the current dir', () => {
+  write('sub/conf.d/2.conf', 'port 2');
+  write('sub/conf.d/1.conf', 'port 1\ntimeout 1');
+  write('sub/conf.d/.3.conf', 'maxclients 30');
+  const found = ofFile('dir sub\ninclude conf.d/*.conf\ninclude absent/*.conf');
+  assert.deepEqual([found.port, found.idleSecondsMax, found.connectionsMax], [2, 1, 0]);
+  assert.equal(found.directory, join(directory, 'sub'));
+  assert.throws(() => ofFile('include absent.conf'), /cannot read .*absent.conf/);
+  assert.throws(() => ofFile('include redis.conf'), /include each other/);
+});
+
+test('protected mode is off by default only in the image', () => {
+  assert.equal(ofArgs().isProtected, true);
+  assert.equal(translate([], directory, true).isProtected, false);
+  assert.equal(translate(['--protected-mode', 'yes'], directory, true).isProtected, true);
+});
+
+test('a refusal names the place and the reason, but no password', () => {
+  const refusals: [string, RegExp][] = [
+    ['\nrequirpass secret', /redis.conf:2: requirpass: unknown directive/],
+    ['requirepass secret # note', /wrong number of values/],
+    ['requirepass "secret', /unbalanced quotes/],
+    ['requirepass "secret\\r"', /control characters/],
+    ['replicaof other 6379', /cannot be a replica/],
+    ['cluster-enabled yes', /no Redis Cluster/],
+    ['loadmodule a.so', /no modules/],
+    ['sentinel monitor a b 1 2', /no separate Sentinel/],
+    ['tls-port 1', /needs tls-cert-file/],
+    ['tls-port 1\ntls-cert-file a\ntls-key-file b', /needs tls-ca-cert-file/],
+    ['tls-protocols TLSv1.3', /tls-min-v1.3/],
+    ['tls-key-file-pass secret', /decrypt the key/],
+    ['bind 127.0.0.1 ""', /expected addresses/],
+    ['maxmemory much', /memory value/],
+    ['dbfilename ../a', /without a directory/],
+    ['dir absent', /there is no directory/],
+    ['rename-command CONFIG secret', /cannot rename CONFIG/],
+    ['rename-command FLUSHAL ""', /does not know the command/],
+    ['user a on nopass', /only the user default/],
+    ['user a on >secret >other', /only one password/],
+    [`user a on #${'0'.repeat(64)}`, /hash of a password/],
+    ['user a on >secret ~a*b', /only prefixes/],
+    ['user a on >secret %W~*', /cannot express the rule %W/],
+    ['user a on >secret (~a* +get)', /cannot express/],
+    ['user a on >secret +select|0', /cannot express/],
+    ['user a on secret', /cannot express one of the rules/],
+    ['user a on >secret +@all -@dangerus', /does not know @dangerus/],
+    ['user kvraft on >secret', /needs the name/],
+    ['requirepass secret\nuser default on nopass', /contradicts requirepass/],
+    ['requirepass secret\nuser default on >other', /contradicts requirepass/],
+    ['user a off\naclfile users.acl', /conflicts/],
+  ];
+  for (const [text, reason] of refusals)
+    assert.throws(
+      () => usersIn(text),
+      ({ message }: Error) => reason.test(message) && !message.includes('secret'),
+      text,
+    );
+});
+
+test('an aclfile without the user default keeps requirepass', () => {
+  write('users.acl', 'user a on >one ~a:* +get\nuser b off >two\n');
+  const users = usersIn('requirepass three\naclfile users.acl\nrename-command GET ""');
+  assert.deepEqual(
+    users.map(({ name, password }) => [name, password]),
+    [
+      ['a', 'one'],
+      ['default', 'three'],
+    ],
+  );
+  assert.ok(users.every(({ deny }) => deny.includes('get')));
+});
+
+test('no flag without its value swallows --requirepass', () => {
+  for (const name of ROWS.flatMap(namesOf).map((each) => each.replaceAll('*', 'x')))
+    for (const rest of [['--requirepass', 'secret'], ['--requirepass secret']]) {
+      // These take any text, as they do in Redis.
+      if (rest.length === 1 && /^(requirepass|masterauth|primaryauth)$/.test(name)) continue;
+      let password = 'secret';
+      try {
+        ({ password } = ofArgs(`--${name}`, ...rest));
+      } catch (error) {
+        assert.ok(error instanceof KvraftError, name);
+      }
+      assert.equal(password, 'secret', name);
+    }
+});
+
+test('any text is one value of a flag', () => {
+  const property = fc.property(fc.string({ unit: 'binary' }), (text) => {
+    const values = parseFlags(['--requirepass', text, '--port', '1']).map((directive) => directive.values);
+    assert.deepEqual(values, [[encodeUtf8(text)], ['1']]);
+  });
+  fc.assert(property, { seed: SEED });
+});
+
+test('any file is translated or refused', () => {
+  const words = fc.constantFrom(
+    'yes',
+    'on',
+    '""',
+    '"',
+    "'",
+    '\\',
+    '>a',
+    '~*',
+    '&',
+    '+',
+    '-@',
+    '#',
+    '%R~',
+    '0',
+    'default',
+    '"\\x00"',
+    '*',
+  );
+  const names = fc.oneof(
+    fc.constant('user a'),
+    fc.constantFrom(...ROWS.flatMap(namesOf).filter((name) => name !== 'include')),
+  );
+  const line = fc.tuple(names, fc.array(words, { maxLength: 4 })).map((parts) => parts.flat().join(' '));
+  const property = fc.property(fc.array(line, { maxLength: 2 }), (lines) => {
+    try {
+      usersIn(lines.join('\n'));
+    } catch (error) {
+      if (!(error instanceof KvraftError)) throw error;
+    }
+  });
+  fc.assert(property, { seed: SEED, numRuns: 2_000 });
+});

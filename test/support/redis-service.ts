@@ -1,0 +1,134 @@
+/** A directory and a port, on which a test runs `kvraft redis-server` and real servers in turn. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { Redis, type RedisOptions } from 'ioredis';
+import { commandIn, type CommandResult } from './command.ts';
+import { freePorts } from './ports.ts';
+import { until } from './processes.ts';
+import { programFile, type ProgramName } from './programs.ts';
+import { root } from './root.ts';
+
+export const PATIENCE_MS = 180_000;
+
+/** A server process. */
+export interface Started {
+  /** The output so far. */
+  readonly log: string;
+  /** Resolves with true once the server accepts clients, or with false if it exits first. */
+  ready(): Promise<boolean>;
+  stop(signal?: NodeJS.Signals): Promise<void>;
+}
+
+/** Starts a server that is killed when the test ends. */
+export function launch(
+  t: TestContext,
+  [file = '', ...args]: readonly string[],
+  cwd: string,
+  input = '',
+): Started {
+  const child = spawn(file, args, { cwd, env: { ...process.env, TMPDIR: '' } });
+  let [log, hasExited] = ['', false];
+  const exit = once(child, 'close').then(() => (hasExited = true));
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk: Buffer) => (log += chunk.toString()));
+  child.stdin.on('error', () => undefined).end(input);
+  const stop = async (signal: NodeJS.Signals = 'SIGTERM'): Promise<void> => {
+    child.kill(signal);
+    await exit;
+  };
+  t.after(() => stop('SIGKILL'));
+  return {
+    get log() {
+      return log;
+    },
+    async ready() {
+      await until('the server is ready', async () => hasExited || /Ready to accept/.test(log), PATIENCE_MS);
+      return !hasExited;
+    },
+    stop,
+  };
+}
+
+export const KVRAFT = [process.execPath, join(root, 'bin', 'kvraft.js')];
+
+const directories: string[] = [];
+process.on('exit', () => directories.forEach((path) => rmSync(path, { recursive: true, force: true })));
+
+export function newDirectory(): string {
+  directories.push(mkdtempSync(join(tmpdir(), 'kvraft-test-')));
+  return directories.at(-1)!;
+}
+
+export class RedisService {
+  readonly directory: string;
+  readonly port: number;
+  readonly #t: TestContext;
+
+  private constructor(t: TestContext, directory: string, port: number) {
+    this.#t = t;
+    this.directory = directory;
+    this.port = port;
+  }
+
+  static async create(t: TestContext, directory = newDirectory()): Promise<RedisService> {
+    return new RedisService(t, directory, (await freePorts(1))[0]!);
+  }
+
+  /** The service's port comes before the flags, but after a file. */
+  launch(program: ProgramName | 'kvraft', args: readonly string[] = [], input = ''): Started {
+    const command = program === 'kvraft' ? [...KVRAFT, 'redis-server'] : [programFile(program)];
+    const withPort = args.toSpliced(
+      args[0]?.startsWith('--') === false ? 1 : 0,
+      0,
+      '--port',
+      String(this.port),
+    );
+    return launch(this.#t, [...command, ...withPort], this.directory, input);
+  }
+
+  async start(program: ProgramName | 'kvraft', ...args: string[]): Promise<Started> {
+    const server = this.launch(program, args);
+    assert.ok(await server.ready(), server.log);
+    return server;
+  }
+
+  /** Returns the output of a kvraft that must not start. */
+  async refusal(...args: string[]): Promise<string> {
+    const server = this.launch('kvraft', args);
+    assert.equal(await server.ready(), false, server.log);
+    return server.log;
+  }
+
+  /** Runs a command in the directory. */
+  kvraft(...args: string[]): Promise<CommandResult> {
+    return commandIn({ cwd: this.directory }, ...args).ended(PATIENCE_MS);
+  }
+
+  /** A client that does not reconnect. */
+  client(options: RedisOptions = {}): Redis {
+    const redis = new Redis({
+      host: '127.0.0.1',
+      port: this.port,
+      retryStrategy: () => null,
+      enableReadyCheck: false,
+      ...options,
+    });
+    this.#t.after(() => redis.disconnect());
+    return redis.on('error', () => undefined);
+  }
+
+  /** Sends the commands on a new connection. Returns the last reply, or the message of its error. */
+  async ask(lines: string, options: RedisOptions = {}): Promise<unknown> {
+    const redis = this.client({ disableClientInfo: true, ...options });
+    let reply: unknown;
+    for (const [name = '', ...args] of lines.split('; ').map((line) => line.split(' ')))
+      reply = await redis.call(name, ...args).catch((error: Error) => error.message);
+    redis.disconnect();
+    return reply;
+  }
+}
