@@ -146,7 +146,7 @@ const tls: readonly Row[] = [
   refused('tls-ciphers tls-ciphersuites', /^$/, 'set `NODE_OPTIONS=--tls-cipher-list=<ciphers>` instead'),
   translated(
     'tls-prefer-server-ciphers tls-session-* tls-dh-params-file tls-auto-reload-interval',
-    'kvraft is always strict: it chooses the cipher, resumes no sessions, and exchanges keys only with elliptic curves',
+    'kvraft is always strict: it chooses the cipher and the key exchange itself, and resumes no sessions',
     () => undefined,
   ),
 ];

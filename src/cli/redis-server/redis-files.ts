@@ -69,8 +69,10 @@ export async function rdbVersionOf(
   const versions = heads.flatMap((head) =>
     /^(REDIS|VALKEY)\d+$/.test(head) ? Number(head.replace(/\D+/, '')) : [],
   );
-  const newest = Math.max(VERSION.streams, ...versions);
-  return versions.length > 0 && newest < VERSION.activeTimes ? String(newest) : undefined;
+  // Without a snapshot, only a manifest shows that this is at least Redis 7.0.
+  const hasManifest = files.some(({ name }) => name.endsWith('.manifest'));
+  const newest = Math.max(hasManifest ? VERSION.streamCounters : VERSION.streams, ...versions);
+  return files.length > 0 && newest < VERSION.activeTimes ? String(newest) : undefined;
 }
 
 /** Returns the file that Redis would load, or null. Throws if that would leave newer data behind. */

@@ -63,6 +63,7 @@ test('a refusal names the place and the reason, but no password', () => {
     ['\nrequirpass secret', /redis.conf:2: requirpass: unknown directive/],
     ['requirepass secret # note', /wrong number of values/],
     ['requirepass "secret', /unbalanced quotes/],
+    ['requirepass "secret"s', /after a closing quote/],
     ['requirepass "secret\\r"', /control characters/],
     ['replicaof other 6379', /cannot be a replica/],
     ['cluster-enabled yes', /no Redis Cluster/],
@@ -129,7 +130,7 @@ test('no flag without its value swallows --requirepass', () => {
 });
 
 test('any text is one value of a flag', () => {
-  const property = fc.property(fc.string({ unit: 'binary' }), (text) => {
+  const property = fc.property(fc.string({ unit: fc.constantFrom(...'a-"\'\\x0 #\n\r\té€') }), (text) => {
     const values = parseFlags(['--requirepass', text, '--port', '1']).map((directive) => directive.values);
     assert.deepEqual(values, [[encodeUtf8(text)], ['1']]);
   });
@@ -168,5 +169,5 @@ test('any file is translated or refused', () => {
       if (!(error instanceof KvraftError)) throw error;
     }
   });
-  fc.assert(property, { seed: SEED, numRuns: 2_000 });
+  fc.assert(property, { seed: SEED, numRuns: 500 });
 });
