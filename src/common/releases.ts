@@ -158,6 +158,8 @@ const FEATURES = {
   cappedExpiryTimes: 5,
   /** A quota can evict keys, which the leader names in an expire command. */
   eviction: 5,
+  /** SCAN cursors have 14 digits, also in scripts, and the state keeps the positions of those that scripts use. */
+  scriptCursors: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -24,6 +24,7 @@ import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../values/stand-in.ts';
+import type { RequestCursors } from './cursors/request.ts';
 import { KnownSlots } from './known-slots.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import { CONVERTED_COPIES, MEMORY } from './request-memory.ts';
@@ -128,6 +129,8 @@ export class Database {
   changedRows: Map<string, string | undefined> | null = null;
   /** What the scripts of a local read need from the log (`KeepCommand`). */
   scripts: (readonly [string, string, ...string[]])[] | null = null;
+  /** Null until the request uses SCAN. */
+  cursors: RequestCursors | null = null;
   /** Runs once the request's writes are committed. */
   readonly afterCommit: (() => void)[] = [];
   /** Set by a blocking command that found nothing. It is ignored in MULTI blocks and scripts. */

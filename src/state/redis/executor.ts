@@ -33,6 +33,7 @@ import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { isKeepCommand, keepScript, type KeepCommand } from './commands/scripts.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
+import { KEEP_CURSORS, type StoredCursorsView } from './cursors/stored.ts';
 import { Database, type Context, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { isImportCommand } from '../../api/redis/import.ts';
@@ -270,10 +271,14 @@ export class RedisExecutor {
     const encoded = encodeAnySize(reply, request.resp, this.#pulse);
     const { accesses, exceeded } = db;
     const blocked = isAborted ? null : blockedOf(db, request);
-    return { reply, encoded, blocked, accesses, exceeded, isLong, scripts: isAborted ? null : db.scripts };
+    return { reply, encoded, blocked, accesses, exceeded, isLong, scripts: isAborted ? null : keptBy(db) };
   }
 
   readonly scriptOf = (sha: string): StoredScript | null => storedScript(this.#parts.state, sha);
+
+  get cursors(): StoredCursorsView {
+    return this.#parts.state.cursors;
+  }
 
   get scriptCount(): number {
     return scriptCount(this.#parts.state);
@@ -406,6 +411,7 @@ export class RedisExecutor {
     cache.commit(changed, flushed.length > 0);
     if (state.pages.discardedCount > discardedCount) this.#parts.keys.hasNewDeadlines = true;
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
+    if (db.cursors !== null) state.cursors.keep(db.cursors.fields);
     for (const action of db.afterCommit) action();
     return result;
   }
@@ -433,6 +439,9 @@ export class RedisExecutor {
 
 const needsWrite = ({ isChanged, type, record }: Slot): boolean =>
   isChanged && (type !== null || record !== undefined);
+
+const keptBy = ({ scripts, cursors }: Database): readonly KeepCommand[] | null =>
+  cursors === null || cursors.areStored ? scripts : [...(scripts ?? []), [KEEP_CURSORS, ...cursors.fields]];
 
 const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
   watched === undefined ? db.blocked : null;
@@ -482,9 +491,15 @@ function attempt(db: Database, args: readonly string[]): Reply {
   return reply;
 }
 
+function keepCursors(db: Database, args: readonly string[]): Reply {
+  db.afterCommit.push(() => db.context.state.cursors.keep(args.slice(1)));
+  return OK;
+}
+
 function replyTo(db: Database, args: readonly string[]): Reply {
   try {
     if (isKeepCommand(args)) return keepScript(db, args);
+    if (args[0] === KEEP_CURSORS) return keepCursors(db, args);
     const command = findCommandAt(db.context.release, args) ?? unknownCommand(args);
     if (command instanceof RedisError) throw command;
     return runCommand(db, command, args);

@@ -13,6 +13,7 @@ import type { KeyObserver } from '../keys/key-observer.ts';
 import type { StateHash } from '../state-hash.ts';
 import { encodeNumber, encodeText, hashText, Reader } from '../../api/redis/encoding.ts';
 import { PageStore, type PageOptions, type PageStorage } from '../pages/pages.ts';
+import { StoredCursors } from './cursors/stored.ts';
 import { ExpiryTotals } from './expiry-totals.ts';
 import { PubSub } from './pubsub.ts';
 import {
@@ -66,6 +67,7 @@ export class RedisState {
   /** Caches the decoded rows of stored scripts by their SHA-1. The pools of `lua/script-store.ts` limit their number. */
   readonly scripts = new Map<string, StoredScript>();
   readonly pubsub: PubSub;
+  readonly cursors: StoredCursors;
   /** True if this server has an audit log, and needs to know the keys that each request used. */
   isAudited = false;
   /** Null unless a client of this server uses client-side caching. */
@@ -78,6 +80,7 @@ export class RedisState {
     this.#hash = hash;
     this.pages = new PageStore(storage, hash, options);
     this.pubsub = new PubSub(storage, hash);
+    this.cursors = new StoredCursors(storage, hash);
   }
 
   /** Receives keyspace notifications; null while they are off. */
@@ -211,6 +214,7 @@ export class RedisState {
   load(): void {
     this.scripts.clear();
     this.pubsub.load();
+    this.cursors.load();
     this.pages.dropCache();
     const bytes = this.#storage.get(HEADER_KEY);
     const reader = bytes && new Reader(textOf(bytes));

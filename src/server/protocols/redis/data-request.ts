@@ -40,7 +40,7 @@ export class DataRequest {
 
   /** True if later commands must not be parsed before this one has completed. */
   get endsGroup(): boolean {
-    return this.mayBlock || this.finish !== null;
+    return this.mayBlock || this.prepare !== null || this.finish !== null;
   }
 
   /** True if the command waits when it finds nothing. XREAD and XREADGROUP do that only with BLOCK. */

@@ -34,7 +34,7 @@ import {
   type Result,
   type MultiBlock,
 } from './redis-client.ts';
-import { expandCursors, replyWithCursors, shortenCursor } from './scan-cursors.ts';
+import { hasCursors, replyWithCursors, resolveCursors, shortenCursor } from './scan-cursors.ts';
 import { commandBytes, RespFault, unshared } from './wire/resp-parser.ts';
 import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
 import { describeRedis } from '../../service/kv-service.ts';
@@ -212,8 +212,8 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
   step.mayBlock = command.isBlocking;
+  if (hasCursors(command.name, args)) resolveCursors(client, step);
   if (command.name !== 'scan') return step;
-  expandCursors(client, step);
   step.finish = (reply) => (done) => replyWithCursors(client, shortenCursor(client, args, reply), done);
   return step;
 }
@@ -314,12 +314,14 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
   let isRead = true;
   let hasScript = false;
   let needsFinish = false;
+  let usesCursors = false;
   for (const args of queued) {
     const command = lookUp(args, true) as Command | PortCommand;
     needsFinish ||= isPortCommand(command) || command.name === 'select' || command.name === 'scan';
     if (isPortCommand(command)) continue;
     isRead &&= !client.setup.service.redis.scripts.needsLog(command, args);
     hasScript ||= command.isScripting;
+    usesCursors ||= hasCursors(command.name, args);
     commands.push(args);
   }
   const request = { database, resp, commands, watched };
@@ -327,8 +329,8 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
   const excess = isPlainRead ? null : logExcess(client, request, bytes + watchedBytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes + watchedBytes, isRead);
+  if (usesCursors) resolveCursors(client, step);
   if (!needsFinish) return step;
-  expandCursors(client, step);
   // Port commands run after the data commands, which is too late for those that decide whether reads are tracked.
   const has = (name: string): boolean => queued.some((args) => lookUp(args, true).name === name);
   step.isCached = client.tracker?.options.mode === 'optin' && has('client|caching');

@@ -1,25 +1,16 @@
 /**
- * The state machine's SCAN cursor, here called a position, spells out the next key. Most clients parse a cursor as a 64-bit or
- * floating-point number, so they get a short one, and each server has a table of what those stand for.
+ * The positions of the cursors that Redis ports issue (`state/redis/cursors/format.ts`). Each server keeps them in memory.
  *
- * A chain is a run of consecutive pages of one scan on one server. Its positions ascend, so an earlier one can stand in for one that is
- * lost: the scan then repeats some keys, but misses none. Positions reach the other servers through the log: the first of a chain before
- * the client gets it, and the others in the background. See docs/adr/0052-caches-and-cursors.md.
- *
- *     cursor = BASE + (44 bits: the chain's hash) (2 bits: how often the scan has restarted) (6 bits: the page in the chain)
+ * The positions of a chain ascend, so an earlier one can stand in for one that is lost: the scan then repeats some keys, but misses
+ * none. Positions reach the other servers through the log: the first of a chain before the client gets it, and the others in the
+ * background. See docs/adr/0052-caches-and-cursors.md.
  */
-import { createHash } from 'node:crypto';
-import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { MemoryAccount } from '../../../common/memory-account.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
-
-/** A cursor is a safe integer with 16 digits. It differs from all positions, which start with 1. */
-const BASE = 3e15;
-const HASHES = 2 ** 44;
-/** A scan whose chain is lost starts again, but only this often, so that it always ends. */
-const RESTARTS_MAX = 3;
-const PAGES = 64;
+import { chainName, fallbackOf, firstCursor, firstOfChain, PAGES, parseCursor, restartsAfter, type Cursor } from '../../../state/redis/cursors/format.ts';
+import { CursorPool } from '../../../state/redis/cursors/pool.ts';
+import { cursorFields, KEEP_CURSORS, type StoredCursorsView } from '../../../state/redis/cursors/stored.ts';
 
 const CHAIN_BYTES_MAX = 64 * 1_024;
 const CHAIN_OVERHEAD_BYTES = 256;
@@ -40,28 +31,27 @@ interface Chain {
   bytes: number;
   /** When its first position last arrived from the log. */
   learnedMs: number;
-  /** The id of the latest chain that continues this one. */
+  /** The first cursor of the latest chain that continues this one. */
   successor: number | null;
 }
 
-interface Cursor {
-  readonly id: number;
-  /** The chain's name. It includes the user, because a position reveals a key. */
-  readonly name: string;
-  readonly restarts: number;
-  readonly page: number;
+interface Machine {
+  readonly release: number;
+  readonly redis: { readonly cursors: StoredCursorsView };
 }
 
 /** Sends texts to `learn` on all servers. Calls back when they are in the log, or cannot be. */
 export type SharePositions = (fields: readonly string[], done: () => void) => void;
 
 export class ScanCursors {
+  readonly #machine: Machine;
   readonly #clock: Clock;
+  readonly #memory: MemoryAccount;
   readonly #newId: () => string;
   readonly #share: SharePositions;
   /** Chains that have a successor are kept apart, so that a fast scan does not evict the cursor of a slow one. */
-  readonly #latest: Chains;
-  readonly #passed: Chains;
+  readonly #latest: CursorPool<Chain>;
+  readonly #passed: CursorPool<Chain>;
   #unshared: string[] = [];
   #unsharedBytes = 0;
   #hasNewChain = false;
@@ -69,9 +59,13 @@ export class ScanCursors {
   readonly #onLearned = new Set<() => void>();
 
   /** `newId` returns a text that no server has used before. */
-  constructor(clock: Clock, memory: MemoryAccount, newId: () => string, share: SharePositions) {
-    this.#latest = new Chains(memory);
-    this.#passed = new Chains(memory);
+  constructor(machine: Machine, clock: Clock, memory: MemoryAccount, newId: () => string, share: SharePositions) {
+    const pool = (): CursorPool<Chain> =>
+      new CursorPool(memory.shareOf('cursors') / 2, (_name, { bytes }) => memory.charge(-bytes));
+    this.#latest = pool();
+    this.#passed = pool();
+    this.#machine = machine;
+    this.#memory = memory;
     this.#clock = clock;
     this.#newId = newId;
     this.#share = share;
@@ -80,7 +74,22 @@ export class ScanCursors {
   /** Whether the text has the form of a cursor, but this server does not have its exact position. */
   isMissing(user: string, text: string): boolean {
     const cursor = parseCursor(user, text);
-    return cursor !== null && this.#chain(cursor.name)?.positions[cursor.page] === undefined;
+    return cursor !== null && this.#exact(user, cursor) === undefined;
+  }
+
+  /** Whether scripts can look up the cursor. */
+  isStored(user: string, text: string): boolean {
+    return this.#machine.redis.cursors.positionOf(user, text) !== undefined;
+  }
+
+  /** The command that lets scripts look up these cursors, or null if this server can add nothing to what they know. */
+  keepCommand(user: string, texts: readonly string[]): string[] | null {
+    const fields = texts.flatMap((text) => {
+      const cursor = this.isStored(user, text) ? null : parseCursor(user, text);
+      const position = cursor === null ? undefined : this.#nearest(user, cursor);
+      return position === undefined ? [] : cursorFields(user, text, 'latest', position);
+    });
+    return fields.length === 0 ? null : [KEEP_CURSORS, ...fields];
   }
 
   /** Waits for the positions that may still be on their way. Call it behind a read barrier. It can call back at once. */
@@ -104,7 +113,7 @@ export class ScanCursors {
   positionOf(user: string, text: string): string {
     const cursor = parseCursor(user, text);
     if (cursor === null) return text;
-    return this.#nearest(cursor) ?? (cursor.restarts < RESTARTS_MAX ? '0' : text);
+    return this.#nearest(user, cursor) ?? fallbackOf(cursor);
   }
 
   /** Returns the cursor for the position that a SCAN with the cursor `given` has reached. Call `afterSharing` before sending it. */
@@ -112,13 +121,13 @@ export class ScanCursors {
     const last = parseCursor(user, given);
     // Equal first pages share one cursor.
     if (last === null) {
-      const id = chainId(position, 0);
-      return this.#reuse(user, id, 0, position, '') ?? this.#startChain(user, id, position, '');
+      const first = this.#firstFor(user, position, 0, position);
+      return this.#reuse(user, first, 0, position, '') ?? this.#startChain(user, first, position, '');
     }
     const chain = this.#chain(last.name);
     const page = last.page + 1;
     const reused =
-      this.#reuse(user, last.id, page, position, '') ??
+      this.#reuse(user, last.first, page, position, '') ??
       this.#reuse(user, chain?.successor ?? null, 0, position, last.name);
     if (reused !== null) return reused;
     if (
@@ -131,8 +140,8 @@ export class ScanCursors {
       if (page < PROMPT_PAGES) this.#flush();
       return String(Number(given) + 1);
     }
-    const restarts = Math.min(RESTARTS_MAX, last.restarts + Number(this.#nearest(last) === undefined));
-    return this.#startChain(user, chainId(this.#newId(), restarts), position, last.name);
+    const restarts = restartsAfter(last, this.#nearest(user, last) === undefined);
+    return this.#startChain(user, this.#firstFor(user, this.#newId(), restarts, position), position, last.name);
   }
 
   /** Calls back when all servers can continue from the cursors that have just been issued. It can call back at once. */
@@ -156,25 +165,36 @@ export class ScanCursors {
     return this.#latest.get(name) ?? this.#passed.get(name);
   }
 
-  #nearest({ name, page }: Cursor): string | undefined {
-    return this.#chain(name)?.positions.findLast((position, at) => at <= page && position !== undefined);
+  #exact(user: string, { first, name, page }: Pick<Cursor, 'first' | 'name' | 'page'>): string | undefined {
+    return this.#chain(name)?.positions[page] ?? this.#machine.redis.cursors.positionOf(user, String(first + page));
+  }
+
+  #nearest(user: string, cursor: Cursor): string | undefined {
+    const isEarlier = (position: string | undefined, at: number): boolean => at < cursor.page && position !== undefined;
+    return this.#exact(user, cursor) ?? this.#chain(cursor.name)?.positions.findLast(isEarlier);
+  }
+
+  #firstFor(user: string, seed: string, restarts: number, position: string): number {
+    const isTaken = (first: number): boolean =>
+      (this.#exact(user, { first, name: chainName(user, first), page: 0 }) ?? position) !== position;
+    return firstCursor(this.#machine.release, seed, restarts, isTaken);
   }
 
   /** Returns the cursor of a page if all servers have this position for it, so that a repeated scan writes nothing. */
-  #reuse(user: string, id: number | null, page: number, position: string, parent: string): string | null {
-    if (id === null) return null;
-    const name = chainName(user, id);
+  #reuse(user: string, first: number | null, page: number, position: string, parent: string): string | null {
+    if (first === null) return null;
+    const name = chainName(user, first);
     const chain = this.#chain(name);
     if (chain?.positions[page] !== position || this.#clock.monotonicMs() - chain.learnedMs > REUSE_MS_MAX)
       return null;
     this.#store(name, page, position, parent, false);
-    return String(BASE + id * PAGES + page);
+    return String(first + page);
   }
 
-  #startChain(user: string, id: number, position: string, parent: string): string {
-    this.#add(chainName(user, id), 0, position, parent);
+  #startChain(user: string, first: number, position: string, parent: string): string {
+    this.#add(chainName(user, first), 0, position, parent);
     this.#hasNewChain = true;
-    return String(BASE + id * PAGES);
+    return String(first);
   }
 
   #add(name: string, page: number, position: string, parent: string): void {
@@ -188,7 +208,8 @@ export class ScanCursors {
   #store(name: string, page: number, position: string, parent: string, isOwn: boolean): Chain {
     const passed = this.#latest.take(parent) ?? this.#passed.take(parent);
     if (passed !== undefined) {
-      passed.successor = Number.parseInt(name, 10);
+      passed.successor = firstOfChain(name);
+      this.#memory.charge(passed.bytes);
       this.#passed.add(parent, passed);
     }
     const known = this.#latest.take(name) ?? this.#passed.take(name);
@@ -201,6 +222,7 @@ export class ScanCursors {
     };
     if (chain.positions[page] === undefined) chain.bytes += position.length + PAGE_OVERHEAD_BYTES;
     chain.positions[page] ??= copyText(position);
+    this.#memory.charge(chain.bytes);
     this.#latest.add(name, chain);
     return chain;
   }
@@ -227,59 +249,3 @@ export class ScanCursors {
     return end;
   }
 }
-
-/** Chains by name, within half of the memory for cursors. The oldest of the user with the most bytes are evicted. */
-class Chains {
-  readonly #byUser = new Map<string, { readonly chains: Map<string, Chain>; bytes: number }>();
-  readonly #memory: MemoryAccount;
-  #bytes = 0;
-
-  constructor(memory: MemoryAccount) {
-    this.#memory = memory;
-  }
-
-  get(name: string): Chain | undefined {
-    return this.#byUser.get(userOf(name))?.chains.get(name);
-  }
-
-  take(name: string): Chain | undefined {
-    const owned = this.#byUser.get(userOf(name));
-    const chain = owned?.chains.get(name);
-    if (owned === undefined || chain === undefined) return undefined;
-    owned.chains.delete(name);
-    owned.bytes -= chain.bytes;
-    this.#bytes -= chain.bytes;
-    this.#memory.charge(-chain.bytes);
-    if (owned.chains.size === 0) this.#byUser.delete(userOf(name));
-    return chain;
-  }
-
-  add(name: string, chain: Chain): void {
-    const copy = copyText(name);
-    const owned = this.#byUser.get(userOf(copy)) ?? { chains: new Map<string, Chain>(), bytes: 0 };
-    this.#byUser.set(userOf(copy), owned);
-    owned.chains.set(copy, chain);
-    owned.bytes += chain.bytes;
-    this.#bytes += chain.bytes;
-    this.#memory.charge(chain.bytes);
-    while (this.#bytes > this.#memory.shareOf('cursors') / 2) {
-      const largest = [...this.#byUser.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a));
-      this.take(largest.chains.keys().next().value as string);
-    }
-  }
-}
-
-function parseCursor(user: string, text: string): Cursor | null {
-  if (!/^[3-7]\d{15}$/.test(text)) return null;
-  const number = Number(text) - BASE;
-  const id = Math.floor(number / PAGES);
-  return { id, name: chainName(user, id), restarts: id % (RESTARTS_MAX + 1), page: number % PAGES };
-}
-
-const chainName = (user: string, id: number): string => `${id} ${encodeUtf8(user)}`;
-
-const userOf = (name: string): string => name.slice(name.indexOf(' ') + 1);
-
-const chainId = (seed: string, restarts: number): number => hashOf(seed) * (RESTARTS_MAX + 1) + restarts;
-
-const hashOf = (text: string): number => createHash('sha1').update(text).digest().readUIntBE(0, 6) % HASHES;

@@ -12,7 +12,7 @@ const KEEP_MS_MAX = 5_000;
 type Run = (args: readonly string[], deadlineMs: number, done: () => void) => void;
 
 /**
- * Lets this server run read-only scripts behind a read barrier. Their only effect is on the stored scripts, and that goes through the
+ * Lets this server run read-only scripts behind a read barrier. Their only effect is on the stored scripts and cursors, and that goes through the
  * log without the run. See docs/adr/0036-lua-scripts.md.
  */
 export class ReadOnlyScripts {
@@ -37,8 +37,8 @@ export class ReadOnlyScripts {
   }
 
   /**
-   * Executes the `scripts` of an answer. The caller replies only afterwards, so that its client can use their SHAs on any server.
-   * A failure is not reported: a client must expect NOSCRIPT anyway.
+   * Executes the `scripts` of an answer. The caller replies only afterwards, so that its client can use their SHAs and cursors on any
+   * server. A failure is not reported: a client must expect NOSCRIPT anyway, and a scan starts again.
    */
   keep(commands: readonly KeepCommand[], { guard }: Principal, done: () => void): void {
     let left = commands.length;
@@ -46,7 +46,7 @@ export class ReadOnlyScripts {
       if (--left === 0) guard.run(done);
     };
     for (const args of commands) {
-      const id = `${args[1]} ${args.length}`;
+      const id = args.join(' ');
       const callbacks = this.#inFlight.get(id) ?? [];
       if (callbacks.push(ended) > 1) continue;
       this.#inFlight.set(id, callbacks);

@@ -54,7 +54,7 @@ export class RedisService {
     let lastId = 0;
     const newId = (): string => `${incarnation} ${++lastId}`;
     this.tracking = new Tracking(hub, replica, clock, newId);
-    this.cursors = new ScanCursors(clock, hub.memory, newId, (fields, done) => {
+    this.cursors = new ScanCursors(hub.machine, clock, hub.memory, newId, (fields, done) => {
       if (!supports(hub.machine.release, 'sharedCursors')) return done();
       this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done);
     });

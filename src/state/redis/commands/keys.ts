@@ -12,6 +12,7 @@ import {
   type Args,
 } from '../arguments.ts';
 import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { RequestCursors } from '../cursors/request.ts';
 import type { Database } from '../database.ts';
 import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
 import { literalPrefix } from '../glob.ts';
@@ -217,18 +218,20 @@ function allKeys(db: Database, pattern: string): string[] {
 }
 
 /**
- * A cursor is `1` and three digits for each byte of the next key, so it means the same on every replica. Many clients need cursors that
- * fit into 64 bits: the protocol gives them short ones instead.
+ * A position is `1` and three digits for each byte of the next key, so it means the same on every replica. Scripts and the clients of a
+ * Redis port get short cursors instead (`cursors/format.ts`).
  */
-const CURSOR = /^1(?:[01]\d\d|2[0-4]\d|25[0-5])*$/;
-const cursorCharsMax = (release: number): number => Math.max(8_192, 3 * keyBytesCeilingAt(release));
+const POSITION = /^1(?:[01]\d\d|2[0-4]\d|25[0-5])*$/;
+const positionCharsMax = (release: number): number => Math.max(8_192, 3 * keyBytesCeilingAt(release));
 
 function scan(db: Database, args: Args): Reply {
-  const [, cursor] = args;
-  if (cursor !== '0' && (cursor.length > cursorCharsMax(db.context.release) || !CURSOR.test(cursor)))
+  const { release } = db.context;
+  const cursors = supports(release, 'scriptCursors') ? (db.cursors ??= new RequestCursors(db.context)) : null;
+  const position = cursors?.positionOf(args[1]) ?? args[1];
+  if (position !== '0' && (position.length > positionCharsMax(release) || !POSITION.test(position)))
     fail('invalid cursor');
   const { pattern, count, type } = scanOptions(args, 2, 'type');
-  const from = cursor.slice(1).replace(/.../g, (code) => String.fromCharCode(Number(code)));
+  const from = position.slice(1).replace(/.../g, (code) => String.fromCharCode(Number(code)));
   const keys: string[] = [];
   let left = count;
   let next = '0';
@@ -241,7 +244,7 @@ function scan(db: Database, args: Args): Reply {
     return left >= 0;
   };
   db.scan(literalPrefix(pattern), from, visit, resumeAt);
-  return [next, keys];
+  return [cursors !== null && db.isInScript ? cursors.issue(args[1], next) : next, keys];
 }
 
 function flush(db: Database, args: Args, indexes: readonly number[]): Reply {

@@ -37,11 +37,12 @@ const OF_THE_PORT =
 /** The name of a server's own request. `findCommand` refuses a name with `|`, so no client or script can send it. */
 const KEEP = 'script|keep';
 
-/** Stores a script that a server has run outside the log, or without its text, marks it as used. Requires `localScripts`. */
-export type KeepCommand = readonly [name: string, sha: string, ...text: string[]];
+/** Stores what a script that has run outside the log leaves behind: its text, the mark that it was used, or its cursors. */
+export type KeepCommand = readonly string[];
 
 export const isKeepCommand = (args: readonly string[]): boolean => args[0] === KEEP;
 
+/** Without the text, it marks the script as used. Requires `localScripts`. */
 export function keepScript(db: Database, [, sha = '', text]: readonly string[]): Reply {
   const script = store.findScript(db, sha);
   if (script !== null) store.markUsed(db, sha, script);
