@@ -118,9 +118,6 @@ export const limits = {
   redisUnsentBytesMax: 32 * MIB,
   /** The entries of ACL LOG on one server. */
   redisAclLogEntriesMax: 128,
-  /** The distinct patterns that the clients of a server subscribe to, and the size of all distinct channel names and patterns. */
-  redisPatternsMax: 1_024,
-  redisTopicBytesMax: 4 * MIB,
   /** The prefixes that one Redis client can track. */
   redisTrackedPrefixesMax: 1_024,
   /** The history from which watches can resume. A few large values may take several times this size. */

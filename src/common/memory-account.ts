@@ -10,6 +10,8 @@ const SHARES = {
   transaction: 1 / 3,
   /** The keys that Redis clients may have cached. Beyond it, the oldest are invalidated. */
   trackedKeys: 1 / 6,
+  /** The channels and patterns of Redis subscribers. Beyond it, further ones are refused. */
+  subscriptions: 1 / 2,
   /** The positions of SCAN cursors. Beyond it, the oldest are forgotten. */
   cursors: 1 / 24,
 } as const;

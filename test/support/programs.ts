@@ -10,7 +10,7 @@ export const programNames = [
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
   ...['chromium', 'nginx', 'redis-server', 'valkey-server'],
-  ...['redis-server-6', 'redis-server-8'],
+  ...['redis-server-6', 'redis-server-8', 'celery'],
   ...['buildah', 'runc', 'docker-compose', 'debian-bookworm.tar'],
   ...['qemu-aarch64-static', 'node-arm64'],
   ...['weed', 'age', 'age-keygen'],

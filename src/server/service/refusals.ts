@@ -24,7 +24,8 @@ const REMEDIES = {
   storageQuota: 'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set',
   diskSpace: 'follow the advice for the disks or the etcd alarm in kvraft status',
   rateQuota: 'raise the quota with kvraft quota set <prefix> --requests <number>',
-  watches: 'spread watches, subscriptions and blocked commands over more connections and servers',
+  watches: 'spread watches and blocked commands over more connections and servers',
+  subscriptions: 'subscribe to fewer channels and patterns, or give the servers more memory',
   requestSize: 'send smaller requests; no setting raises this limit',
   replySize: 'request less at once; no setting raises this limit',
 } as const;

@@ -13,6 +13,7 @@ import type { StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { StateHash } from '../state-hash.ts';
 import { matchesGlob } from './glob.ts';
+import { copyText } from '../../api/redis/encoding.ts';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 
 /** A topic is one of these letters, followed by a channel name or a pattern. */
@@ -26,6 +27,9 @@ export const SUBSCRIPTIONS_TTL_MS = 10_000;
 
 /** The key whose permissions, rate quotas and audit rules apply to a channel. */
 export const channelKey = (channel: string): string => `${REDIS_PREFIX}channels/${channel}`;
+
+/** The memory that every server needs for the count of one server's topic. */
+export const replicatedBytesOf = (topic: string): number => 96 + topic.length;
 
 export interface Message {
   readonly kind: typeof CHANNEL | typeof SHARD_CHANNEL;
@@ -45,6 +49,8 @@ export interface KeyEvent {
 
 interface ServerCounts {
   expiresAtMs: number;
+  /** The sum of `replicatedBytesOf`. */
+  bytes: number;
   readonly topics: Map<string, number>;
   /** The patterns among the topics, which each message is matched against. */
   readonly patterns: Set<string>;
@@ -55,7 +61,7 @@ const SETTING_KEY = namespaces.pubsub;
 /** What the service uses. Only log entries change the state. */
 export type PubSubView = Pick<
   PubSub,
-  'onMessage' | 'onCursors' | 'onLoad' | 'events' | 'subscribers' | 'names'
+  'onMessage' | 'onCursors' | 'onLoad' | 'events' | 'subscribers' | 'names' | 'bytesExcept'
 >;
 
 export class PubSub {
@@ -135,6 +141,19 @@ export class PubSub {
     return count;
   }
 
+  /** The number of counts of all servers, including expired ones. */
+  get topicCount(): number {
+    return [...this.#servers.values()].reduce((sum, { topics }) => sum + topics.size, 0);
+  }
+
+  /** The memory for the counts of the other servers. It omits expired ones, which the next update removes. */
+  bytesExcept(server: string, nowMs: number): number {
+    let sum = 0;
+    for (const [other, { expiresAtMs, bytes }] of this.#servers)
+      if (other !== server && expiresAtMs > nowMs) sum += bytes;
+    return sum;
+  }
+
   /** The channel names or patterns that have subscribers, sorted. */
   names(kind: TopicKind, nowMs: number): string[] {
     const names = new Set<string>();
@@ -171,15 +190,23 @@ export class PubSub {
   }
 
   #remember(server: string, topic: string, value: number): void {
-    const counts = this.#servers.get(server) ?? { expiresAtMs: 0, topics: new Map(), patterns: new Set() };
+    const counts = this.#servers.get(server) ?? {
+      expiresAtMs: 0,
+      bytes: 0,
+      topics: new Map(),
+      patterns: new Set(),
+    };
     this.#servers.set(server, counts);
     if (topic === '') counts.expiresAtMs = value;
     else if (value === 0) {
-      counts.topics.delete(topic);
+      if (counts.topics.delete(topic)) counts.bytes -= replicatedBytesOf(topic);
       counts.patterns.delete(topic);
-    } else {
-      counts.topics.set(topic, value);
-      if (topic.startsWith(PATTERN)) counts.patterns.add(topic);
+    } else if (counts.topics.has(topic)) counts.topics.set(topic, value);
+    else {
+      const copy = copyText(topic);
+      counts.topics.set(copy, value);
+      counts.bytes += replicatedBytesOf(copy);
+      if (copy.startsWith(PATTERN)) counts.patterns.add(copy);
     }
   }
 

@@ -128,20 +128,16 @@ const checkPipeline: Check = async ({ open, portOf }, limit) => {
   assert.match(await lastReplyAfter(limit + SOCKET_BYTES_MAX), /-ERR the pipeline exceeds/);
 };
 
-const checkSubscriptions: Check = async ({ open }, limit) => {
-  const subscribe = async (count: number): Promise<string> =>
-    (await open()).call(['SUBSCRIBE', ...names(count)]);
-  assert.match(await subscribe(limit / 2 + 1), /^-.*at most half/);
-  for (let left = limit; left > 0; left = Math.floor(left / 2))
-    assert.match(await subscribe(Math.ceil(left / 2)), SUCCESS);
-  assert.match(await subscribe(1), /^-.*a server accepts/);
-  assert.match(await (await open()).call('BLPOP list 0'), /^-.*a server accepts/);
-};
-
-const checkPatterns: Check = async ({ open }, limit) => {
-  for (const prefix of ['a', 'b'])
-    assert.match(await (await open()).call(['PSUBSCRIBE', ...names(limit / 2, prefix)]), SUCCESS);
-  assert.match(await (await open()).call('PSUBSCRIBE another'), /^-.*a server accepts/);
+const checkBlockedKeys: Check = async ({ open }, limit) => {
+  const other = await open();
+  const refusal = async (count: number): Promise<string> =>
+    (await open()).call(['BLPOP', ...names(count), '0']);
+  assert.match(await refusal(limit / 2 + 1), /^-.*at most half/);
+  for (let left = limit, clients = 1; left > 0; left = Math.floor(left / 2), clients++) {
+    (await open()).send(['BLPOP', ...names(Math.ceil(left / 2)), '0']);
+    await other.until('INFO clients', new RegExp(`blocked_clients:${clients} `));
+  }
+  assert.match(await refusal(1), /^-.*a server accepts/);
 };
 
 /** Checks a limit on clients that have not logged in. Within it, the command gets as far as the check of the login. */
@@ -207,13 +203,11 @@ const checks: Readonly<Record<string, readonly Check[]>> = {
   'memory of a script': [exact(perMebibyte('t[i] = i .. s'), /^-.*redisScriptBytesMax/, 8 * MIB)],
   'unread replies and messages of a client': [checkUnread],
   'pipeline of a client that does not read': [checkPipeline],
-  'subscriptions and keys of blocked commands': [checkSubscriptions],
+  'keys of blocked commands': [checkBlockedKeys],
+  // It has no figure. The tests of `SubscriptionMemory` check it.
+  subscriptions: [],
   'channel name': [exact((redis, size) => redis.call(['SUBSCRIBE', text(size)]))],
-  'pattern of a subscription': [
-    exact((redis, size) => redis.call(['PSUBSCRIBE', text(size)])),
-    checkPatterns,
-    exact((redis, size) => redis.call(['PSUBSCRIBE', ...names(size)]), /^-.*a connection can have/),
-  ],
+  'pattern of a subscription': [exact((redis, size) => redis.call(['PSUBSCRIBE', text(size)]))],
   'inline command': [
     exact((redis, size) => {
       redis.socket.write(`${'EXISTS'.padEnd(size - 1)}k\n`);

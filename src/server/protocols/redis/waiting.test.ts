@@ -185,7 +185,7 @@ test('a timeout and CLIENT UNBLOCK end a wait, and the pipeline continues', asyn
   );
 });
 
-test('a connection gets half of the watches that the others leave, for blocked keys and subscriptions alike', async (t) => {
+test('a connection gets half of the watches that the others leave, and subscriptions do not count', async (t) => {
   const stage = await redisStage(t);
   const names = (count: number): string => Array.from({ length: count }, (_, at) => `k${at}`).join(' ');
   const [blocked] = await block(stage, `BLPOP ${names(limits.watchesMax / 2)} 0`);
@@ -193,13 +193,9 @@ test('a connection gets half of the watches that the others leave, for blocked k
   const many = names(limits.watchesMax / 4 + 1);
   await redis.expect(
     [`BLPOP ${many} 0`, /^-TRYAGAIN too many watches: a connection/],
-    [`SUBSCRIBE ${many}`, /^-TRYAGAIN too many watches: a connection/],
-    [
-      `PSUBSCRIBE ${names(limits.redisPatternsMax / 2 + 1)}`,
-      /^-TRYAGAIN too many subscriptions: a connection/,
-    ],
     ['BLPOP q 0.001', '*-1'],
   );
+  await (await stage.open()).expect([`SUBSCRIBE ${many}`, /^\*3 \$9 subscribe/]);
   blocked?.socket.destroy();
   await redis.until(`BLPOP ${many} 0.001`, /^\*-1/);
 });

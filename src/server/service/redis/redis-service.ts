@@ -10,6 +10,7 @@ import { ScanCursors } from './cursors.ts';
 import type { ProbedReplica } from './lag-probe.ts';
 import { ReadOnlyScripts } from './read-only-scripts.ts';
 import { RedisStatistics } from './statistics.ts';
+import { SubscriptionMemory } from './subscription-memory.ts';
 import { Subscriptions, type TimeoutClock } from './subscriptions.ts';
 import { Tracking } from './tracking.ts';
 import { Waiters } from './waiters.ts';
@@ -38,7 +39,7 @@ export class RedisService {
 
   constructor(
     hub: WatchHub,
-    replica: ProbedReplica & { readonly stalls: TimeoutClock },
+    replica: ProbedReplica & { readonly stalls: TimeoutClock; readonly logTimeMs: number },
     clock: Clock,
     serverId: number,
     write: WriteAlone,
@@ -47,7 +48,11 @@ export class RedisService {
     this.#machine = hub.machine;
     this.statistics = new RedisStatistics(hub.machine.redis.keyStatistics);
     this.waiters = new Waiters(hub);
-    this.subscriptions = new Subscriptions(hub, clock, replica.stalls, (isComplete, counts, done) =>
+    const memory = new SubscriptionMemory(hub.memory, {
+      requestBytesMax: () => hub.machine.settings.redisRequestMemoryBytesMax,
+      othersBytes: () => hub.machine.pubsub.bytesExcept(String(serverId), replica.logTimeMs),
+    });
+    this.subscriptions = new Subscriptions(hub, memory, clock, replica.stalls, (isComplete, counts, done) =>
       this.#run(countsCommand(serverId, isComplete, counts), clock.monotonicMs() + UPDATE_MS_MAX, done),
     );
     const incarnation = `${serverId} ${Math.floor(clock.wallMs())}`;

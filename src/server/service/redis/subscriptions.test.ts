@@ -2,11 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Clock } from '../../../base/clock.ts';
 import { unguarded } from '../../../common/guard.ts';
+import { MemoryAccount } from '../../../common/memory-account.ts';
 import { CHANNEL } from '../../../state/redis/pubsub.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
+import { SubscriptionMemory } from './subscription-memory.ts';
 import { Subscriptions, type Subscriber } from './subscriptions.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
+
+const memory = (): SubscriptionMemory =>
+  new SubscriptionMemory(new MemoryAccount(), { requestBytesMax: () => Infinity, othersBytes: () => 0 });
 
 test('a snapshot closes a subscriber whose confirmation is still queued, after the earlier messages', () => {
   const deferred: (() => void)[] = [];
@@ -16,9 +21,10 @@ test('a snapshot closes a subscriber whose confirmation is still queued, after t
     setTimer: () => ({ cancel: () => undefined }),
   } as unknown as Clock;
   const pubsub = { onLoad: (): void => undefined };
-  const hub = { machine: { pubsub }, reserve: () => null } as unknown as WatchHub;
+  const hub = { machine: { pubsub }, setHasSubscribers: () => undefined } as unknown as WatchHub;
   const subscriptions = new Subscriptions(
     hub,
+    memory(),
     clock,
     { timeoutClockMs: (nowMs) => nowMs },
     (_isComplete, _counts, done) => done(true),
@@ -41,11 +47,12 @@ test('a snapshot closes a subscriber whose confirmation is still queued, after t
 /** One update is in flight until `commit`, on a server that has stalled for 100 ms. */
 function updating(events: string) {
   const clock = new ManualClock();
-  const hub = { machine: { pubsub: { events } }, reserve: () => null } as unknown as WatchHub;
+  const hub = { machine: { pubsub: { events } }, setHasSubscribers: () => undefined } as unknown as WatchHub;
   const updates: ((result: boolean) => void)[] = [];
   const stalls = { timeoutClockMs: (nowMs: number) => Math.max(0, nowMs - 100) };
   const subscriptions = new Subscriptions(
     hub,
+    memory(),
     clock,
     stalls,
     (_isComplete, _counts, done) => void updates.push(done),

@@ -1,6 +1,5 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import { limits } from '../../../common/limits.ts';
 import { RingQueue } from '../../../base/ring-queue.ts';
 import {
   CHANNEL,
@@ -14,6 +13,8 @@ import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { Stalls } from '../../../replication/replica/stalls.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
+import type { SubscriptionMemory } from './subscription-memory.ts';
+import { TopicIndex } from './topic-index.ts';
 
 /** The time budget for deliveries in one event-loop iteration. */
 const TURN_MS_MAX = 5;
@@ -21,6 +22,9 @@ const TURN_MS_MAX = 5;
 const BACKLOG_BYTES_MAX = 64 * 1_024 * 1_024;
 const MESSAGE_OVERHEAD_BYTES = 128;
 const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
+/** The approximate size of the counts in one log entry. Applying them takes a few milliseconds. */
+const PART_BYTES_MAX = 256 * 1_024;
+const COUNT_OVERHEAD_BYTES = 64;
 const PUBLISH = /^s?publish$/i;
 const SCRIPT = /^eval(sha)?$/i;
 
@@ -47,12 +51,6 @@ export type ProposeCounts = (
   done: (result: boolean | KvraftError) => void,
 ) => void;
 
-/** The patterns of one subscriber, and the size of all its topics. */
-interface Usage {
-  readonly patterns: number;
-  readonly bytes: number;
-}
-
 export type TimeoutClock = Pick<Stalls, 'timeoutClockMs'>;
 
 type Done = (error: KvraftError | null) => void;
@@ -63,18 +61,18 @@ type Done = (error: KvraftError | null) => void;
  */
 export class Subscriptions {
   readonly #hub: WatchHub;
+  readonly #memory: SubscriptionMemory;
   readonly #clock: Clock;
   readonly #stalls: TimeoutClock;
   readonly #propose: ProposeCounts;
   /** The subscribers that receive messages, by topic. */
-  readonly #channels = new Map<string, Set<Subscriber>>();
-  readonly #patterns = new Map<string, Set<Subscriber>>();
+  readonly #channels = new TopicIndex<Subscriber>();
+  readonly #patterns = new TopicIndex<Subscriber>();
   /** The counts including the changes that are still on their way through the log. */
   readonly #counts = new Map<string, number>();
   #count = 0;
-  #topicBytes = 0;
-  #patternCount = 0;
-  readonly #usages = new WeakMap<Subscriber, Usage>();
+  /** The number of `#counts` of each kind. */
+  readonly #topicCounts: Record<string, number> = {};
   /** The topics and callbacks for the next update. */
   readonly #changed = new Set<string>();
   #waiting: Done[] = [];
@@ -93,8 +91,15 @@ export class Subscriptions {
   #isDeliveryDue = false;
   readonly #unflushed = new Set<Subscriber>();
 
-  constructor(hub: WatchHub, clock: Clock, stalls: TimeoutClock, propose: ProposeCounts) {
+  constructor(
+    hub: WatchHub,
+    memory: SubscriptionMemory,
+    clock: Clock,
+    stalls: TimeoutClock,
+    propose: ProposeCounts,
+  ) {
     this.#hub = hub;
+    this.#memory = memory;
     this.#clock = clock;
     this.#stalls = stalls;
     this.#propose = propose;
@@ -103,60 +108,55 @@ export class Subscriptions {
       if (this.#count === 0) return;
       // The backlog can hold the confirmations of subscribers that have missed messages too.
       this.#enqueue(() => {
-        const all = [...this.#channels.values(), ...this.#patterns.values()].flatMap((set) => [...set]);
-        killAll(new Set(all));
+        const all = new Set<Subscriber>();
+        for (const index of [this.#channels, this.#patterns])
+          for (const topic of index.topics()) for (const subscriber of index.get(topic)) all.add(subscriber);
+        killAll(all);
       });
     };
   }
 
-  /** The number of subscriptions. Each counts toward `limits.watchesMax`. */
+  /** The number of subscriptions. */
   get count(): number {
     return this.#count;
   }
 
   /** The number of distinct channels or patterns that this server's clients subscribe to. */
   topicCount(kind: string): number {
-    let count = 0;
-    for (const topic of this.#counts.keys()) if (topic.startsWith(kind)) count++;
-    return count;
+    return this.#topicCounts[kind] ?? 0;
   }
 
   hasSubscribers(channel: string): boolean {
     return (
       this.#channels.has(CHANNEL + channel) ||
-      [...this.#patterns.keys()].some((topic) => matchesCheaply(topic.slice(1), channel))
+      [...this.#patterns.topics()].some((topic) => matchesCheaply(topic.slice(1), channel))
     );
   }
 
   /**
-   * Subscribes to topics that are new for the subscriber. Returns an error if they exceed a limit. Otherwise the caller must
+   * Subscribes to topics that are new for the subscriber. Returns an error if they do not fit into memory. Otherwise the caller must
    * `remove` them later, even if `done` reports an error.
    */
   add(subscriber: Subscriber, topics: readonly string[], done: Done): KvraftError | null {
-    const excess = this.#excess(topics) ?? this.#excessOf(subscriber, topics);
-    if (excess !== null) subscriber.principal.refused('watches', { command: 'subscribe' });
-    const refusal = excess ?? this.#hub.reserve(subscriber.principal, topics.length);
-    if (refusal !== null) return refusal;
-    this.#usages.set(subscriber, this.#usageWith(subscriber, topics, 1));
+    const distinct = topics.filter((topic) => !this.#counts.has(topic));
+    const refusal = this.#memory.refusal(subscriber, topics, distinct);
+    if (refusal !== null) {
+      subscriber.principal.refused('subscriptions', { command: 'subscribe' });
+      return refusal;
+    }
+    this.#memory.charge(subscriber, topics, distinct, 1);
     this.#change(topics, 1, (error) => {
-      for (const topic of topics) {
-        const index = this.#indexOf(topic);
-        index.set(topic, (index.get(topic) ?? new Set<Subscriber>()).add(subscriber));
-      }
+      for (const topic of topics) this.#indexOf(topic).add(topic, subscriber);
       subscriber.principal.guard.run(done, error);
     });
     return null;
   }
 
   remove(subscriber: Subscriber, topics: readonly string[], done: Done): void {
-    this.#usages.set(subscriber, this.#usageWith(subscriber, topics, -1));
+    const distinct = topics.filter((topic) => this.#counts.get(topic) === 1);
     this.#change(topics, -1, (error) => {
-      for (const topic of topics) {
-        const index = this.#indexOf(topic);
-        index.get(topic)?.delete(subscriber);
-        if (index.get(topic)?.size === 0) index.delete(topic);
-      }
-      this.#hub.release(subscriber.principal, topics.length);
+      for (const topic of topics) this.#indexOf(topic).delete(topic, subscriber);
+      this.#memory.charge(subscriber, topics, distinct, -1);
       subscriber.principal.guard.run(done, error);
     });
   }
@@ -195,48 +195,21 @@ export class Subscriptions {
     this.#enqueue(message);
   }
 
-  #indexOf(topic: string): Map<string, Set<Subscriber>> {
+  #indexOf(topic: string): TopicIndex<Subscriber> {
     return topic.startsWith(PATTERN) ? this.#patterns : this.#channels;
-  }
-
-  #excess(topics: readonly string[]): KvraftError | null {
-    const { redisTopicBytesMax, redisPatternsMax } = limits;
-    const added = topics.filter((topic) => !this.#counts.has(topic));
-    const bytes = added.reduce((sum, topic) => sum + topic.length, this.#topicBytes);
-    const patterns = this.#patternCount + added.filter((topic) => topic.startsWith(PATTERN)).length;
-    if (bytes <= redisTopicBytesMax && patterns <= redisPatternsMax) return null;
-    const message = `too many subscriptions: a server accepts ${redisPatternsMax} patterns and ${redisTopicBytesMax} bytes of names`;
-    return new KvraftError('OVERLOADED', message, { retryable: true });
-  }
-
-  /** One connection gets half of the server's patterns and of the memory for names. */
-  #excessOf(subscriber: Subscriber, topics: readonly string[]): KvraftError | null {
-    const [patternsMax, bytesMax] = [limits.redisPatternsMax / 2, limits.redisTopicBytesMax / 2];
-    const { patterns, bytes } = this.#usageWith(subscriber, topics, 1);
-    if (patterns <= patternsMax && bytes <= bytesMax) return null;
-    const message = `too many subscriptions: a connection can have ${patternsMax} patterns and ${bytesMax} bytes of names`;
-    return new KvraftError('OVERLOADED', message, { retryable: true });
-  }
-
-  #usageWith(subscriber: Subscriber, topics: readonly string[], step: 1 | -1): Usage {
-    let { patterns, bytes } = this.#usages.get(subscriber) ?? { patterns: 0, bytes: 0 };
-    for (const topic of topics) {
-      bytes += step * topic.length;
-      if (topic.startsWith(PATTERN)) patterns += step;
-    }
-    return { patterns, bytes };
   }
 
   #change(topics: readonly string[], step: 1 | -1, done: Done): void {
     this.#count += step * topics.length;
+    this.#hub.setHasSubscribers(this.#count > 0);
     for (const topic of topics) {
       const before = this.#counts.get(topic) ?? 0;
       if (before + step === 0) this.#counts.delete(topic);
       else this.#counts.set(topic, before + step);
       this.#changed.add(topic);
       if (before !== 0 && before + step !== 0) continue;
-      this.#topicBytes += step * topic.length;
-      if (topic.startsWith(PATTERN)) this.#patternCount += step;
+      const kind = topic.charAt(0);
+      this.#topicCounts[kind] = this.topicCount(kind) + step;
     }
     this.#waiting.push(done);
     this.#isAdding ||= step === 1;
@@ -253,8 +226,7 @@ export class Subscriptions {
     this.#waiting = [];
     this.#isAdding = false;
     this.#changed.clear();
-    const counts = topics.map((topic) => [topic, this.#counts.get(topic) ?? 0] as const);
-    this.#propose(!this.#isInSync, counts, (result) => {
+    this.#proposeFrom(0, topics, (result) => {
       this.#updating = null;
       // The state machine forgets a server without subscriptions.
       this.#isInSync = result === true && !isEmpty;
@@ -271,6 +243,20 @@ export class Subscriptions {
       done(null);
     }
   };
+
+  /** Proposes the counts of the topics from an index on, in as many log entries as they need. */
+  #proposeFrom(from: number, topics: readonly string[], done: Parameters<ProposeCounts>[2]): void {
+    const counts: (readonly [string, number])[] = [];
+    let next = from;
+    for (let bytes = 0; next < topics.length && bytes < PART_BYTES_MAX; next++) {
+      const topic = topics[next] as string;
+      counts.push([topic, this.#counts.get(topic) ?? 0]);
+      bytes += COUNT_OVERHEAD_BYTES + topic.length;
+    }
+    this.#propose(from === 0 && !this.#isInSync, counts, (result) =>
+      result === true && next < topics.length ? this.#proposeFrom(next, topics, done) : done(result),
+    );
+  }
 
   #enqueue(item: Message | (() => void)): void {
     this.#backlog.push(item);
@@ -297,15 +283,15 @@ export class Subscriptions {
     this.#backlogBytes -= bytesOf(message);
     this.#deliverTo(this.#channels.get(kind + channel), message, null);
     if (kind !== CHANNEL) return;
-    for (const [topic, subscribers] of this.#patterns) {
+    for (const topic of this.#patterns.topics()) {
       const matches = matchesCheaply(topic.slice(1), channel);
-      if (matches === null) killAll(subscribers);
-      else if (matches) this.#deliverTo(subscribers, message, topic.slice(1));
+      if (matches === null) killAll(this.#patterns.get(topic));
+      else if (matches) this.#deliverTo(this.#patterns.get(topic), message, topic.slice(1));
     }
   }
 
   /** A pattern skips the channels that the user cannot read. A subscriber that has lost its login or its channel is closed. */
-  #deliverTo(subscribers: Iterable<Subscriber> | undefined, message: Message, pattern: string | null): void {
+  #deliverTo(subscribers: Iterable<Subscriber>, message: Message, pattern: string | null): void {
     const { channel, key } = message;
     const guardedBy = FAILOVER_CHANNELS.includes(channel) ? null : channelKey(channel);
     const deliver = (subscriber: Subscriber): void => {
@@ -317,7 +303,7 @@ export class Subscriptions {
         this.#unflushed.add(subscriber);
       }
     };
-    for (const subscriber of subscribers ?? []) subscriber.principal.guard.run(deliver, subscriber);
+    for (const subscriber of subscribers) subscriber.principal.guard.run(deliver, subscriber);
   }
 }
 

@@ -67,6 +67,7 @@ export class WatchHub {
   /** The watchers of the next round that join a catch-up scan instead of running. */
   readonly #farBehind = new Set<Watcher>();
   #count = 0;
+  #hasSubscribers = false;
   /** The part of `#count` that each connection holds. */
   readonly #heldBy = new WeakMap<Principal['peer'], number>();
   #isTurnScheduled = false;
@@ -100,6 +101,12 @@ export class WatchHub {
     return this.#count;
   }
 
+  /** Redis subscribers wait for log entries too, but count toward no limit here. */
+  setHasSubscribers(hasSubscribers: boolean): void {
+    this.#hasSubscribers = hasSubscribers;
+    this.machine.isWatched = hasSubscribers || this.#count > 0;
+  }
+
   /** Counts new watches, or returns why they exceed the limit. */
   reserve(principal: Principal, count: number): KvraftError | null {
     const refusal = this.#reserve(principal, count);
@@ -127,7 +134,7 @@ export class WatchHub {
     this.#heldBy.set(peer, (this.#heldBy.get(peer) ?? 0) - count);
     this.#count -= count;
     if (this.#count > 0) return;
-    this.machine.isWatched = false;
+    this.machine.isWatched = this.#hasSubscribers;
     this.#chunks.clear();
     this.#progressTimer?.cancel();
     this.#progressTimer = null;
