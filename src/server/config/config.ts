@@ -32,6 +32,8 @@ export interface ServerConfig extends HostConfig {
   readonly id: number;
   /** True if the server listens on all interfaces only because neither `hostname` nor `bind` is set. */
   readonly isOpenByDefault: boolean;
+  /** Set if the entry has no `hostname`, which is then `localhost`. */
+  readonly isUnnamed?: true;
   /** The port of the first listener, which serves the text protocol. */
   readonly clientPort: number;
   /** All ports for clients, the ClientPort first. */
@@ -70,6 +72,8 @@ export interface ClusterConfig extends EngineConfig {
   readonly etcdMemberPrefix: string;
   /** The master name under which Redis Sentinel clients find the cluster. */
   readonly redisMasterName: string;
+  /** Whether Sentinel clients can find the servers without a login. */
+  readonly publicSentinel: boolean;
   /** The version that Redis clients see in HELLO and INFO. */
   readonly redisVersion: string;
   readonly redisAnnounce: readonly Announcement[];
@@ -165,6 +169,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
       ...server,
       ...resolveHost(server, entries),
       isOpenByDefault: server.hostname === '' && server.bind === '',
+      ...(server.hostname === '' && { isUnnamed: true }),
     })),
     monitors: monitors.map((monitor) => ({ ...monitor, ...resolveHost(monitor, entries) })),
     requestTimeoutMs: top.milliseconds(
@@ -190,6 +195,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
     etcdCompacts: top.flag('etcdCompacts', true),
     etcdMemberPrefix: parseName(top, 'etcdMemberPrefix', ETCD_MEMBER_PREFIX),
     redisMasterName: parseName(top, 'redisMasterName', REDIS_MASTER_NAME),
+    publicSentinel: top.flag('publicSentinel', false),
     redisVersion: parseRedisVersion(top),
     redisAnnounce: parseAnnouncements(top, 'redisAnnounce'),
     sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce'),

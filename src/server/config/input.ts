@@ -82,6 +82,8 @@ export interface ConfigInput {
   readonly etcdMemberPrefix?: string;
   /** The master name under which Redis Sentinel clients find the cluster. Default: `kvraft`. */
   readonly redisMasterName?: string;
+  /** Whether Sentinel clients can find the servers without a login. Default: false. */
+  readonly publicSentinel?: boolean;
   /** The version that Redis clients see in HELLO and INFO. It adds no commands. Default: `7.2.0`. */
   readonly redisVersion?: string;
   /** The addresses at which clients reach the Redis ports, each as `[id=]host[:port]`. `{id}` in a host is the server's id. */

@@ -31,6 +31,7 @@ const shared: Required<
   auditLog: { file: 'logs/audit.log', reads: ['geheim/ü'], writes: [''] },
   httpHosts: ['kv.example'],
   publicMetrics: true,
+  publicSentinel: true,
   requestTimeoutMs: 1_234,
   keyBytesMax: 99,
   valueBytesMax: 9_999,

@@ -70,6 +70,7 @@ const settings: Settings = {
   // These defaults are left out, because earlier releases reject the settings.
   etcdMemberPrefix: ({ etcdMemberPrefix }) => unless(ETCD_MEMBER_PREFIX, etcdMemberPrefix),
   redisMasterName: ({ redisMasterName }) => unless(REDIS_MASTER_NAME, redisMasterName),
+  publicSentinel: ({ publicSentinel }) => unless(false, publicSentinel),
   redisVersion: ({ redisVersion }) => unless(REDIS_VERSION, redisVersion),
   redisAnnounce: ({ redisAnnounce }) => textsOf(redisAnnounce),
   sentinelAnnounce: ({ sentinelAnnounce }) => textsOf(sentinelAnnounce),

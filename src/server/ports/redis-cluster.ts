@@ -56,6 +56,8 @@ export function redisCluster(listener: ListenerConfig, context: ListenerContext)
   return {
     version: config.redisVersion,
     masterName: config.redisMasterName,
+    hasPublicSentinel: config.publicSentinel,
+    isUnnamed: own.isUnnamed,
     mode: listener.protocol === 'sentinel' ? 'sentinel' : self.sentinel === null ? 'combined' : 'data',
     failureTimeoutMs:
       config.engine === 'raft'

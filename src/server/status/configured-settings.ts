@@ -23,6 +23,7 @@ export function configuredSettings(config: ClusterConfig, chosen: ChosenSettings
     publicMetrics: config.publicMetrics,
     etcdMemberPrefix: config.etcdMemberPrefix,
     redisMasterName: config.redisMasterName,
+    publicSentinel: config.publicSentinel,
     redisVersion: config.redisVersion,
   };
   return Object.fromEntries(Object.entries(all).filter(([name]) => !(name in chosen)));

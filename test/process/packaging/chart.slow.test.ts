@@ -160,6 +160,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
       ...{
         httpHosts: ['kv.example'],
         publicMetrics: true,
+        publicSentinel: true,
         etcdCompacts: false,
         redisAnnounce: ['kv-{id}.example.com'],
         sentinelAnnounce: ['0=example.com:26379'],

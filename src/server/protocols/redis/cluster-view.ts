@@ -36,6 +36,10 @@ export interface RedisCluster {
   readonly version: string;
   readonly masterName: string;
   readonly mode: PortMode;
+  /** True if Sentinel clients need no login. */
+  readonly hasPublicSentinel?: boolean;
+  /** True if this server's configuration gives it no host name. */
+  readonly isUnnamed?: boolean | undefined;
   /** How long a leader can be silent before it is replaced. */
   readonly failureTimeoutMs: number;
   /** This server, with the port of this listener. */

@@ -35,6 +35,7 @@ import {
   type MultiBlock,
 } from './redis-client.ts';
 import { hasCursors, replyWithCursors, resolveCursors, shortenCursor } from './scan-cursors.ts';
+import { isForGuests } from './sentinel/guests.ts';
 import { commandBytes, RespFault, unshared } from './wire/resp-parser.ts';
 import { Encoded, error, replyEnd } from './wire/resp-replies.ts';
 import { describeRedis } from '../../service/kv-service.ts';
@@ -137,7 +138,8 @@ function planCommand(client: RedisClient, args: Args): Step {
   if (
     (own !== null || transaction !== null) &&
     own?.needs !== 'nothing' &&
-    !client.principal.isAuthenticated
+    client.isGuest &&
+    (transaction !== null || !isForGuests(client.setup.cluster, command.name))
   ) {
     client.principal.wasDenied('authentication', { command: command.name });
     return reject(client, args, NO_LOGIN);

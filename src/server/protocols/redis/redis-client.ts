@@ -143,6 +143,11 @@ export class RedisClient {
     return encodeUtf8(this.principal.user || DEFAULT_USER);
   }
 
+  /** True if the client lacks a login that the cluster requires; see `sentinel/guests.ts`. */
+  get isGuest(): boolean {
+    return !this.principal.isAuthenticated;
+  }
+
   /** Also true while authentication is off. */
   get isAdministrator(): boolean {
     return this.principal.enforcedPermissions?.mayAll('manage') !== false;

@@ -5,6 +5,7 @@ import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
 import { DEFAULT_USER, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
 import { logDenial } from '../denials.ts';
+import { isForGuests } from '../sentinel/guests.ts';
 import { helloFields } from '../sentinel/roles.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { unsubscribeAll } from './subscribe.ts';
@@ -84,11 +85,13 @@ function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
   const greet = (): Reply => {
     client.resp = resp;
     client.name = name;
-    const fields = { server: 'redis', version: client.setup.cluster.version, proto: resp, id: client.id };
+    // The id counts the server's connections.
+    const id = client.isGuest ? 0 : client.id;
+    const fields = { server: 'redis', version: client.setup.cluster.version, proto: resp, id };
     return map([...Object.entries(fields).flat(), ...helloFields(client), 'modules', []]);
   };
   if (login !== null) return logIn(client, ...login, greet);
-  return client.principal.isAuthenticated ? greet() : HELLO_WITHOUT_LOGIN;
+  return !client.isGuest || isForGuests(client.setup.cluster, 'hello') ? greet() : HELLO_WITHOUT_LOGIN;
 }
 
 function reset(client: RedisClient): ResultOrTask {

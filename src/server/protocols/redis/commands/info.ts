@@ -16,11 +16,12 @@ export const lastSave = ({ setup }: RedisClient): number => Math.floor(setup.clo
 
 /** `view` is null while a restore is incomplete. */
 const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | null) => Fields>> = {
-  Server({ setup: { cluster, clock } }) {
+  Server({ setup: { cluster, clock }, isGuest }) {
     const mode = cluster.mode === 'sentinel' ? 'sentinel' : 'standalone';
     return {
       ...{ redis_version: cluster.version, redis_mode: mode, server_name: 'kvraft', server_mode: mode },
-      ...{ tcp_port: cluster.own().port, server_time_usec: Math.round(clock.wallMs() * 1_000) },
+      tcp_port: cluster.own().port,
+      ...(!isGuest && { server_time_usec: Math.round(clock.wallMs() * 1_000) }),
     };
   },
   Clients: clientsInfo,
@@ -144,10 +145,11 @@ function keyspaceInfo(view: ReadView): Fields {
 }
 
 function isWanted(
-  { setup: { cluster } }: RedisClient,
+  { setup: { cluster }, isGuest }: RedisClient,
   section: string,
   wanted: ReadonlySet<string>,
 ): boolean {
+  if (isGuest && section !== 'server' && section !== 'sentinel') return false;
   if (cluster.mode === 'sentinel' && !/^(server|clients|stats|cpu|sentinel)$/.test(section)) return false;
   // A monitor would take a port for a mere Sentinel if this section came unasked.
   if (section === 'sentinel' && cluster.mode !== 'sentinel')
@@ -165,7 +167,7 @@ export function info(client: RedisClient, args: readonly string[]): ResultOrTask
       if (!isWanted(client, title.toLowerCase(), wanted)) return [];
       const own = fieldsOf(client, outcome.ok ? outcome : null);
       // The fields of the process come last, but do not replace others.
-      const fields = Object.entries({ ...own, ...setup.cluster.info(title), ...own });
+      const fields = Object.entries({ ...own, ...(!client.isGuest && setup.cluster.info(title)), ...own });
       return `# ${title}\r\n${fields.map(([name, value]) => `${name}:${value}\r\n`).join('')}`;
     });
     client.hasReadInfo = true;

@@ -30,9 +30,13 @@ function describe(client: RedisClient, name: string, endpoint: Endpoint, more: F
   );
 }
 
-function healthFields({ setup }: RedisClient, role: string, server: number): Fields {
+/** Hides a number from a guest. Some libraries require its field. */
+const statistic = ({ isGuest }: RedisClient, value: number): number => (isGuest ? 0 : value);
+
+function healthFields(client: RedisClient, role: string, server: number): Fields {
+  const { setup } = client;
   const { isDown, seenMs } = setup.monitor.healthOf(server);
-  const silentMs = Math.round(setup.clock.monotonicMs() - seenMs);
+  const silentMs = statistic(client, Math.round(setup.clock.monotonicMs() - seenMs));
   return {
     // The election decides whether the master is down, and the last probe can be older than that.
     flags: isDown && role !== 'master' ? `s_down,${role},disconnected` : role,
@@ -46,7 +50,7 @@ function describeMaster(client: RedisClient): Reply {
   const { id, data } = namedMaster(client);
   return describe(client, cluster.masterName, data, {
     ...healthFields(client, 'master', id),
-    ...{ 'role-reported': 'master', 'config-epoch': cluster.progress().term },
+    ...{ 'role-reported': 'master', 'config-epoch': statistic(client, cluster.progress().term) },
     ...{ 'num-slaves': replicasFor(client).length, 'num-other-sentinels': sentinelsFor(client).length },
     quorum: cluster.quorum(),
   });
@@ -59,7 +63,11 @@ function describeReplica(client: RedisClient, { id, data }: RedisServer): Reply 
     ...healthFields(client, 'slave', id),
     ...{ 'role-reported': 'slave', 'master-link-status': isDown ? 'err' : 'ok' },
     ...{ 'master-host': master.host, 'master-port': master.port },
-    ...{ 'slave-priority': REPLICA_PRIORITY, 'slave-repl-offset': appliedIndex, 'replica-announced': 1 },
+    ...{
+      'slave-priority': REPLICA_PRIORITY,
+      'slave-repl-offset': statistic(client, appliedIndex),
+      'replica-announced': 1,
+    },
   });
 }
 

@@ -11,10 +11,13 @@ import {
   type Message,
   type TopicKind,
 } from '../../../../state/redis/pubsub.ts';
+import { copyText } from '../../../../api/redis/encoding.ts';
 import { encodeReply, type Reply, type RespVersion } from '../../../../api/redis/reply.ts';
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
 import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
-import type { ResultOrTask, PortCommand, RedisClient } from '../redis-client.ts';
+import { NO_LOGIN, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
+import { isForGuests } from '../sentinel/guests.ts';
+import { unshared } from '../wire/resp-parser.ts';
 import { Confirmations, error, matching, push } from '../wire/resp-replies.ts';
 
 const KINDS = [CHANNEL, PATTERN, SHARD_CHANNEL] as const;
@@ -64,39 +67,63 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
     kind === PATTERN ? limits.redisPatternBytesMax : channelBytesMaxAt(setup.service.store.release);
   if (names.some((name) => name.length > bytesMax))
     return error(`ERR a channel name or pattern exceeds the limit of ${bytesMax} bytes`);
+  if (client.isGuest && isForGuests(setup.cluster, `${prefixOf(kind)}subscribe`))
+    return subscribeAsGuest(client, kind, names);
   client.isAuthorizing = true;
   return (done) =>
     setup.service.authorize(principal, accessOf(kind, names), client.deadlineMs, (denial) => {
       client.isAuthorizing = false;
       if (denial !== null || client.isGone) return done(denial);
-      const own = (client.topics ??= {
-        [CHANNEL]: new Set(),
-        [PATTERN]: new Set(),
-        [SHARD_CHANNEL]: new Set(),
-      })[kind];
-      const added = [...new Set(names)].filter((name) => !own.has(name)).map((name) => kind + name);
+      const { guests } = setup.monitor;
+      const isNew = (name: string): boolean =>
+        client.topics?.[kind].has(name) !== true || guests.has(client.connection, kind + name);
+      const added = topicsOf(kind, names, isNew);
       let reply = '';
       const refusal = setup.service.redis.subscriptions.add(client.connection, added, (failure) => {
         if (failure !== null) client.isQuitting = true;
         done(failure ?? new Confirmations(reply));
       });
       if (refusal !== null) return done(refusal);
-      for (const name of names) {
-        own.add(name);
-        reply += confirmation(client, 'subscribe', kind, name);
-      }
+      guests.remove(client.connection, added);
+      reply = confirmAdded(client, kind, names);
     });
+}
+
+function subscribeAsGuest(client: RedisClient, kind: TopicKind, names: readonly string[]): ResultOrTask {
+  if (kind === CHANNEL && !names.every((name) => FAILOVER_CHANNELS.includes(name))) return NO_LOGIN;
+  if (client.isGone) return null;
+  const added = topicsOf(kind, names, (name) => client.topics?.[kind].has(name) !== true);
+  return (
+    client.setup.monitor.guests.add(client.connection, added) ??
+    new Confirmations(confirmAdded(client, kind, names))
+  );
+}
+
+/** The topics are copies, because an argument keeps a part of the input in memory. */
+const topicsOf = (kind: TopicKind, names: readonly string[], isNew: (name: string) => boolean): string[] =>
+  [...new Set(names)].filter(isNew).map((name) => copyText(kind + name));
+
+/** Records the subscriptions in the client, and returns their confirmations. */
+function confirmAdded(client: RedisClient, kind: TopicKind, names: readonly string[]): string {
+  client.topics ??= { [CHANNEL]: new Set(), [PATTERN]: new Set(), [SHARD_CHANNEL]: new Set() };
+  let reply = '';
+  for (const name of names) {
+    client.topics[kind].add(unshared(name));
+    reply += confirmation(client, 'subscribe', kind, name);
+  }
+  return reply;
 }
 
 function unsubscribe(client: RedisClient, kind: TopicKind, given: readonly string[]): ResultOrTask {
   const own = client.topics?.[kind];
   const names = given.length > 0 ? given : [...(own ?? [])];
-  const removed: string[] = [];
+  const ended: string[] = [];
   let reply = names.length === 0 ? confirmation(client, 'unsubscribe', kind, null) : '';
   for (const name of names) {
-    if (own?.delete(name) === true) removed.push(kind + name);
+    if (own?.delete(name) === true) ended.push(kind + name);
     reply += confirmation(client, 'unsubscribe', kind, name);
   }
+  const removed = client.setup.monitor.guests.remove(client.connection, ended);
   if (removed.length === 0) return new Confirmations(reply);
   // The subscriptions end even if the update of the counts fails.
   return (done) =>
@@ -107,7 +134,8 @@ function unsubscribe(client: RedisClient, kind: TopicKind, given: readonly strin
 
 /** Ends all subscriptions without a reply. Calls back at once if there are none. */
 export function unsubscribeAll(client: RedisClient, done: (failure: KvraftError | null) => void): void {
-  const topics = KINDS.flatMap((kind) => [...(client.topics?.[kind] ?? [])].map((name) => kind + name));
+  const ended = KINDS.flatMap((kind) => [...(client.topics?.[kind] ?? [])].map((name) => kind + name));
+  const topics = client.setup.monitor.guests.remove(client.connection, ended);
   client.topics = null;
   if (topics.length === 0) done(null);
   else client.setup.service.redis.subscriptions.remove(client.connection, topics, done);

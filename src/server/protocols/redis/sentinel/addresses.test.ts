@@ -7,10 +7,11 @@ function hostFor(
   localAddress: string,
   endpoint: Omit<Endpoint, 'port'>,
   mode: PortMode = 'sentinel',
+  isUnnamed = false,
 ): string | undefined {
   const client = {
     principal: { peer: { localAddress } },
-    setup: { cluster: { mode } },
+    setup: { cluster: { mode, isUnnamed } },
     libraryName: '',
     sinceMs: 0,
     topics: null,
@@ -26,4 +27,14 @@ test('a remote client of a Sentinel port is not sent to its own machine, unless 
   assert.equal(hostFor('127.0.0.1', { host: 'localhost' }), 'localhost');
   assert.equal(hostFor('192.0.2.1', { host: 'localhost', isAnnounced: true }), 'localhost');
   assert.equal(hostFor('192.0.2.1', { host: 'localhost' }, 'combined'), 'localhost');
+});
+
+test('a server without a host name announces the address that the client has used', () => {
+  for (const mode of ['combined', 'sentinel'] as const) {
+    for (const used of ['192.0.2.1', '127.0.0.5'])
+      assert.equal(hostFor(used, { host: 'localhost' }, mode, true), used);
+    assert.equal(hostFor('::1', { host: 'localhost' }, mode, true), 'localhost');
+    assert.equal(hostFor('192.0.2.1', { host: 'kv.test' }, mode, true), 'kv.test');
+    assert.equal(hostFor('192.0.2.1', { host: 'localhost', isAnnounced: true }, mode, true), 'localhost');
+  }
 });

@@ -3,6 +3,7 @@ import type { Clock, Timer } from '../../../../base/clock.ts';
 import { FAILOVER_CHANNELS, type Subscriptions } from '../../../service/redis/subscriptions.ts';
 import type { PeerProgress, RedisCluster, RedisServer } from '../cluster-view.ts';
 import { mayBeIoredis, SentinelEvent } from './events.ts';
+import { GuestSubscriptions } from './guests.ts';
 
 const PROBE_EVERY_MS = 1_000;
 /** A follower is down if it lacks an entry that another server had applied this many rounds of probes ago. */
@@ -42,6 +43,7 @@ export function masterOf(cluster: RedisCluster): RedisServer {
 
 /** One monitor serves all Redis ports of a server. */
 export class SentinelMonitor {
+  readonly guests = new GuestSubscriptions();
   readonly #cluster: RedisCluster;
   readonly #clock: Clock;
   readonly #subscriptions: Subscriptions;
@@ -111,7 +113,7 @@ export class SentinelMonitor {
   }
 
   #hasSubscribers(): boolean {
-    return FAILOVER_CHANNELS.some((name) => this.#subscriptions.hasSubscribers(name));
+    return !this.guests.isEmpty || FAILOVER_CHANNELS.some((name) => this.#subscriptions.hasSubscribers(name));
   }
 
   #startRound(nowMs: number): void {
@@ -239,5 +241,6 @@ export class SentinelMonitor {
 
   #publish(event: SentinelEvent): void {
     this.#subscriptions.publishLocally(event);
+    this.guests.publish(event);
   }
 }
