@@ -86,6 +86,15 @@ const STATE_SETTINGS = {
     description: 'the keys that a server tracks for client-side caching; 0 for as many as fit',
     isLimit: false,
   },
+  redisIdleMsMax: {
+    unit: 'ms',
+    default: 0,
+    min: 0,
+    max: 365 * 24 * HOUR_MS,
+    description: 'the time after which an idle Redis connection is closed; 0 for never',
+    isLimit: false,
+    feature: 'idleTimeout',
+  },
   etcdRequestBytesMax: {
     unit: 'bytes',
     default: limits.etcdRequestBytesMax,

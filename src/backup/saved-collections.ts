@@ -95,6 +95,7 @@ export class SavedCollections implements Disposable {
       ...{ release: RELEASE, permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
       offsets: NO_OFFSETS,
       mayHaveDeletedIn: () => false,
+      redisQuota: () => null,
       sharedKeysOf: () => [],
     };
     return async (database, commands) => {

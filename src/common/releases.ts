@@ -160,6 +160,10 @@ const FEATURES = {
   eviction: 5,
   /** SCAN cursors have 14 digits, also in scripts, and the state keeps the positions of those that scripts use. */
   scriptCursors: 5,
+  /** Scripts can call INFO and PUBSUB. */
+  serverCommandsInScripts: 5,
+  /** The replicated setting `redisIdleMsMax`. */
+  idleTimeout: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -86,6 +86,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     | 'read'
     | 'peek'
     | 'scriptOf'
+    | 'cursors'
     | 'scriptCount'
     | 'keyStatistics'
     | 'expiriesOf'

@@ -112,6 +112,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     txn,
     keys,
     leases,
+    quotas,
     clock,
     access,
     settings,

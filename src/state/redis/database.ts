@@ -16,6 +16,7 @@ import {
   recordLease,
 } from '../keys/records.ts';
 import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../keys/records.ts';
+import type { ShownQuota } from '../../api/access-change.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
@@ -94,6 +95,8 @@ export interface Context {
   readonly allowsWrites?: (db: Database) => boolean;
   /** True if a scan of the range may have to skip the records of a large deletion. */
   mayHaveDeletedIn(range: KeyRange): boolean;
+  /** The quota on all Redis keys, as it was before the request. */
+  redisQuota(): ShownQuota | null;
   /** The keys of a lease that has `SHARED_OWNER`; none for any other lease. */
   sharedKeysOf(lease: number): Iterable<string>;
 }

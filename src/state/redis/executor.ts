@@ -8,6 +8,7 @@ import { rangeOf, type Permissions } from '../access/permissions.ts';
 import type { ClusterClock } from '../clock.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
+import type { Quotas } from '../keys/quotas.ts';
 import type { Leases } from '../leases/leases.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
 import { namespaces } from '../namespaces.ts';
@@ -86,6 +87,7 @@ interface ExecutorParts {
   readonly txn: Txn;
   readonly keys: KeySpace;
   readonly leases: Leases;
+  readonly quotas: Pick<Quotas, 'find'>;
   readonly state: RedisState;
   readonly cache: BatchCache;
   readonly liveImport: LiveImport;
@@ -189,6 +191,7 @@ export class RedisExecutor {
       scan: this.#scanCurrent,
       allowsWrites: this.#allowsWrites,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      redisQuota: this.#redisQuota,
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp, known);
@@ -257,6 +260,7 @@ export class RedisExecutor {
       scan: this.#scanVisible,
       isLocal: true,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      redisQuota: this.#redisQuota,
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp);
@@ -336,6 +340,7 @@ export class RedisExecutor {
   readonly #scanVisible: Context['scan'] = (range, onHidden) => this.#parts.keys.visibleIn(range, onHidden);
   readonly #mayHaveDeletedIn: Context['mayHaveDeletedIn'] = (range) =>
     this.#parts.keys.mayHaveDeletedIn(range);
+  readonly #redisQuota: Context['redisQuota'] = () => this.#parts.quotas.find(REDIS_PREFIX);
   readonly #sharedKeysOf: Context['sharedKeysOf'] = (lease) =>
     this.#parts.leases.get(lease)?.owner === SHARED_OWNER ? this.#parts.leases.membersOf(lease) : [];
   /** The storage may overwrite the record in place, because a slot drops it when the key is written. */

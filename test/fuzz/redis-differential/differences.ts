@@ -108,7 +108,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'Where Redis leaves the order open, as in KEYS, SMEMBERS and large hashes, the order differs. SORT, and a geospatial search with COUNT, keep equal elements in their order.',
   },
   Cursors: {
-    text: 'The cursors of SCAN and its relatives, and the sizes of their pages, differ. SCAN refuses most numbers that it did not return. In a script, its cursors can exceed 64 bits, and it refuses those from outside scripts.',
+    text: 'The cursors of SCAN and its relatives, and the sizes of their pages, differ. SCAN refuses most numbers that it did not return.',
     avoids(name, args) {
       const cursor = args[name === 'scan' ? 1 : 2] ?? '';
       return name.endsWith('scan') && cursor !== '0' && /^[+-]?\d*$/.test(cursor);
@@ -128,7 +128,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first.',
   },
   'Server commands in scripts': {
-    text: 'A script can call only the data commands, PUBLISH, PING, ECHO, SELECT and TIME. It cannot call INFO, PUBSUB or WAIT, for example.',
+    text: 'A script can call only the data commands, PUBLISH, PUBSUB, PING, ECHO, SELECT, TIME and INFO. There, INFO has only a few fields that all servers share, such as `role` and `maxmemory`, and no `run_id` or statistics.',
   },
   'Waiting consumers': {
     text: 'While XREADGROUP finds nothing and blocks, the idle time of its consumer can be up to 5 seconds too high.',

@@ -130,7 +130,8 @@ test('connection and server commands reply as in Redis', async (t) => {
     ['INFO', /redis_version:7\.2\.0 .*maxmemory_policy:noeviction .*loading:0 .*role:master .*db0:keys=1/],
     ['CONFIG GET maxmemory*', '*4 $9 maxmemory $1 0 $16 maxmemory-policy $10 noeviction'],
     ['CONFIG SET list-max-listpack-size 5 maxmemory 0', '+OK'],
-    ['CONFIG SET timeout 100', /^-ERR CONFIG SET failed/],
+    ['CONFIG SET databases 100', /^-ERR CONFIG SET failed/],
+    ['CONFIG SET stop-writes-on-bgsave-error no', '+OK'],
     ['CONFIG SET requirepass x', /^-ERR Unknown option/],
     ['COMMAND INFO get nosuch', /^\*2 \*10 \$3 get :2 \*2 \+readonly \+fast :1 :1 :1 .* \$-1$/],
     ['COMMAND GETKEYS ZUNIONSTORE to 2 a b', '*3 $2 to $1 a $1 b'],
@@ -223,4 +224,19 @@ test('ioredis finds a live server through Sentinel, and a failover is announced'
     await follower.next(),
     new RegExp(`message .* kvraft 127.0.0.1 ${await portOf(leader)} 127.0.0.1 \\d+$`),
   );
+});
+
+test('the timeout closes idle clients on all servers, but none that waits', async (t) => {
+  const { open } = await redisStage(t, 2);
+  const [subscriber, blocked, idle, admin] = [await open(1), await open(1), await open(1), await open(0)];
+  await subscriber.call('SUBSCRIBE news');
+  blocked.send('BLPOP queue 0');
+  await admin.expect(
+    ['CONFIG SET timeout -1', /^-ERR/],
+    ['CONFIG SET timeout 1', '+OK'],
+    ['CONFIG GET timeout', /\$1 1$/],
+  );
+  assert.equal(await idle.next(), CLOSED);
+  await (await open(0)).expect(['PUBLISH news x', ':1'], ['RPUSH queue x', ':1']);
+  assert.match(await blocked.next(), / x$/);
 });

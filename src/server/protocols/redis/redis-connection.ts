@@ -96,6 +96,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   #hasInputEnded = false;
   /** True once no more steps run and no more output is sent. */
   #hasEnded = false;
+  /** When `closeIfIdle` last found the connection in use. Null if it has had traffic since. */
+  #quietSinceMs: number | null = null;
   #wait: Wait | null = null;
   #unregister: (() => void) | null = null;
 
@@ -142,6 +144,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   received(chunk: Buffer): void {
     if (this.#hasInputEnded) return;
+    this.#quietSinceMs = null;
     this.#flow.received(chunk.length);
     this.#setup.service.redis.statistics.countInput(chunk.length);
     this.#parser.push(chunk);
@@ -203,6 +206,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   get address(): string {
     return this.#state.address;
+  }
+
+  closeIfIdle(idleMsMax: number): void {
+    const nowMs = this.#setup.clock.monotonicMs();
+    const isWaiting = this.#isBusy || this.#next < this.#steps.length || this.#stream.unsentBytes > 0;
+    const isListening = this.#state.isSubscribed || this.#setup.service.activity.monitors.has(this);
+    if (isWaiting || isListening || this.#quietSinceMs === null) this.#quietSinceMs = nowMs;
+    else if (nowMs - this.#quietSinceMs > idleMsMax) this.kill();
   }
 
   describe(): string {
@@ -307,6 +318,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   #transmit(bytes: Uint8Array): void {
+    this.#quietSinceMs = null;
     this.#setup.service.redis.statistics.countOutput(bytes.length);
     this.#stream.write(bytes);
   }

@@ -24,6 +24,8 @@ export function startTicks({ clock, monitor, service, admission }: RedisSetup): 
     try {
       monitor.tick();
       service.redis.statistics.sample(clock.monotonicMs());
+      const { redisIdleMsMax } = service.store.settings;
+      if (redisIdleMsMax > 0) service.redis.clients.closeIdle(redisIdleMsMax);
       if (!service.redis.countExpiries()) pauseMs = COUNT_EVERY_MS;
     } catch (error) {
       // As with a client's request, a bug must not end the process, and the scan can find damage.

@@ -10,7 +10,8 @@ type Args = readonly string[];
 const isScan = (args: Args): boolean => option(args[0]) === 'scan';
 
 /** The arguments of a script that may be cursors. */
-const cursorsFor = (args: Args): Args => (option(args[0]).startsWith('eval') ? args.filter(isShortCursor) : []);
+const cursorsFor = (args: Args): Args =>
+  option(args[0]).startsWith('eval') ? args.filter(isShortCursor) : [];
 
 /**
  * Replaces the cursors in the SCAN commands of a request, and stores those among the arguments of its scripts. If this server lacks

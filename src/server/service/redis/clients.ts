@@ -22,6 +22,8 @@ export interface ListedClient extends CacheOwner {
   readonly isWatching: boolean;
   /** The client's address and port. */
   readonly address: string;
+  /** Must be called regularly. As in Redis, a client that waits for a reply or for messages is not idle. */
+  closeIfIdle(idleMsMax: number): void;
   /** The client's line in CLIENT LIST. */
   describe(): string;
   /** Returns false if the client is not blocked. */
@@ -33,6 +35,10 @@ export class RedisClients {
   readonly connected = new Set<ListedClient>();
   /** The number of connections since the server started. */
   accepted = 0;
+
+  closeIdle(idleMsMax: number): void {
+    for (const client of this.connected) client.principal.guard.run(() => client.closeIfIdle(idleMsMax));
+  }
 
   /** Returns one line for each client that the request has listed, closed or unblocked. */
   run({ action, ids, exceptId, type, user, address }: ClientsRequest): string[] {

@@ -8,7 +8,16 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { MemoryAccount } from '../../../common/memory-account.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
-import { chainName, fallbackOf, firstCursor, firstOfChain, PAGES, parseCursor, restartsAfter, type Cursor } from '../../../state/redis/cursors/format.ts';
+import {
+  chainName,
+  fallbackOf,
+  firstCursor,
+  firstOfChain,
+  PAGES,
+  parseCursor,
+  restartsAfter,
+  type Cursor,
+} from '../../../state/redis/cursors/format.ts';
 import { CursorPool } from '../../../state/redis/cursors/pool.ts';
 import { cursorFields, KEEP_CURSORS, type StoredCursorsView } from '../../../state/redis/cursors/stored.ts';
 
@@ -59,7 +68,13 @@ export class ScanCursors {
   readonly #onLearned = new Set<() => void>();
 
   /** `newId` returns a text that no server has used before. */
-  constructor(machine: Machine, clock: Clock, memory: MemoryAccount, newId: () => string, share: SharePositions) {
+  constructor(
+    machine: Machine,
+    clock: Clock,
+    memory: MemoryAccount,
+    newId: () => string,
+    share: SharePositions,
+  ) {
     const pool = (): CursorPool<Chain> =>
       new CursorPool(memory.shareOf('cursors') / 2, (_name, { bytes }) => memory.charge(-bytes));
     this.#latest = pool();
@@ -141,7 +156,12 @@ export class ScanCursors {
       return String(Number(given) + 1);
     }
     const restarts = restartsAfter(last, this.#nearest(user, last) === undefined);
-    return this.#startChain(user, this.#firstFor(user, this.#newId(), restarts, position), position, last.name);
+    return this.#startChain(
+      user,
+      this.#firstFor(user, this.#newId(), restarts, position),
+      position,
+      last.name,
+    );
   }
 
   /** Calls back when all servers can continue from the cursors that have just been issued. It can call back at once. */
@@ -166,11 +186,14 @@ export class ScanCursors {
   }
 
   #exact(user: string, { first, name, page }: Pick<Cursor, 'first' | 'name' | 'page'>): string | undefined {
-    return this.#chain(name)?.positions[page] ?? this.#machine.redis.cursors.positionOf(user, String(first + page));
+    return (
+      this.#chain(name)?.positions[page] ?? this.#machine.redis.cursors.positionOf(user, String(first + page))
+    );
   }
 
   #nearest(user: string, cursor: Cursor): string | undefined {
-    const isEarlier = (position: string | undefined, at: number): boolean => at < cursor.page && position !== undefined;
+    const isEarlier = (position: string | undefined, at: number): boolean =>
+      at < cursor.page && position !== undefined;
     return this.#exact(user, cursor) ?? this.#chain(cursor.name)?.positions.findLast(isEarlier);
   }
 

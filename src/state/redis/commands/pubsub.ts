@@ -12,14 +12,19 @@ export const pubsubCommands: readonly Command[] = [
   logged('spublish', 3, NO_KEYS, (db, args) => publish(db, SHARD_CHANNEL, args)),
 ];
 
+/** Throws unless the user has the permission. */
+export function requireChannel(db: Database, right: 'read' | 'write', channel: string): void {
+  const key = channelKey(channel);
+  const isAllowed = db.context.permissions?.may(right, key) !== false;
+  db.accesses?.push({ right, key, isPrefix: false, isAllowed });
+  if (!isAllowed) throw db.denial(`the '${channel}' channel`);
+}
+
 function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args): Reply {
-  const { state, permissions, stampMs, release } = db.context;
+  const { state, stampMs, release } = db.context;
   const bytesMax = channelBytesMaxAt(release);
   if (channel.length > bytesMax) fail(`a channel name exceeds the limit of ${bytesMax} bytes`);
-  const key = channelKey(channel);
-  const isAllowed = permissions?.may('write', key) !== false;
-  db.accesses?.push({ right: 'write', key, isPrefix: false, isAllowed });
-  if (!isAllowed) throw db.denial(`the '${channel}' channel`);
+  requireChannel(db, 'write', channel);
   db.work.charge(COST.key + 4 * costOfBytes(payload.length));
   db.work.hold(OVERHEAD_BYTES.key + payload.length);
   const message = { kind, channel, payload, key: null };

@@ -10,6 +10,7 @@ import type { ScriptHost } from '../lua/redis-library.ts';
 import * as store from '../lua/script-store.ts';
 import { OK, RedisError, type Reply, status } from '../../../api/redis/reply.ts';
 import type { StoredScript } from '../state.ts';
+import { findServerCommand } from './server-in-scripts.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 /** The lookups of the command table, which cannot be imported because it contains these commands. */
@@ -138,7 +139,8 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
   return {
     call(args, resp) {
       try {
-        const command = find(db.context.release, args);
+        const { release } = db.context;
+        const command = find(release, args) ?? findServerCommand(release, args);
         if (command === null || command instanceof RedisError || command.isScripting) refuse(args, command);
         if (db.isInReadOnlyScript && command.access !== 'read')
           fail('Write commands are not allowed from read-only scripts.');

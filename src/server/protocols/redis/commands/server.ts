@@ -3,9 +3,16 @@ import { capacityError, type AccessChange, type QuotaLimits } from '../../../../
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
-import { parseSetting, settingFault, settingNamed, type SettingName } from '../../../../api/settings.ts';
+import {
+  parseSetting,
+  settingFault,
+  settingNamed,
+  SETTINGS,
+  type SettingName,
+} from '../../../../api/settings.ts';
 import { DATABASES } from '../../../../api/redis/request.ts';
 import { limits } from '../../../../common/limits.ts';
+import { supports } from '../../../../common/releases.ts';
 import type { SlowLogSettings } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
 import { type ResultOrTask, type PortCommand, type RedisClient, type Result } from '../redis-client.ts';
@@ -16,6 +23,8 @@ import { maxmemoryChange, maxmemoryParameters, parseMaxmemory } from './maxmemor
 
 /** Redis's name for `redisTrackedKeysMax`. */
 const TRACKED_KEYS = 'tracking-table-max-keys';
+/** Redis's name for `redisIdleMsMax`, in seconds. */
+const TIMEOUT = 'timeout';
 const EVENTS = 'notify-keyspace-events';
 
 /** Redis accepts each parameter about replicas under an older name too. */
@@ -29,10 +38,7 @@ const withOldNames = (fields: Fields): Fields =>
 /** The parameters that have a fixed value. */
 const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...{ databases: DATABASES, port: setup.cluster.own().port, maxclients: setup.admission.connectionsMax },
-  ...{
-    'proto-max-bulk-len': setup.settings.redisValueBytesMax,
-    timeout: 0,
-  },
+  'proto-max-bulk-len': setup.settings.redisValueBytesMax,
   ...{ appendonly: 'yes', appendfsync: 'always', save: '', 'cluster-enabled': 'no' },
   ...{ 'no-appendfsync-on-rewrite': 'no', daemonize: 'no', unixsocket: '', 'protected-mode': 'no' },
   ...{ 'enable-debug-command': 'no', 'enable-module-command': 'no', activedefrag: 'no' },
@@ -47,9 +53,9 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...setup.cluster.parameters,
 });
 
-/** Parameters that only tune Redis's encodings, eviction, background work and persistence. Setting one has no effect. */
+/** Parameters that only tune Redis's encodings, eviction, background work, persistence and replication. Setting one has no effect. */
 const TUNING =
-  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|maxmemory-(samples|eviction-tenacity)$|lfu-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$)/;
+  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|maxmemory-(samples|eviction-tenacity)$|lfu-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$|stop-writes-on-bgsave-error$|no-appendfsync-on-rewrite$|repl-|lua-time-limit$|busy-reply-threshold$)/;
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
@@ -63,6 +69,7 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
       ...Object.fromEntries(settings),
       ...client.setup.service.activity.slowLog.settings,
       [TRACKED_KEYS]: client.setup.service.store.settings.redisTrackedKeysMax,
+      [TIMEOUT]: Math.ceil(client.setup.service.store.settings.redisIdleMsMax / 1_000),
       [EVENTS]: view.redisEvents,
     };
     const names = matching(Object.keys(all), patterns);
@@ -90,6 +97,13 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     else if (setting !== undefined) {
       const fault = settingFault(setting, (settings[setting] = parseSetting(setting, value) ?? NaN));
       if (fault !== null) return failed(fault);
+    } else if (name === TIMEOUT) {
+      const [seconds, max] = [parseInteger(value), SETTINGS.redisIdleMsMax.max / 1_000];
+      if (seconds === null) return failed("argument couldn't be parsed into an integer");
+      if (seconds < 0 || seconds > max) return failed(`argument must be between 0 and ${max} inclusive`);
+      // Earlier cluster versions have no timeout, and accept 0.
+      const { store } = client.setup.service;
+      if (seconds > 0 || supports(store.release, 'idleTimeout')) settings.redisIdleMsMax = 1_000 * seconds;
     } else if (name === EVENTS) {
       events = normalizeEvents(value);
       if (events === null) return failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");

@@ -1,0 +1,86 @@
+/** The server commands that scripts can call. They answer from the replicated state, because every replica runs a script. */
+import { supports } from '../../../common/releases.ts';
+import type { RedisError, Reply } from '../../../api/redis/reply.ts';
+import { REDIS_PREFIX, REDIS_VERSION } from '../../../api/redis/request.ts';
+import { arityError, fail, option, type Args } from '../arguments.ts';
+import { hasArity, NO_KEYS, read, type Command } from '../command.ts';
+import type { Database } from '../database.ts';
+import { CHANNEL, channelKey, PATTERN, SHARD_CHANNEL, type TopicKind } from '../pubsub.ts';
+import { COST, costOfSorting } from '../work.ts';
+import { requireChannel } from './pubsub.ts';
+import { matches } from './scanning.ts';
+
+/** The readable channels or patterns that have subscribers. */
+function topics({ context: { state, permissions, stampMs }, work }: Database, kind: TopicKind): string[] {
+  work.charge(COST.element * state.pubsub.topicCount);
+  const names = state.pubsub.names(kind, stampMs);
+  work.charge(costOfSorting(names.length));
+  return names.filter((name) => permissions?.may('read', channelKey(name)) !== false);
+}
+
+const channels =
+  (kind: TopicKind): Command['run'] =>
+  (db, args) => {
+    if (args.length > 3) fail('Wrong number of args calling Redis command from script');
+    const pattern = args.length === 3 ? args[2] : '*';
+    const names = topics(db, kind).filter((name) => matches(db, pattern, name));
+    for (const { length } of names) db.work.collect(length);
+    return names;
+  };
+
+const counts =
+  (kind: TopicKind): Command['run'] =>
+  (db, args) =>
+    args.slice(2).flatMap((channel) => {
+      requireChannel(db, 'read', channel);
+      db.work.charge(COST.key);
+      return [channel, db.context.state.pubsub.subscribers(kind + channel, db.context.stampMs)];
+    });
+
+/** As outside scripts, `used_memory` is the size that `maxmemory` counts. */
+function memoryInfo({ context }: Database): string[] {
+  const quota = context.permissions?.mayReadSome(REDIS_PREFIX) === false ? null : context.redisQuota();
+  return [
+    ...(quota?.limits.bytes === undefined ? [] : [`used_memory:${quota.used.bytes}`]),
+    ...[`maxmemory:${quota?.limits.bytes ?? 0}`, `maxmemory_policy:${quota?.limits.evict ?? 'noeviction'}`],
+  ];
+}
+
+/** The fields of INFO that are true of the whole cluster. */
+const sections: Readonly<Record<string, (db: Database) => string[]>> = {
+  Server: () => [`redis_version:${REDIS_VERSION}`, 'redis_mode:standalone', 'server_name:kvraft'],
+  Memory: memoryInfo,
+  Persistence: () => ['loading:0', 'aof_enabled:1'],
+  Replication: () => ['role:master'],
+  Cluster: () => ['cluster_enabled:0'],
+};
+
+function info(db: Database, args: Args): Reply {
+  db.work.charge(COST.hash);
+  const wanted = args.slice(1).map(option);
+  const wantsAll = wanted.length === 0 || wanted.some((name) => /^(default|all|everything)$/.test(name));
+  const text = Object.entries(sections)
+    .filter(([title]) => wantsAll || wanted.includes(title.toLowerCase()))
+    .map(([title, fields]) => [`# ${title}`, ...fields(db), ''].join('\r\n'))
+    .join('\r\n');
+  return { type: 'verbatim', format: 'txt', text };
+}
+
+const byName = new Map(
+  [
+    read('info', -1, NO_KEYS, info),
+    read('pubsub|channels', -2, NO_KEYS, channels(CHANNEL)),
+    read('pubsub|shardchannels', -2, NO_KEYS, channels(SHARD_CHANNEL)),
+    read('pubsub|numsub', -2, NO_KEYS, counts(CHANNEL)),
+    read('pubsub|shardnumsub', -2, NO_KEYS, counts(SHARD_CHANNEL)),
+    read('pubsub|numpat', 2, NO_KEYS, (db) => topics(db, PATTERN).length),
+  ].map((row) => [row.name, row]),
+);
+
+/** Like `findCommandAt`, for these commands. */
+export function findServerCommand(release: number, args: readonly string[]): Command | RedisError | null {
+  const name = option(args[0]);
+  const row = name.includes('|') ? undefined : (byName.get(name) ?? byName.get(`${name}|${option(args[1])}`));
+  if (row === undefined || !supports(release, 'serverCommandsInScripts')) return null;
+  return hasArity(row, args) ? row : arityError(row.name);
+}

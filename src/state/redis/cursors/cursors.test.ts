@@ -1,0 +1,179 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { createPrng } from '../../../base/prng.ts';
+import { RELEASE } from '../../../common/releases.ts';
+import { NO_ORIGIN } from '../../../api/redis/request.ts';
+import { firstCursor, parseCursor } from './format.ts';
+import { byTier } from '#test/support/full.js';
+import { checkSaved } from '#test/support/state/kv.js';
+import { assertError, Redis } from '#test/support/state/redis/redis.js';
+
+const keyAt = (at: number): string => `site:prices:${String(at).padStart(7, '0')}`;
+
+function filled(count: number, release = RELEASE): Redis {
+  const redis = new Redis({}, release);
+  for (let from = 0; from < count; from += 10_000) {
+    const length = Math.min(10_000, count - from);
+    redis.call('mset', ...Array.from({ length }, (_, at) => [keyAt(from + at), 1]).flat());
+  }
+  return redis;
+}
+
+/** How public scripts carry a cursor to their next call. */
+const CONVERSIONS = [
+  'c',
+  'tonumber(c)',
+  'tostring(tonumber(c))',
+  "'' .. (c + 0)",
+  "string.format('%d', c)",
+  'cjson.decode(cjson.encode({tonumber(c)}))[1]',
+  'cmsgpack.unpack(cmsgpack.pack(tonumber(c)))',
+];
+
+/** Counts and removes the elements that a kind of scan finds. */
+const loop = (scan: string, remove: string, conversion: string, step = 1): string => `
+  local c, count = 0, 0
+  repeat
+    local page = redis.call(${scan}, c, 'match', 'site:*')
+    for i = 1, #page[2], ${step} do count = count + 1 ${remove && `redis.call(${remove}, page[2][i])`} end
+    c = page[1]
+    c = ${conversion}
+  until tonumber(c) == 0
+  return count`;
+
+const ONE_PAGE = "return redis.call('scan', ARGV[1], 'match', ARGV[2], 'count', 1)";
+
+const page = (redis: Redis, cursor: string, pattern = '*'): [string, string[]] =>
+  redis.call('eval', ONE_PAGE, 0, cursor, pattern) as [string, string[]];
+
+test('a loop visits each key and element once, however it converts its cursor', () => {
+  const names = Array.from({ length: 500 }, (_, at) => keyAt(at));
+  for (const conversion of CONVERSIONS) {
+    const redis = filled(names.length);
+    redis.call('hset', 'h', ...names.flatMap((name) => [name, 1]));
+    redis.call('sadd', 's', ...names);
+    redis.call('zadd', 'z', ...names.flatMap((name) => [1, name]));
+    for (const [scan, remove, step] of [
+      ["'scan'", "'unlink'", 1],
+      ["'hscan', 'h'", "'hdel', 'h'", 2],
+      ["'sscan', 's'", "'srem', 's'", 1],
+      ["'zscan', 'z'", "'zrem', 'z'", 2],
+    ] as const)
+      for (const action of ['', remove])
+        assert.equal(redis.call('eval', loop(scan, action, conversion, step), 0), names.length, conversion);
+    assert.equal(redis.call('dbsize'), 0);
+    checkSaved(redis.opened);
+  }
+});
+
+test('one script deletes a large database page by page', () => {
+  const count = byTier(20_000, 20_000, 1_000_000);
+  const redis = filled(count);
+  assert.equal(redis.call('eval', loop("'scan'", "'unlink'", 'tonumber(c)'), 0), count);
+  assert.equal(redis.call('dbsize'), 0);
+});
+
+test('a cursor lasts between calls: in an integer reply, in a key, or that of an unfinished page', () => {
+  const redis = filled(50);
+  const asInteger = "local p = redis.call('scan', ARGV[1]) redis.call('del', unpack(p[2])) return p[1] + 0";
+  const cursor = redis.call('eval', asInteger, 0, 0);
+  assert.deepEqual(page(redis, String(cursor as number))[1], [keyAt(10)]);
+  const inKey = `local p = redis.call('scan', redis.call('get', 'at') or 0, 'match', 'site:*', 'count', 1)
+    redis.call('set', 'at', tonumber(p[1])) return p[2][1]`;
+  for (let at = 10; at < 50; at++) assert.equal(redis.call('eval', inKey, 0), keyAt(at));
+  const previous =
+    "local c = redis.call('scan', 0, 'match', 'site:*', 'count', 7)[1] redis.call('scan', c) return c";
+  assert.deepEqual(page(redis, redis.call('eval', previous, 0) as string)[1], [keyAt(17)]);
+});
+
+test('a lost cursor restarts its scan three times, and is then refused', () => {
+  const redis = filled(5);
+  let [cursor] = page(redis, '0');
+  for (const user of ['a', 'b', 'c']) {
+    redis.user = user;
+    const [next, keys] = page(redis, cursor);
+    assert.deepEqual([keys, page(redis, next)[1]], [[keyAt(0)], [keyAt(1)]]);
+    cursor = next;
+  }
+  redis.user = 'd';
+  assertError(page(redis, cursor), /invalid cursor/);
+});
+
+/** Fewer than 90 of these keys fill a pool of stored cursors. */
+function withLongKeys(): Redis {
+  const redis = new Redis();
+  for (let at = 0; at < 300; at++) redis.call('set', keyAt(at).padEnd(8_000, '.'), 1);
+  return redis;
+}
+
+test("a slow scan outlasts a fast one and another user's many scans", () => {
+  const redis = withLongKeys();
+  const [slow] = page(redis, '0', 'site:prices:00002*');
+  for (let [cursor] = page(redis, '0'), pages = 1; pages < 199; pages++) [cursor] = page(redis, cursor);
+  redis.user = 'other';
+  const starts = "for i = 1, 200 do redis.call('scan', 0, 'count', i) end";
+  redis.call('eval', starts, 0);
+  redis.user = '';
+  assert.ok(page(redis, slow)[1][0]?.startsWith(keyAt(201)));
+});
+
+test('a replica that restarts evicts the same cursors, and no scan skips a key', () => {
+  const prng = createPrng(1);
+  const [steady, restarting] = [withLongKeys(), withLongKeys()];
+  const issued = [{ user: 'a', cursor: '0', next: 0 }];
+  const script = "return redis.call('scan', ARGV[1], 'count', ARGV[2])";
+  let restarts = 0;
+  for (let step = 0; step < 300; step++) {
+    const isNew = prng.chance(0.6);
+    const from = isNew
+      ? { user: `user${prng.below(3)}`, cursor: '0', next: 0 }
+      : issued[prng.below(issued.length)]!;
+    const count = 1 + prng.below(isNew ? 60 : 3);
+    const [reply, other] = [steady, restarting].map((redis) => {
+      redis.user = from.user;
+      return redis.call('eval', script, 0, from.cursor, count) as [string, string[]];
+    });
+    assert.deepEqual(other, reply);
+    const first = Number(reply![1][0]!.slice(12, 19));
+    assert.ok(first === from.next || first === 0);
+    restarts += Number(first !== from.next);
+    issued.push({ user: from.user, cursor: reply![0], next: first + count });
+    if (!prng.chance(0.05)) continue;
+    checkSaved(restarting.opened);
+    restarting.opened.machine.load();
+  }
+  assert.ok(restarts > 0, 'some cursors were evicted');
+  assert.equal(restarting.opened.machine.stateHash(), steady.opened.machine.stateHash());
+});
+
+test('a read-only script asks the log for its cursors only once', () => {
+  const redis = filled(50);
+  const commands = [['eval_ro', ONE_PAGE, '0', '0', '*']];
+  const read = () => redis.opened.machine.redis.read({ database: 0, resp: 2, commands }, NO_ORIGIN, 1, null);
+  const { reply, scripts } = read();
+  for (const command of scripts ?? []) redis.call(...command);
+  assert.deepEqual(page(redis, (reply as string[])[0]!)[1], [keyAt(1)]);
+  assert.equal(read().scripts, null);
+});
+
+test('at cluster version 4 a script gets positions, which still work after the upgrade', () => {
+  const redis = filled(5, 4);
+  const [position] = page(redis, '0');
+  assert.match(position, /^1\d{57}$/);
+  assertError(page(redis, '30000000000000'), /invalid cursor/);
+  redis.opened.machine.upgrade(RELEASE, 0);
+  assert.deepEqual(page(redis, position)[1], [keyAt(1)]);
+});
+
+test('a cursor has the digits of its release and its restarts, and avoids one that is taken', () => {
+  const prng = createPrng(2);
+  for (let round = 0; round < 2_000; round++) {
+    const [release, restarts, seed] = [4 + prng.below(2), prng.below(4), String(prng.uint32())];
+    const taken = firstCursor(release, seed, restarts, () => false);
+    const first = firstCursor(release, seed, restarts, (each) => each === taken);
+    const text = String(first + 63);
+    assert.notEqual(first, taken);
+    assert.equal(text.length, release === 4 ? 16 : 14);
+    assert.deepEqual({ ...parseCursor('ada', text), name: '' }, { first, restarts, page: 63, name: '' });
+  }
+});
