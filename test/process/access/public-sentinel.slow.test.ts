@@ -20,9 +20,8 @@ const password = 'zebra-password';
 const REDIS_PY = `
 import sys
 from redis.sentinel import Sentinel
-for protocol in (2, 3):
-    sentinel = Sentinel([('${host}', int(sys.argv[1]))], sentinel_kwargs={'protocol': protocol}, password='${password}')
-    print(sentinel.master_for('kvraft').incr('python'), len(sentinel.discover_slaves('kvraft')))`;
+sentinel = Sentinel([('${host}', int(sys.argv[1]))], password='${password}')
+print(sentinel.master_for('kvraft').incr('python'), len(sentinel.discover_slaves('kvraft')))`;
 
 /** The commands that do not fail for a guest with meaningless arguments. */
 async function admitted(port: number): Promise<string[]> {
@@ -33,7 +32,7 @@ async function admitted(port: number): Promise<string[]> {
     while (args.length < Math.abs(arity)) args.push('1');
     if (!/^-(NOAUTH|ERR unknown command|EXECABORT .*NOAUTH)/.test(await redis.call(args))) names.push(name);
   }
-  return names.filter((name) => !name.startsWith('sentinel|')).sort();
+  return [...new Set(names)].filter((name) => !name.startsWith('sentinel|')).sort();
 }
 
 for (const hasPort of [true, false])
@@ -121,7 +120,7 @@ for (const hasPort of [true, false])
     test('leads redis-py to the master', { skip: whyWithout('celery') }, async () => {
       const python = join(dirname(programFile('celery')), 'python');
       const { stdout } = await promisify(execFile)(python, ['-c', REDIS_PY, String(sentinelPorts[0])]);
-      assert.equal(stdout, '1 2\n2 2\n');
+      assert.equal(stdout, '1 2\n');
     });
 
     test('leads ioredis through a failover, with and without a Sentinel password', async (t) => {

@@ -169,3 +169,22 @@ test('ACL shows permissions without credentials, predicts denials and logs them'
   await app.expect([`AUTH kvraft_ab_${'x'.repeat(43)} app`, /^-WRONGPASS/]);
   await ada.expect(['ACL LOG 1', / username \$13 kvraft_ab_\.\.\. /]);
 });
+
+test('PUBSUB in a script shows only the channels that its user can read', async (t) => {
+  const { open, cluster } = await redisStage(t);
+  await (await open()).expect(['SUBSCRIBE mine', /:1$/], ['SUBSCRIBE other', /:2$/]);
+  const { access } = await cluster.client();
+  await access.setRole('app', { read: ['redis/channels/mine'] });
+  await access.setUser('app', { password: 'secret', roles: ['app'] });
+  await access.setUser('ada', { password: 'secret', roles: ['admin'] });
+  await (await cluster.client({ user: 'ada', password: 'secret' })).access.enable();
+  const script = 'EVAL return(redis.call(unpack(ARGV))) 0 PUBSUB';
+  await (
+    await open()
+  ).expect(
+    ['AUTH app secret', '+OK'],
+    [`${script} CHANNELS`, '*1 $4 mine'],
+    [`${script} NUMSUB mine`, '*2 $4 mine :1'],
+    [`${script} NUMSUB other`, /^-ERR ACL failure in script/],
+  );
+});

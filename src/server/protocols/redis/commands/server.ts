@@ -53,9 +53,9 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...setup.cluster.parameters,
 });
 
-/** Parameters that only tune Redis's encodings, eviction, background work, persistence and replication. Setting one has no effect. */
+/** Parameters that only tune Redis's encodings, eviction, background work, persistence, replication and sockets. Setting one has no effect. */
 const TUNING =
-  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|maxmemory-(samples|eviction-tenacity)$|lfu-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$|stop-writes-on-bgsave-error$|no-appendfsync-on-rewrite$|repl-|lua-time-limit$|busy-reply-threshold$)/;
+  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|maxmemory-(samples|eviction-tenacity)$|lfu-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$|stop-writes-on-bgsave-error$|no-appendfsync-on-rewrite$|repl-|tcp-keepalive$|lua-time-limit$|busy-reply-threshold$)/;
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
