@@ -15,7 +15,10 @@ const lineOf = (value: unknown): string =>
   typeof value === 'object' && value !== null ? `{ ${fieldsOf(value).join(', ')} }` : JSON.stringify(value);
 
 /** Formats the configuration with one line per setting and server, so that it is easy to read and edit. */
-export function configFileText(servers: readonly PlainServer[], settings: object = {}): string {
+export function configFileText(
+  servers: readonly Omit<PlainServer, 'Hostname'>[],
+  settings: object = {},
+): string {
   const top = fieldsOf({ path: './data', clusterSecretFile: SECRET_FILE, ...settings });
   const lines = servers.map((server) => `    ${lineOf(server)}`);
   return `{\n  ${top.join(',\n  ')},\n  "servers": [\n${lines.join(',\n')}\n  ]\n}\n`;

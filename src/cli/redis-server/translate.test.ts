@@ -130,10 +130,13 @@ test('no flag without its value swallows --requirepass', () => {
 });
 
 test('any text is one value of a flag', () => {
-  const property = fc.property(fc.string({ unit: fc.constantFrom(...'a-"\'\\x0 #\n\r\té€') }), (text) => {
-    const values = parseFlags(['--requirepass', text, '--port', '1']).map((directive) => directive.values);
-    assert.deepEqual(values, [[encodeUtf8(text)], ['1']]);
-  });
+  const property = fc.property(
+    fc.string({ unit: fc.constantFrom(...'a-"\'\\x0 #\n\r\té€'.split('')) }),
+    (text) => {
+      const values = parseFlags(['--requirepass', text, '--port', '1']).map((directive) => directive.values);
+      assert.deepEqual(values, [[encodeUtf8(text)], ['1']]);
+    },
+  );
   fc.assert(property, { seed: SEED });
 });
 

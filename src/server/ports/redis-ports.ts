@@ -1,6 +1,5 @@
 /** The ports and the Unix socket of a `redis.conf`. They have their own addresses and TLS, and follow Redis's rules for access. */
 import { chmodSync, lstatSync, rmSync } from 'node:fs';
-import type { Timer } from '../../base/clock.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { ClientPortOptions } from '../listeners/client-port.ts';
@@ -8,14 +7,11 @@ import type { Listener } from '../listeners/listener.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
 import { DEFAULT_USER } from '../protocols/redis/redis-client.ts';
-import { RedisConnection } from '../protocols/redis/redis-connection.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
 import type { RedisSettings } from './redis-settings.ts';
-
-const IDLE_CHECK_MS = 1_000;
 
 const WILDCARDS: Readonly<Record<string, string>> = { '*': '0.0.0.0', '::*': '::' };
 
@@ -28,8 +24,8 @@ const refuseRemote = ({ address }: Peer): Buffer | null => (isLoopback(address) 
 
 const yesNo = (flag: boolean): string => (flag ? 'yes' : 'no');
 
-const parametersOf = ({ bind, port, tls, socket, isProtected, idleSecondsMax }: RedisSettings): Fields => ({
-  ...{ bind: bind.join(' '), port, unixsocket: socket?.path ?? '', timeout: idleSecondsMax },
+const parametersOf = ({ bind, port, tls, socket, isProtected }: RedisSettings): Fields => ({
+  ...{ bind: bind.join(' '), port, unixsocket: socket?.path ?? '' },
   ...{ 'tls-port': tls?.port ?? 0, 'tls-auth-clients': yesNo(tls?.wantsCertificate === true) },
   'protected-mode': yesNo(isProtected),
 });
@@ -40,7 +36,6 @@ export class RedisPorts implements Listener {
   readonly #context: ListenerContext;
   readonly #acceptor: TlsAcceptor | null;
   readonly #listeners: Listener[] = [];
-  #idleCheck: Timer | null = null;
 
   constructor(settings: RedisSettings, context: ListenerContext) {
     const { port, tls } = settings;
@@ -56,7 +51,7 @@ export class RedisPorts implements Listener {
   }
 
   async start(): Promise<void> {
-    const { bind, port, tls, socket, idleSecondsMax } = this.#settings;
+    const { bind, port, tls, socket } = this.#settings;
     for (const address of bind) {
       if (port !== 0) await this.#bind(address, port, null);
       if (tls !== null) await this.#bind(address, tls.port, this.#acceptor);
@@ -67,11 +62,9 @@ export class RedisPorts implements Listener {
         'INVALID_CONFIG',
         'there is nothing to listen on: check bind, port, tls-port and unixsocket',
       );
-    if (idleSecondsMax > 0) this.#closeIdleClients();
   }
 
   stop(done: () => void): void {
-    this.#idleCheck?.cancel();
     this.#acceptor?.close();
     const stops = this.#listeners.map((listener) => new Promise<void>((resolve) => listener.stop(resolve)));
     void Promise.all(stops).then(done);
@@ -111,13 +104,5 @@ export class RedisPorts implements Listener {
     });
     await listener.start();
     this.#listeners.push(listener);
-  }
-
-  #closeIdleClients(): void {
-    const { service, clock } = this.#context;
-    for (const client of service.redis.clients.connected)
-      if (client instanceof RedisConnection)
-        client.principal.guard.run(() => client.closeIfIdle(1_000 * this.#settings.idleSecondsMax));
-    this.#idleCheck = clock.setTimer(IDLE_CHECK_MS, () => this.#closeIdleClients());
   }
 }

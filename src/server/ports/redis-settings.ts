@@ -33,7 +33,7 @@ export interface RedisSettings {
 
 /** Does what CONFIG SET would. It writes only what differs, because a server with a full disk must start. */
 export async function applyRedisSettings(
-  { maxmemory: { bytes, evict }, events, slowLog }: RedisSettings,
+  { maxmemory: { bytes, evict }, events, slowLog, idleSecondsMax }: RedisSettings,
   service: Service,
   machine: KvStateMachine,
 ): Promise<void> {
@@ -42,6 +42,9 @@ export async function applyRedisSettings(
   const isCurrent = quota?.limits.bytes === bytes && quota?.limits.evict === evict;
   const change = isCurrent ? null : maxmemoryChange(quota, { bytes, evict });
   if (change !== null) await changeAccess(service, change, deadlineMs);
+  const settings = { redisIdleMsMax: 1_000 * idleSecondsMax };
+  if (machine.settings.redisIdleMsMax !== settings.redisIdleMsMax)
+    await changeAccess(service, { action: 'set-settings', settings }, deadlineMs);
   if (machine.pubsub.events !== events)
     await new Promise<void>((resolve, reject) =>
       service.redis.setEvents(events, deadlineMs, (failure) =>

@@ -210,7 +210,6 @@ export class Server implements OpenServer {
   readonly #selfChecks: Timer;
   readonly #rpc: RpcService;
   readonly #service: Service;
-  readonly #activity: Service['activity'];
   readonly #refusals: Service['gate']['refusals'];
   readonly #watches: Service['watch'];
   readonly #clockCheck: ClockCheck;
@@ -275,7 +274,6 @@ export class Server implements OpenServer {
       clock: nodeClock,
     });
     this.#service = service;
-    this.#activity = service.activity;
     this.#refusals = service.gate.refusals;
     this.#watches = service.watch;
     this.#clockCheck = new ClockCheck(nodeClock, replica);
@@ -414,7 +412,7 @@ export class Server implements OpenServer {
       transport: this.#transport,
       admission: this.#admission,
       redis: this.#service.redis,
-      activity: this.#activity,
+      activity: this.#service.activity,
       refusals: this.#refusals,
       lowResources: this.#lowResources,
       clockSkewMs: this.#clockCheck.skewMs,

@@ -60,6 +60,11 @@ test(
         await own.run('cli ping; cli -h ::1 ping'),
         flags.includes('pw') ? /^NOAUTH[^]*NOAUTH/ : /^PONG\nPONG/,
       );
+      if (reply.test('PONG'))
+        assert.equal(
+          await other.run('cli -h 10.0.0.10 sentinel get-master-addr-by-name kvraft'),
+          '10.0.0.10\n6379',
+        );
       const addresses = (await own.run('ss -Hltn')).split('\n').map((line) => line.split(/ +/)[3] ?? '');
       assert.deepEqual(addresses.filter((address) => !/^(127\.0\.0\.1|\[::1\]):/.test(address)).sort(), [
         '0.0.0.0:6379',

@@ -3,7 +3,7 @@ import { accessFailure } from '../../../api/wire/access-changes.ts';
 import type { Service } from '../service.ts';
 import type { WriteOutcome } from '../requests.ts';
 
-/** Changes users or quotas as the server itself. Rejects with a `KvraftError` unless the change is applied. */
+/** Changes users, quotas or settings as the server itself. Rejects with a `KvraftError` unless the change is applied. */
 export async function changeAccess(
   service: Service,
   change: AccessChange,
