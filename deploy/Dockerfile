@@ -2,6 +2,7 @@
 #
 # From the root of the repository:
 #   docker build --file deploy/Dockerfile --tag kvraft .
+#   docker build --file deploy/Dockerfile --target redis --tag kvraft-redis .
 
 FROM node:26-bookworm-slim AS build
 WORKDIR /build
@@ -16,7 +17,7 @@ RUN npm pack --pack-destination /tmp \
   && cd /kvraft \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
 
-FROM node:26-bookworm-slim
+FROM node:26-bookworm-slim AS installed
 # PID 1 gets only the signals that it handles, and Node.js takes half a second to install its handlers, so use tini.
 RUN apt-get update \
   && apt-get install --yes --no-install-recommends tini \
@@ -24,8 +25,42 @@ RUN apt-get update \
 COPY --from=build /kvraft /opt/kvraft
 # Running the server command once creates its code cache, which the container's user could not write.
 RUN ln -s /opt/kvraft/bin/kvraft.js /usr/local/bin/kvraft \
-  && kvraft server --version \
-  && install --directory --owner=1000 --group=1000 --mode=700 /var/lib/kvraft /backups
+  && kvraft server --version
+
+# Takes the place of the images redis and valkey/valkey. See docs/redis-server.md#image.
+FROM installed AS redis
+# The user has the same ID as in those images. Debian's package would create it with another one.
+# Without Debian's directories for Redis, a configuration that names them cannot put data outside the volume.
+RUN groupadd --system --gid 999 redis \
+  && useradd --system --uid 999 --gid 999 redis \
+  && groupadd --system --non-unique --gid 999 valkey \
+  && useradd --system --non-unique --uid 999 --gid 999 valkey \
+  && apt-get update \
+  && apt-get install --yes --no-install-recommends redis-tools \
+  && rm -rf /var/lib/apt/lists/* /var/lib/redis /var/log/redis
+# Like Alpine's shell and unlike dash, bash executes the last command of `sh -c` in its own process, which gets the signals.
+# Every user can write to a new volume, because a Redis that saves nothing runs as any user.
+RUN cd /usr/local/bin \
+  && ln -s /opt/kvraft/deploy/docker-entrypoint.sh . \
+  && ln -sf /opt/kvraft/deploy/redis-image/kvraft.sh kvraft \
+  && for name in redis valkey; do \
+    ln -s /opt/kvraft/deploy/redis-image/redis-server.sh $name-server && ln -s /usr/bin/redis-cli $name-cli || exit; \
+  done \
+  && ln -sf bash /bin/sh \
+  && ln -s bash /bin/ash \
+  && install --directory --owner=999 --group=999 --mode=1777 /data /backups
+ENV NODE_ENV=production \
+  KVRAFT_IMAGE_CONFIG=/etc/kvraft/config.json \
+  KVRAFT_PATH=/data/kvraft
+VOLUME /data
+WORKDIR /data
+EXPOSE 6379
+ENTRYPOINT ["docker-entrypoint.sh"]
+CMD ["redis-server"]
+
+# The default image, which must be the last stage.
+FROM installed
+RUN install --directory --owner=1000 --group=1000 --mode=700 /var/lib/kvraft /backups
 # Without a mounted configuration, the image runs a single server. It must not contain /etc/kvraft.
 ENV NODE_ENV=production \
   KVRAFT_IMAGE_CONFIG=/etc/kvraft/config.json \

@@ -77,22 +77,25 @@ function buildPackages({ source, out }) {
   run(source, 'npm', 'pack', '--loglevel=warn', '--pack-destination', out);
 }
 
-function buildImage({ source, out, version, commit, buildahOptions }) {
-  const image = `localhost/kvraft:${version}`;
+function buildImages({ source, out, version, commit, buildahOptions }) {
   const options = [
     // The OCI format would drop the health check.
     '--format=docker',
+    // The second image reuses the layers of the first.
+    '--layers',
     '--file=deploy/Dockerfile',
-    `--tag=${image}`,
     `--label=org.opencontainers.image.version=${version}`,
     `--label=org.opencontainers.image.revision=${commit}`,
   ];
-  run(source, 'buildah', 'build', ...options, ...buildahOptions, '.');
-  run(out, 'buildah', 'push', image, `docker-archive:kvraft-${version}.tar:kvraft:${version}`);
+  for (const [name, ...target] of [['kvraft'], ['kvraft-redis', '--target=redis']]) {
+    const image = `localhost/${name}:${version}`;
+    run(source, 'buildah', 'build', ...options, ...target, `--tag=${image}`, ...buildahOptions, '.');
+    run(out, 'buildah', 'push', image, `docker-archive:${name}-${version}.tar:${name}:${version}`);
+  }
 }
 
 /** Each part has its own output directory, because Helm and npm give their archives the same name. */
-const builders = { chart: buildChart, packages: buildPackages, image: buildImage };
+const builders = { chart: buildChart, packages: buildPackages, image: buildImages };
 
 /** Builds in a new export of the commit, so that no modified or untracked file can get into an artifact. */
 function buildPart(part, release) {

@@ -74,13 +74,13 @@ jobs:
         with:
           name: release
       - run: sha256sum --check SHA256SUMS
-      - name: Publish the image, and then the chart that uses it
+      - name: Publish the images, and then the chart that uses one of them
         env:
           REGISTRY_USERNAME: ${{ secrets.REGISTRY_USERNAME }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
         run: |
           if [ -z "$REGISTRY_PASSWORD" ]; then
-            echo "::notice::The image and the chart are not published, because REGISTRY_PASSWORD is not set"
+            echo "::notice::The images and the chart are not published, because REGISTRY_PASSWORD is not set"
             exit 0
           fi
           : "${REGISTRY:?is not set}" "${REGISTRY_USERNAME:?is not set}"
@@ -93,6 +93,8 @@ jobs:
           login=(--username "$REGISTRY_USERNAME" --password-stdin "${REGISTRY%%/*}")
           buildah login "${login[@]}" <<< "$REGISTRY_PASSWORD"
           helm registry login "${login[@]}" <<< "$REGISTRY_PASSWORD"
-          image=$(buildah pull --quiet "docker-archive:image/kvraft-$version.tar")
-          buildah push --format v2s2 "$image" "docker://$REGISTRY/kvraft:$version"
+          for name in kvraft kvraft-redis; do
+            image=$(buildah pull --quiet "docker-archive:image/$name-$version.tar")
+            buildah push --format v2s2 "$image" "docker://$REGISTRY/$name:$version"
+          done
           helm push "$chart" "oci://$REGISTRY/charts"

@@ -25,6 +25,7 @@ const SLOW_IN_GATE = [
 const STARTS_FIRST = [
   'dist/test/process/cluster/damage.slow.test.js',
   'dist/test/process/packaging/image.slow.test.js',
+  'dist/test/process/packaging/image-redis.slow.test.js',
   'dist/test/process/packaging/package.slow.test.js',
   'dist/test/third-party/redis/round-trip.slow.test.js',
   'dist/verification/sim/sim.slow.test.js',

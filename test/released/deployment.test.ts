@@ -15,13 +15,18 @@ test('the chart has the defaults and accepts the values of every release', async
 
 test('the comparison detects planted breaks of the image', async () => {
   for (const [from, to, fault] of [
-    ['KVRAFT_IMAGE_CONFIG=', 'KVRAFT_CONFIG=', /KVRAFT_IMAGE_CONFIG.* is missing/],
+    [
+      'IMAGE_CONFIG=/etc/kvraft/config.json \\\n  KVRAFT_PATH=/var',
+      'PATH=/var',
+      /KVRAFT_IMAGE_CONFIG.* is missing/,
+    ],
     ['KVRAFT_PATH=/var/lib/kvraft', 'KVRAFT_PATH=/data', /KVRAFT_PATH.* is now "\/data"/],
     ['VOLUME /var/lib/kvraft', 'VOLUME /data', /VOLUME/],
-    ['\nVOLUME ', '\nVOLUME /var/lib/kvraft/wal ', /VOLUME/],
+    ['\nVOLUME /var', '\nVOLUME /var/lib/kvraft/wal /var', /VOLUME/],
+    [' AS installed\n', ' AS installed\nVOLUME /data\n', /VOLUME/],
     [' 6379 ', ' ', /EXPOSE.*6379/],
-    ['\nCMD ', '\nUSER 1001\nCMD ', /USER/],
-    ['\nCMD ', '\nWORKDIR /tmp\nCMD ', /WORKDIR/],
+    ['CMD ["server"]', 'USER 1001\nCMD ["server"]', /USER/],
+    ['CMD ["server"]', 'WORKDIR /tmp\nCMD ["server"]', /WORKDIR/],
     ['"--", "kvraft"]', '"--", "kvraft", "server"]', /ENTRYPOINT/],
     ['CMD ["server"]', 'CMD server', /"CMD"/],
     ['\nHEALTHCHECK ', '\n# HEALTHCHECK ', /HEALTHCHECK/],
@@ -42,6 +47,9 @@ test("the comparison detects planted breaks of the chart's values", async () => 
 });
 
 test('the comparison allows new variables, ports and choices', async () => {
-  assert.equal(await firstBreakAfter(image, ['Dockerfile', '\nEXPOSE ', '\nENV A=b\nEXPOSE 26379 ']), '');
+  assert.equal(
+    await firstBreakAfter(image, ['Dockerfile', '\nEXPOSE 2379', '\nENV A=b\nEXPOSE 26379 2379']),
+    '',
+  );
   assert.equal(await firstBreakAfter(chartValues, [SCHEMA, '7, 9]', '7, 9, 11]']), '');
 });

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { appendFileSync, existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Program, type CommandResult } from './command.ts';
@@ -25,6 +25,11 @@ const OPTIONS = {
   env: { ...list, short: 'e' },
   volume: { ...list, short: 'v' },
   publish: { ...list, short: 'p' },
+  user: { type: 'string' },
+  entrypoint: { type: 'string' },
+  'read-only': { type: 'boolean' },
+  'cap-drop': list,
+  'cap-add': list,
   detach: { type: 'boolean', short: 'd' },
   rm: { type: 'boolean' },
   'no-healthcheck': { type: 'boolean' },
@@ -60,6 +65,29 @@ export const SYSTEMD_CAPABILITIES =
   'CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD SETGID SETUID SETPCAP SYS_CHROOT AUDIT_WRITE SYS_ADMIN'
     .split(' ')
     .map((name) => `CAP_${name}`);
+
+const DEFAULT_CAPABILITIES =
+  'CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD SETGID SETUID SETPCAP SETFCAP SYS_CHROOT AUDIT_WRITE NET_BIND_SERVICE NET_RAW';
+
+function capabilitiesOf({ systemd, 'cap-drop': dropped = [], 'cap-add': added = [] }: Options): string[] {
+  if (systemd === true) return SYSTEMD_CAPABILITIES;
+  const kept = DEFAULT_CAPABILITIES.split(' ').filter(
+    (name) => !dropped.includes(name) && !dropped.includes('ALL'),
+  );
+  return [...kept, ...added].map((name) => `CAP_${name}`);
+}
+
+/** Resolves `<name or ID>[:<group ID>]` in a container's files. As in Docker, an unknown ID has the group of root. */
+function userOf(text: string, files: string): { uid: number; gid: number } {
+  const [user, group] = text.split(':');
+  const [, , uid = user, gid = 0] =
+    readFileSync(join(files, 'etc', 'passwd'), 'utf8')
+      .split('\n')
+      .map((line) => line.split(':'))
+      .find(([name, , id]) => name === user || id === user) ?? [];
+  assert.match(String(uid), /^\d+$/, `the image has no user ${user}`);
+  return { uid: Number(uid), gid: Number(group ?? gid) };
+}
 
 export class Container {
   readonly id: string;
@@ -186,19 +214,24 @@ export class Docker {
     const [config, files] = await Promise.all([this.#store.config(image), this.#store.mount(image)]);
     const address = this.#addressOf(/^container:(.*)/.exec(options.network ?? '')?.[1] ?? name);
     const bundle = mkdtempSync(join(this.directory, '.bundle-'));
-    const [uid, gid = uid] = (config.User || '0').split(':').map(Number);
+    const user = userOf(options.user ?? (config.User || '0'), files);
     writeFileSync(join(files, 'etc', 'hostname'), `${hostname}\n`);
-    const capabilities = options.systemd === true ? SYSTEMD_CAPABILITIES : [];
+    const bounding = capabilitiesOf(options);
+    const capabilities = user.uid === 0 ? bounding : [];
+    const program =
+      options.entrypoint === undefined
+        ? [...(config.Entrypoint ?? []), ...(command.length > 0 ? command : config.Cmd)]
+        : [options.entrypoint, ...command];
     const specification = {
       ociVersion: '1.0.2',
-      root: { path: files },
+      root: { path: files, readonly: options['read-only'] === true },
       hostname,
       process: {
-        user: { uid, gid },
-        args: [...(config.Entrypoint ?? []), ...(command.length > 0 ? command : config.Cmd)],
+        user,
+        args: program,
         env: [...config.Env, `HOSTNAME=${hostname}`, ...(options.env ?? [])],
         cwd: config.WorkingDir || '/',
-        capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
+        capabilities: { bounding, effective: capabilities, permitted: capabilities },
         noNewPrivileges: options.systemd !== true,
       },
       mounts: this.#mounts(options, config, files),

@@ -35,21 +35,24 @@ export class ImageStore {
   /** On a disk, because the directory for temporary files can be in memory. */
   readonly directory = mkdtempSync('/var/tmp/kvraft-image-');
 
-  /** Builds the image `kvraft`, on a stand-in for its base image. */
-  async build(): Promise<void> {
+  /** Builds the image `kvraft`, or another target as `kvraft-<target>`, on a stand-in for its base image. */
+  async build(target?: 'redis'): Promise<void> {
     const base = await this.#buildah('from', 'scratch');
     await this.#buildah('add', base, programFile('debian-bookworm.tar'), '/');
     await this.#buildah('copy', base, imageNode, '/usr/local/bin/node');
     const path = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
     await this.#buildah('config', '--env', path, base);
     await this.#buildah('commit', '--rm', '--format=docker', base, `docker.io/library/${baseImage}`);
-    await this.#build('kvraft', DOCKERFILE, root);
+    if (target === undefined) await this.#build('kvraft', DOCKERFILE, root);
+    else await this.#build(`kvraft-${target}`, DOCKERFILE, root, `--target=${target}`);
   }
 
-  /** Builds another image from the text of its Dockerfile. */
-  async derive(name: string, dockerfile: string): Promise<void> {
+  /** Builds another image from the text of its Dockerfile, and the scripts that it copies. */
+  async derive(name: string, dockerfile: string, scripts: Record<string, string> = {}): Promise<void> {
     const context = mkdtempSync(join(this.directory, 'context-'));
     writeFileSync(join(context, 'Dockerfile'), dockerfile);
+    for (const [file, text] of Object.entries(scripts))
+      writeFileSync(join(context, file), text, { mode: 0o755 });
     await this.#build(name, 'Dockerfile', context);
   }
 
@@ -68,9 +71,16 @@ export class ImageStore {
     rmSync(this.directory, { recursive: true });
   }
 
-  async #build(name: string, file: string, context: string): Promise<void> {
+  async #build(name: string, file: string, context: string, ...more: string[]): Promise<void> {
     const options = ['--pull-never', '--format=docker', '--isolation=chroot', ...this.#machineSettings()];
-    await this.#buildah('build', ...options, `--file=${join(context, file)}`, `--tag=${name}`, context);
+    await this.#buildah(
+      'build',
+      ...options,
+      ...more,
+      `--file=${join(context, file)}`,
+      `--tag=${name}`,
+      context,
+    );
   }
 
   /** The mounts that give apt and npm this machine's registry, certificates and cache, without adding them to the image. */

@@ -95,7 +95,7 @@ export interface RunningPod {
   fault: 'crashed' | 'lost' | null;
 }
 
-/** The environment variables that the image of a build sets. */
+/** The environment variables that the default image of a build sets. Its stage is the last, so its values win. */
 export const imageVariables = (build = root): Readonly<Record<string, string>> =>
   Object.fromEntries(
     [...readFileSync(join(build, 'deploy', 'Dockerfile'), 'utf8').matchAll(/\b(KVRAFT_\w+)=(\S+)/g)].map(

@@ -21,7 +21,11 @@ import { root } from '../../support/root.ts';
 const read = (name: string): string => readFileSync(join(root, 'deploy', name), 'utf8');
 
 const environment = imageVariables();
-const dockerfile = read('Dockerfile');
+/** The stage of the default image. */
+const dockerfile =
+  read('Dockerfile')
+    .split(/^FROM /m)
+    .at(-1) ?? '';
 const exposed = /^EXPOSE (.*)$/m.exec(dockerfile)?.[1]?.split(' ').map(Number);
 
 /** The configuration as a container reads it. */

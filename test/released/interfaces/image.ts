@@ -23,20 +23,28 @@ const effects = {
 
 type Instruction = keyof typeof effects;
 
-/** What the last stage of the Dockerfile declares. `test/process/packaging/` builds and runs the image. */
-export const image: FileInterface<Instruction> = {
+/** An instruction of the default image, or of a named target. */
+type Request = Instruction | `redis ${Instruction}`;
+
+/** The text of a stage, after that of the stages on which it is based. Without a name, it is the last stage. */
+function stageOf(stages: readonly string[], name?: string): string {
+  const stage =
+    name === undefined ? stages.at(-1) : stages.find((each) => /^\S+ AS (\S+)/i.exec(each)?.[1] === name);
+  return stage === undefined ? '' : stageOf(stages, stage.split(/\s/)[0]) + stage;
+}
+
+/** What the Dockerfile declares for its images. `test/process/packaging/` builds and runs them. */
+export const image: FileInterface<Request> = {
   name: 'image',
   users: 'containers that run the image',
-  requests: () => Object.keys(effects) as Instruction[],
+  requests: () => (Object.keys(effects) as Instruction[]).flatMap((each) => [each, `redis ${each}` as const]),
   open({ build }) {
     const dockerfile = readFileSync(join(build, 'deploy', 'Dockerfile'), 'utf8');
-    const stage = dockerfile
-      .replaceAll(/^\s*#.*\n|\\\n/gm, '')
-      .split(/^FROM /im)
-      .at(-1)!;
+    const stages = dockerfile.replaceAll(/^\s*#.*\n|\\\n/gm, '').split(/^FROM /im);
     return {
-      answer(instruction) {
-        const lines = stage.matchAll(new RegExp(`^ *${instruction} (.*)`, 'gim'));
+      answer(request) {
+        const [instruction, target] = request.split(' ').reverse() as [Instruction, string?];
+        const lines = stageOf(stages, target).matchAll(new RegExp(`^ *${instruction} (.*)`, 'gim'));
         return effects[instruction](Array.from(lines, ([, text = '']) => text.trim()));
       },
     };

@@ -1,0 +1,47 @@
+#!/bin/sh
+# `kvraft` in the image, which starts as root like Redis's. Runs every command without root, so that `docker exec` leaves no
+# files that the server cannot use.
+set -eu
+# Process 1 gets only the signals that it handles.
+trap 'exit 143' TERM INT
+
+kvraft=$(dirname "$(readlink -f "$0")")/../../bin/kvraft.js
+init=
+# tini starts after the change of user, because root cannot signal the server without the capability KILL.
+[ $$ != 1 ] || init='tini --'
+[ "$(id -u)" = 0 ] || exec $init "$kvraft" "$@"
+
+# Existing data keeps its owner, so that a command without the service's `user` does not take the data from the service.
+owner=$(stat --format=%u:%g "$KVRAFT_PATH" 2>/dev/null) || owner=0:0
+[ "${owner%:*}" != 0 ] || owner=999:999
+as_owner="setpriv --reuid=${owner%:*} --regid=${owner#*:} --clear-groups --no-new-privs --"
+
+if ! $as_owner true; then
+  echo 'kvraft: cannot give up root: add the capabilities SETUID, SETGID and CHOWN,' \
+    'or run the container as a user that owns its volume, such as 999' >&2
+  exit 2
+fi
+
+# Gives the owner those files in a path that match the tests of find. The server reports a file that it then still cannot use.
+take() {
+  [ -e "$1" ] || return 0
+  $as_owner find "$@" -prune -print0 | xargs -0r chown --no-dereference --recursive "$owner" ||
+    echo "kvraft: cannot give $1 to user $owner: run chown on the host, or add the capability CHOWN" >&2
+}
+
+if [ "${1-}" = redis-server ]; then
+  shift
+  [ "$PWD" = / ] || $as_owner test -w . -a -r . || chown "$owner" . || true
+  take "$KVRAFT_PATH" ! -user "${owner%:*}"
+  # A Redis that a shell has started runs as root, and writes files that only root can read.
+  for file in *.rdb *.aof *.acl */*.manifest; do take "./${file%/*}" ! -readable; done
+  # For the same reason, only root might be able to read the configuration, which is often a read-only mount.
+  if [ -r "${1-}" ] && ! $as_owner test -r "$1"; then
+    exec <"$1"
+    shift
+    set -- - "$@"
+  fi
+  set -- redis-server "$@"
+fi
+
+exec $as_owner $init "$kvraft" "$@"

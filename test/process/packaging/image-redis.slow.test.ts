@@ -1,0 +1,183 @@
+/** Builds the image `kvraft-redis` once, and runs it in the place of Redis and Valkey. */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { COMMAND_MS_MAX, Docker, succeeded, type Container } from '../../support/docker.ts';
+import { imageNode, ImageStore } from '../../support/image.ts';
+import { whyNoNamespaces } from '../../support/namespaces.ts';
+import { skipWithout } from '../../support/platforms.ts';
+import { whyWithout } from '../../support/programs.ts';
+import {
+  buildOriginal,
+  originalOf,
+  PASSWORD,
+  redisServices,
+  type RedisService,
+} from '../../support/redis-services.ts';
+
+const IMAGE = 'kvraft-redis';
+
+const skip =
+  whyNoNamespaces() ||
+  skipWithout(imageNode) ||
+  whyWithout('buildah', 'runc', 'debian-bookworm.tar') ||
+  whyWithout('redis-server', 'redis-server-6', 'redis-server-8', 'valkey-server');
+
+let store: ImageStore;
+
+before(async () => {
+  if (skip) return;
+  store = new ImageStore();
+  await store.build('redis');
+  await buildOriginal(store);
+});
+
+after(async () => void (skip || (await store[Symbol.asyncDispose]())));
+
+const sh = async (container: Container, script: string): Promise<string> =>
+  succeeded(await container.exec(['sh', '-ec', script]));
+
+/** Sends commands, one on each line, and returns the replies, separated by spaces. */
+async function redis(
+  container: Container,
+  commands: string,
+  client: readonly string[] = [],
+): Promise<string> {
+  const result = await container.exec(['redis-cli', ...client], [], Buffer.from(`${commands}\n`));
+  return succeeded(result).trim().replaceAll('\n', ' ');
+}
+
+/** Starts a container, and waits until its server has loaded its data. */
+async function serve(
+  docker: Docker,
+  args: readonly string[],
+  client: readonly string[] = [],
+): Promise<Container> {
+  const container = await docker.run('--name=redis', ...args);
+  const answers = async (): Promise<boolean> =>
+    /^\d+\n$/.test((await container.exec(['redis-cli', ...client, 'dbsize'])).stdout);
+  await container.until('answers', answers);
+  return container;
+}
+
+async function up(docker: Docker, service: RedisService, image = [IMAGE]): Promise<Container> {
+  const container = await serve(docker, [...service.options, ...image, ...service.command], service.client);
+  await sh(container, service.health);
+  return container;
+}
+
+const WRITES = `set greeting hello ex 86400\nrpush jobs a b\nhset user name Ada\nxadd events 1-1 kind login\nselect 3\nincr visits`;
+const READS = `get greeting\neval "return redis.call('ttl', KEYS[1]) > 0" 1 greeting\nlrange jobs 0 -1\nhgetall user\nxrange events - +\nselect 3\nget visits`;
+const dataWith = (visits: number): string => `hello 1 a b name Ada 1-1 kind login OK ${visits}`;
+
+/** Runs the service with its own image, and writes data. */
+async function fill(docker: Docker, service: RedisService): Promise<string> {
+  await docker.shell(service.prepare ?? '');
+  const original = await up(docker, service, originalOf(service));
+  assert.equal(await redis(original, `${WRITES}\nsave`, service.client), 'OK 2 1 1-1 OK 1 OK');
+  const files = await redisFiles(original);
+  // A shell in the original image does not forward signals.
+  await original.stop('SIGKILL');
+  return files;
+}
+
+/** The names, modification times and checksums of Redis's files. */
+const redisFiles = (container: Container): Promise<string> =>
+  sh(
+    container,
+    `find /data -path /data/kvraft -prune -o -type f -printf '%T@ ' -exec sha256sum {} ';' | sort`,
+  );
+
+/** The users of process 1 and of its children. Commands of `docker exec` are not among them. */
+async function serverUsers(container: Container): Promise<number[]> {
+  const text = await sh(container, `grep -h ^Uid: $(grep -lsE '^P?Pid:\\s1$' /proc/[0-9]*/status)`);
+  return [...new Set(text.match(/\d+/g))].map(Number);
+}
+
+for (const [shape, service] of Object.entries<RedisService>(redisServices))
+  test(`only the image changes in a service with ${shape}`, { skip }, async () => {
+    await using docker = new Docker(store);
+    const files = await fill(docker, service);
+
+    const first = await up(docker, service);
+    assert.equal(await redis(first, READS, service.client), dataWith(1));
+    assert.deepEqual(await serverUsers(first), [service.uid ?? 999]);
+    if (service.client?.includes('-a')) assert.match(await redis(first, 'get greeting'), /^NOAUTH/);
+    await redis(first, 'select 3\nincr visits', service.client);
+    await docker.stop('redis');
+
+    const second = await up(docker, service);
+    assert.equal(await redis(second, READS, service.client), dataWith(2));
+    assert.equal(await redisFiles(second), files);
+  });
+
+test('commands in the container run as the server does', { skip }, async () => {
+  await using docker = new Docker(store);
+  const service = redisServices['bare flags with a password, as in Langfuse'];
+  const server = await up(docker, service);
+  await sh(server, 'kvraft status; kvraft backup /data/copy.kvb; kvraft backup --verify /data/copy.kvb');
+  assert.equal(await sh(server, 'find /data ! -user 999'), '');
+  assert.equal(await sh(server, 'id -u redis; id -u valkey'), '999\n999\n');
+  assert.ok(!server.log.includes(PASSWORD));
+
+  // Clients in other containers connect too, with the same image.
+  const ping = ['redis-cli', '-h', 'redis', ...service.client, 'ping'];
+  assert.equal(succeeded(await (await docker.run(IMAGE, ...ping)).main.ended()), 'PONG\n');
+});
+
+test('any user can run a server without a volume or a password, for other containers', { skip }, async () => {
+  await using docker = new Docker(store);
+  const server = await serve(docker, ['--user=1000650000', '--read-only', '--cap-drop=ALL', IMAGE]);
+  assert.equal(await docker.line(`docker run ${IMAGE} valkey-cli -h redis incr visits`), '1\n');
+  await sh(server, 'kvraft status');
+});
+
+test('a signal stops a server that is still starting', { skip }, async () => {
+  await using docker = new Docker(store);
+  const server = await docker.run('--entrypoint=redis-server', IMAGE);
+  // A signal that arrives before this would go to runc.
+  await server.until(
+    'runs tini',
+    async () => (await server.exec(['cat', '/proc/1/comm'])).stdout === 'tini\n',
+  );
+  assert.match(String(await server.stop('SIGTERM')), /^(?:0|143)$/, server.log);
+});
+
+test("the passwords of Bitnami's and Redis Stack's images protect the server", { skip }, async () => {
+  await using docker = new Docker(store);
+  await docker.shell('umask 077; echo secret > password; echo requirepass secret > stack.conf');
+  for (const options of [
+    ['--env=REDIS_PASSWORD=secret'],
+    ['--env=VALKEY_PASSWORD_FILE=/run/password', '--volume=./password:/run/password:ro'],
+    ['--env=REDIS_ARGS=--requirepass secret --save 60 1'],
+    ['--volume=./stack.conf:/redis-stack.conf'],
+  ]) {
+    const server = await serve(docker, [...options, IMAGE], ['-a', 'secret']);
+    assert.match(await redis(server, 'dbsize'), /^NOAUTH/, options[0]);
+    await server.stop('SIGKILL');
+  }
+  const open = await serve(docker, ['--env=REDIS_PASSWORD=secret', IMAGE, '--appendonly', 'yes']);
+  assert.match(open.log, /REDIS_PASSWORD.* no effect/);
+  await open.stop('SIGKILL');
+  await serve(docker, ['--env=REDIS_PASSWORD=secret', IMAGE, '--requirepass', '']);
+});
+
+test('a container stops if it would be open, run as root or lose its data', { skip }, async () => {
+  await using docker = new Docker(store);
+  await docker.shell('touch empty; install -d -o 999 private; umask 077; echo REDIS > private/dump.rdb');
+  for (const [args, message] of [
+    [`-v old:/bitnami/redis/data ${IMAGE}`, /keeps its data in \/data/],
+    [`-v ./empty:/opt/bitnami/redis/mounted-etc/redis.conf ${IMAGE}`, /does not read the files/],
+    [`-e REDIS_TLS_ENABLED=yes ${IMAGE}`, /REDIS_TLS_ENABLED/],
+    [`-e VALKEY_DISABLE_COMMANDS=FLUSHALL ${IMAGE}`, /VALKEY_DISABLE_COMMANDS/],
+    [`-e REDIS_PASSWORD_FILE=/missing ${IMAGE}`, /missing: No such file/],
+    [`-e REDIS_PASSWORD_FILE=/empty -v ./empty:/empty ${IMAGE}`, /is empty/],
+    [`--cap-drop ALL ${IMAGE}`, /cannot give up root/],
+    [`--user 1000 -v ./of-root:/data ${IMAGE}`, /EACCES|must be able to write/],
+    [`--cap-drop CHOWN -v ./private:/data ${IMAGE}`, /cannot give \.\/dump\.rdb/],
+    [`${IMAGE} --dir /var/lib/redis`, /\/var\/lib\/redis/],
+  ] as const) {
+    const { code, stderr } = await (await docker.run(...args.split(' '))).main.ended(COMMAND_MS_MAX);
+    assert.match(stderr, message);
+    assert.ok(code === 1 || code === 2, `${args}: ${code}`);
+  }
+});
