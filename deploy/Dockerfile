@@ -37,11 +37,11 @@ RUN groupadd --system --gid 999 redis \
   && useradd --system --non-unique --uid 999 --gid 999 valkey \
   && apt-get update \
   && apt-get install --yes --no-install-recommends redis-tools \
-  && rm -rf /var/lib/apt/lists/* /var/lib/redis /var/log/redis
+  && rm -rf /var/lib/apt/lists/* /etc/redis /var/lib/redis /var/log/redis
 # Like Alpine's shell and unlike dash, bash executes the last command of `sh -c` in its own process, which gets the signals.
 # Every user can write to a new volume, because a Redis that saves nothing runs as any user.
 RUN cd /usr/local/bin \
-  && ln -s /opt/kvraft/deploy/docker-entrypoint.sh . \
+  && ln -sf /opt/kvraft/deploy/docker-entrypoint.sh . \
   && ln -sf /opt/kvraft/deploy/redis-image/kvraft.sh kvraft \
   && for name in redis valkey; do \
     ln -s /opt/kvraft/deploy/redis-image/redis-server.sh $name-server && ln -s /usr/bin/redis-cli $name-cli || exit; \
