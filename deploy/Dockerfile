@@ -31,21 +31,23 @@ RUN ln -s /opt/kvraft/bin/kvraft.js /usr/local/bin/kvraft \
 FROM installed AS redis
 # The user has the same ID as in those images. Debian's package would create it with another one.
 # Without Debian's directories for Redis, a configuration that names them cannot put data outside the volume.
+# Health checks for the Alpine images also use nc.
 RUN groupadd --system --gid 999 redis \
   && useradd --system --uid 999 --gid 999 redis \
   && groupadd --system --non-unique --gid 999 valkey \
   && useradd --system --non-unique --uid 999 --gid 999 valkey \
   && apt-get update \
-  && apt-get install --yes --no-install-recommends redis-tools \
+  && apt-get install --yes --no-install-recommends redis-tools netcat-openbsd \
   && rm -rf /var/lib/apt/lists/* /etc/redis /var/lib/redis /var/log/redis
 # Like Alpine's shell and unlike dash, bash executes the last command of `sh -c` in its own process, which gets the signals.
 # Every user can write to a new volume, because a Redis that saves nothing runs as any user.
 RUN cd /usr/local/bin \
   && ln -sf /opt/kvraft/deploy/docker-entrypoint.sh . \
   && ln -sf /opt/kvraft/deploy/redis-image/kvraft.sh kvraft \
-  && for name in redis valkey; do \
-    ln -s /opt/kvraft/deploy/redis-image/redis-server.sh $name-server && ln -s /usr/bin/redis-cli $name-cli || exit; \
-  done \
+  && ln -s /opt/kvraft/deploy/redis-image/redis-server.sh redis-server \
+  && ln -s /opt/kvraft/deploy/redis-image/redis-cli.sh redis-cli \
+  && ln -s redis-server valkey-server \
+  && ln -s redis-cli valkey-cli \
   && ln -sf bash /bin/sh \
   && ln -s bash /bin/ash \
   && install --directory --owner=999 --group=999 --mode=1777 /data /backups

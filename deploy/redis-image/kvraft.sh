@@ -12,7 +12,7 @@ init=
 [ "$(id -u)" = 0 ] || exec $init "$kvraft" "$@"
 
 # Existing data keeps its owner, so that a command without the service's `user` does not take the data from the service.
-owner=$(stat --format=%u:%g "$KVRAFT_PATH" 2>/dev/null) || owner=0:0
+owner=$(stat --format=%u:%g kvraft 2>/dev/null) || owner=0:0
 [ "${owner%:*}" != 0 ] || owner=999:999
 as_owner="setpriv --reuid=${owner%:*} --regid=${owner#*:} --clear-groups --no-new-privs --"
 
@@ -32,9 +32,14 @@ take() {
 if [ "${1-}" = redis-server ]; then
   shift
   [ "$PWD" = / ] || $as_owner test -w . -a -r . || chown "$owner" . || true
-  take "$KVRAFT_PATH" ! -user "${owner%:*}"
-  # A Redis that a shell has started runs as root, and writes files that only root can read.
-  for file in *.rdb *.aof *.acl */*.manifest; do take "./${file%/*}" ! -readable; done
+  take ./kvraft ! -user "${owner%:*}"
+  # Redis runs as root unless its entry point starts it. A start must be able to read its files, and a write-back to move them.
+  for file in *.rdb *.aof *.acl */*.manifest; do
+    case " $* " in
+      *' --write-back '*) take "./${file%/*}" ! -user "${owner%:*}" ;;
+      *) take "./${file%/*}" ! -readable ;;
+    esac
+  done
   # For the same reason, only root might be able to read the configuration, which is often a read-only mount.
   if [ -r "${1-}" ] && ! $as_owner test -r "$1"; then
     exec <"$1"

@@ -32,7 +32,8 @@ password=$(setting PASSWORD)
 password_file=$(setting PASSWORD_FILE)
 
 # The images of Bitnami and Redis Stack read their variables only if the container has no command of its own.
-if [ $# = 0 ]; then
+# The flags that kvraft's messages ask for do not count, because following that advice must not remove the password.
+if [ $# = 0 ] || [ "$1" = --use-data ] || [ "$1" = --skip-unsupported ]; then
   [ ! -e /opt/bitnami ] || refuse 'this image does not read the files in /opt/bitnami: mount a redis.conf elsewhere,' \
     'and pass its path and --requirepass <password> as the command'
   refuse_setting TLS_ENABLED no '--port 0, --tls-port and the other TLS directives'
@@ -40,14 +41,14 @@ if [ $# = 0 ]; then
   refuse_setting DISABLE_COMMANDS '' --rename-command
   refuse_setting ALLOW_REMOTE_CONNECTIONS yes '--bind 127.0.0.1'
   refuse_setting REPLICATION_MODE '[mp]*' --replicaof
-  [ ! -e /redis-stack.conf ] || set -- /redis-stack.conf
+  set -- ${REDIS_ARGS-} ${REDIS_EXTRA_FLAGS-} "$@"
   [ -z "$password_file" ] || password=$(cat "$password_file")
   if [ -n "$password$password_file" ]; then
     [ -n "$password" ] || refuse "the password file $password_file is empty"
     note "clients need the password from the environment; to run without one, use the command: redis-server --requirepass ''"
-    set -- "$@" --requirepass "$password"
+    set -- --requirepass "$password" "$@"
   fi
-  set -- "$@" ${REDIS_ARGS-} ${REDIS_EXTRA_FLAGS-}
+  [ ! -e /redis-stack.conf ] || set -- /redis-stack.conf "$@"
 elif [ -n "$password$password_file${REDIS_ARGS-}${REDIS_EXTRA_FLAGS-}" ]; then
   case "$* ${VALKEY_EXTRA_FLAGS-}" in
     *--requirepass*) ;;

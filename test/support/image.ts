@@ -40,7 +40,7 @@ export class ImageStore {
     const base = await this.#buildah('from', 'scratch');
     await this.#buildah('add', base, programFile('debian-bookworm.tar'), '/');
     await this.#buildah('copy', base, imageNode, '/usr/local/bin/node');
-    // The real base image has an entry point with the same name as Redis's.
+    // The real base image has an entry point with the same name as Redis's. Any file can stand for it.
     await this.#buildah('copy', base, join(root, 'LICENSE'), '/usr/local/bin/docker-entrypoint.sh');
     const path = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
     await this.#buildah('config', '--env', path, base);

@@ -110,13 +110,30 @@ for (const [shape, service] of Object.entries<RedisService>(redisServices))
     assert.equal(await redisFiles(second), files);
   });
 
+test('a service goes back to Redis, and returns with the writes that Redis has added', { skip }, async () => {
+  await using docker = new Docker(store);
+  const service = redisServices["the server as the entry point, with root's configuration, as in Kubernetes manifests"];
+  const visit = async (image: string[], visits: number): Promise<void> => {
+    const server = await up(docker, service, image);
+    assert.equal(await redis(server, `${READS}\nincr visits`, service.client), `${dataWith(visits)} ${visits + 1}`);
+    await docker.stop('redis');
+  };
+  await fill(docker, service);
+  await visit([IMAGE], 1);
+  assert.match(await docker.line(`docker run --rm -v ./claim:/data ${IMAGE} kvraft redis-server --write-back`), /^wrote 5 keys/);
+  await visit(originalOf(service), 2);
+  await visit([IMAGE], 3);
+});
+
 test('commands in the container run as the server does', { skip }, async () => {
   await using docker = new Docker(store);
   const service = redisServices['bare flags with a password, as in Langfuse'];
   const server = await up(docker, service);
   await sh(server, 'kvraft status; kvraft backup /data/copy.kvb; kvraft backup --verify /data/copy.kvb');
+  await sh(server, 'kvraft redis-server --write-back');
   assert.equal(await sh(server, 'find /data ! -user 999'), '');
   assert.equal(await sh(server, 'id -u redis; id -u valkey'), '999\n999\n');
+  assert.equal(await sh(server, `nc -z localhost 6379; VALKEYCLI_AUTH='${PASSWORD}' valkey-cli ping`), 'PONG\n');
   assert.ok(!server.log.includes(PASSWORD));
 
   // Clients in other containers connect too, with the same image.
@@ -145,14 +162,14 @@ test('a signal stops a server that is still starting', { skip }, async () => {
 test("the passwords of Bitnami's and Redis Stack's images protect the server", { skip }, async () => {
   await using docker = new Docker(store);
   await docker.shell('umask 077; echo secret > password; echo requirepass secret > stack.conf');
-  for (const options of [
-    ['--env=REDIS_PASSWORD=secret'],
-    ['--env=VALKEY_PASSWORD_FILE=/run/password', '--volume=./password:/run/password:ro'],
-    ['--env=REDIS_ARGS=--requirepass secret --save 60 1'],
-    ['--volume=./stack.conf:/redis-stack.conf'],
+  for (const args of [
+    ['--env=REDIS_PASSWORD=secret', IMAGE, '--skip-unsupported'],
+    ['--env=VALKEY_PASSWORD_FILE=/run/password', '--volume=./password:/run/password:ro', IMAGE],
+    ['--env=REDIS_ARGS=--requirepass secret --save 60 1', IMAGE],
+    ['--volume=./stack.conf:/redis-stack.conf', IMAGE],
   ]) {
-    const server = await serve(docker, [...options, IMAGE], ['-a', 'secret']);
-    assert.match(await redis(server, 'dbsize'), /^NOAUTH/, options[0]);
+    const server = await serve(docker, args, ['-a', 'secret']);
+    assert.match(await redis(server, 'dbsize'), /^NOAUTH/, args[0]);
     await server.stop('SIGKILL');
   }
   const open = await serve(docker, ['--env=REDIS_PASSWORD=secret', IMAGE, '--appendonly', 'yes']);
