@@ -30,6 +30,7 @@ import type { ListenerConfig } from '../config/listeners.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
 import { Directory } from '../peers/directory.ts';
 import { Listeners } from '../ports/listeners.ts';
+import type { RedisSettings } from '../ports/redis-settings.ts';
 import { PasswordThread } from '../security/password-thread.ts';
 import { KeyStore } from '../security/key-store.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
@@ -93,6 +94,8 @@ export interface ServerSetup {
   readonly joins?: NewIncarnation | undefined;
   /** Returns a reason to fail the readiness check and refuse clients until authentication is enabled, or an empty string. */
   readonly whyClosed?: (isAuthenticationOn: boolean) => string;
+  /** Applications use only the ports of `serveRedis`. The others accept no passwords, and the log does not describe them. */
+  readonly isRedisOnly?: true;
   /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
   readonly isDraining?: () => boolean;
   /** Called on a fatal error, after which the server acknowledges nothing more. The process (or worker) must exit. */
@@ -127,6 +130,10 @@ export interface RunningServer {
    * is stopping.
    */
   accept(stream: ConnectionStream): AcceptedConnection | null;
+  /** Applies the settings of a `redis.conf`, and then opens its ports. Call it at most once. */
+  serveRedis(settings: RedisSettings): Promise<void>;
+  /** The version of the last change of a key. It is still available after `stop`. */
+  readonly version: number;
   /** Transfers leadership, finishes the requests in flight and closes everything. */
   stop(): Promise<void>;
 }
@@ -202,8 +209,7 @@ export class Server implements OpenServer {
   readonly #keys: KeyStore;
   readonly #selfChecks: Timer;
   readonly #rpc: RpcService;
-  readonly #redis: Service['redis'];
-  readonly #activity: Service['activity'];
+  readonly #service: Service;
   readonly #refusals: Service['gate']['refusals'];
   readonly #watches: Service['watch'];
   readonly #clockCheck: ClockCheck;
@@ -262,12 +268,12 @@ export class Server implements OpenServer {
       machine,
       audit: this.#audit,
       passwords: this.#passwords,
+      passwordProtocol: setup.isRedisOnly && 'redis',
       memory,
       fileSettings: config.fileSettings,
       clock: nodeClock,
     });
-    this.#redis = service.redis;
-    this.#activity = service.activity;
+    this.#service = service;
     this.#refusals = service.gate.refusals;
     this.#watches = service.watch;
     this.#clockCheck = new ClockCheck(nodeClock, replica);
@@ -405,8 +411,8 @@ export class Server implements OpenServer {
       ...this.#open,
       transport: this.#transport,
       admission: this.#admission,
-      redis: this.#redis,
-      activity: this.#activity,
+      redis: this.#service.redis,
+      activity: this.#service.activity,
       refusals: this.#refusals,
       lowResources: this.#lowResources,
       clockSkewMs: this.#clockCheck.skewMs,
@@ -476,9 +482,10 @@ export class Server implements OpenServer {
       this.#open.machine.access.isOn || this.#setup.config.initialUsersFile !== null;
     const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: hasUsers() });
     for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
-    this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
-      logReach(logger, reach()),
-    );
+    if (!this.#setup.isRedisOnly)
+      this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
+        logReach(logger, reach()),
+      );
     await this.#listeners.start();
     this.admin.open();
     logger.info(this.status(), 'listening');
@@ -614,6 +621,16 @@ export class Server implements OpenServer {
   get others(): readonly Address[] {
     const { serverId } = this.#setup;
     return [...this.#directory.peers].flatMap(([id, addresses]) => (id === serverId ? [] : addresses));
+  }
+
+  get version(): number {
+    return this.#open.machine.version;
+  }
+
+  async serveRedis(settings: RedisSettings): Promise<void> {
+    const { applyRedisSettings } = await import('../ports/redis-settings.ts');
+    await applyRedisSettings(settings, this.#service, this.#open.machine);
+    await this.#listeners.addRedis(settings);
   }
 
   accept(stream: ConnectionStream): AcceptedConnection | null {

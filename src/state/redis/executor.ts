@@ -8,6 +8,7 @@ import { rangeOf, type Permissions } from '../access/permissions.ts';
 import type { ClusterClock } from '../clock.ts';
 import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
+import type { Quotas } from '../keys/quotas.ts';
 import type { Leases } from '../leases/leases.ts';
 import { Release3Work } from '../legacy/redis-work.ts';
 import { namespaces } from '../namespaces.ts';
@@ -33,6 +34,7 @@ import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { isKeepCommand, keepScript, type KeepCommand } from './commands/scripts.ts';
 import { costOfPlainSet, plainSetTtlMs } from './commands/strings.ts';
+import { KEEP_CURSORS, type StoredCursorsView } from './cursors/stored.ts';
 import { Database, type Context, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { isImportCommand } from '../../api/redis/import.ts';
@@ -85,6 +87,7 @@ interface ExecutorParts {
   readonly txn: Txn;
   readonly keys: KeySpace;
   readonly leases: Leases;
+  readonly quotas: Pick<Quotas, 'find'>;
   readonly state: RedisState;
   readonly cache: BatchCache;
   readonly liveImport: LiveImport;
@@ -188,6 +191,7 @@ export class RedisExecutor {
       scan: this.#scanCurrent,
       allowsWrites: this.#allowsWrites,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      redisQuota: this.#redisQuota,
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp, known);
@@ -256,6 +260,7 @@ export class RedisExecutor {
       scan: this.#scanVisible,
       isLocal: true,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
+      redisQuota: this.#redisQuota,
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp);
@@ -270,10 +275,14 @@ export class RedisExecutor {
     const encoded = encodeAnySize(reply, request.resp, this.#pulse);
     const { accesses, exceeded } = db;
     const blocked = isAborted ? null : blockedOf(db, request);
-    return { reply, encoded, blocked, accesses, exceeded, isLong, scripts: isAborted ? null : db.scripts };
+    return { reply, encoded, blocked, accesses, exceeded, isLong, scripts: isAborted ? null : keptBy(db) };
   }
 
   readonly scriptOf = (sha: string): StoredScript | null => storedScript(this.#parts.state, sha);
+
+  get cursors(): StoredCursorsView {
+    return this.#parts.state.cursors;
+  }
 
   get scriptCount(): number {
     return scriptCount(this.#parts.state);
@@ -331,6 +340,7 @@ export class RedisExecutor {
   readonly #scanVisible: Context['scan'] = (range, onHidden) => this.#parts.keys.visibleIn(range, onHidden);
   readonly #mayHaveDeletedIn: Context['mayHaveDeletedIn'] = (range) =>
     this.#parts.keys.mayHaveDeletedIn(range);
+  readonly #redisQuota: Context['redisQuota'] = () => this.#parts.quotas.find(REDIS_PREFIX);
   readonly #sharedKeysOf: Context['sharedKeysOf'] = (lease) =>
     this.#parts.leases.get(lease)?.owner === SHARED_OWNER ? this.#parts.leases.membersOf(lease) : [];
   /** The storage may overwrite the record in place, because a slot drops it when the key is written. */
@@ -406,6 +416,7 @@ export class RedisExecutor {
     cache.commit(changed, flushed.length > 0);
     if (state.pages.discardedCount > discardedCount) this.#parts.keys.hasNewDeadlines = true;
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
+    if (db.cursors !== null) state.cursors.keep(db.cursors.fields);
     for (const action of db.afterCommit) action();
     return result;
   }
@@ -433,6 +444,9 @@ export class RedisExecutor {
 
 const needsWrite = ({ isChanged, type, record }: Slot): boolean =>
   isChanged && (type !== null || record !== undefined);
+
+const keptBy = ({ scripts, cursors }: Database): readonly KeepCommand[] | null =>
+  cursors === null || cursors.areStored ? scripts : [...(scripts ?? []), [KEEP_CURSORS, ...cursors.fields]];
 
 const blockedOf = (db: Database, { watched }: RedisRequest): Blocked | null =>
   watched === undefined ? db.blocked : null;
@@ -482,9 +496,15 @@ function attempt(db: Database, args: readonly string[]): Reply {
   return reply;
 }
 
+function keepCursors(db: Database, args: readonly string[]): Reply {
+  db.afterCommit.push(() => db.context.state.cursors.keep(args.slice(1)));
+  return OK;
+}
+
 function replyTo(db: Database, args: readonly string[]): Reply {
   try {
     if (isKeepCommand(args)) return keepScript(db, args);
+    if (args[0] === KEEP_CURSORS) return keepCursors(db, args);
     const command = findCommandAt(db.context.release, args) ?? unknownCommand(args);
     if (command instanceof RedisError) throw command;
     return runCommand(db, command, args);

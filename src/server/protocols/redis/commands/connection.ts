@@ -5,6 +5,7 @@ import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
 import { DEFAULT_USER, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
 import { logDenial } from '../denials.ts';
+import { isForGuests } from '../sentinel/guests.ts';
 import { helloFields } from '../sentinel/roles.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { unsubscribeAll } from './subscribe.ts';
@@ -37,6 +38,12 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
   const name = decodeUtf8(user ?? DEFAULT_USER);
   const password = decodeUtf8(secret);
   const isToken = name === DEFAULT_USER && parseToken(password) !== null;
+  if (principal.peer.isDefaultUser === true && name === DEFAULT_USER && !isToken) {
+    if (user === null) return NO_PASSWORD;
+    principal.enter(gate.byCertificate(DEFAULT_USER));
+    if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
+    return succeed();
+  }
   const before = principal.login;
   return (done) =>
     gate.enter(
@@ -84,11 +91,13 @@ function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
   const greet = (): Reply => {
     client.resp = resp;
     client.name = name;
-    const fields = { server: 'redis', version: client.setup.cluster.version, proto: resp, id: client.id };
+    // The id counts the server's connections.
+    const id = client.isGuest ? 0 : client.id;
+    const fields = { server: 'redis', version: client.setup.cluster.version, proto: resp, id };
     return map([...Object.entries(fields).flat(), ...helloFields(client), 'modules', []]);
   };
   if (login !== null) return logIn(client, ...login, greet);
-  return client.principal.isAuthenticated ? greet() : HELLO_WITHOUT_LOGIN;
+  return !client.isGuest || isForGuests(client.setup.cluster, 'hello') ? greet() : HELLO_WITHOUT_LOGIN;
 }
 
 function reset(client: RedisClient): ResultOrTask {
