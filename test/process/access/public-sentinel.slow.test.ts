@@ -30,7 +30,8 @@ async function admitted(port: number): Promise<string[]> {
     using redis = new RawRedis(port);
     const args = name.split('|');
     while (args.length < Math.abs(arity)) args.push('1');
-    if (!/^-(NOAUTH|ERR unknown command|EXECABORT .*NOAUTH)/.test(await redis.call(args))) names.push(name);
+    if (!/^-(NOAUTH|ERR unknown command|EXECABORT .*(NOAUTH|unknown command))/.test(await redis.call(args)))
+      names.push(name);
   }
   return [...new Set(names)].filter((name) => !name.startsWith('sentinel|')).sort();
 }

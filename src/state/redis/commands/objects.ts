@@ -1,4 +1,5 @@
 /** OBJECT. ENCODING names the encoding that Redis 7.2, with its default settings, chooses for a new key with the same contents. */
+import { supports } from '../../../common/releases.ts';
 import { parseInteger } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { fail } from '../arguments.ts';
@@ -21,12 +22,20 @@ const subcommand = (name: string, describe: (db: Database, key: string, type: Ke
     return type === null ? null : describe(db, key, type);
   });
 
+/** Sessions record their replies, so earlier cluster versions keep the reason that they gave. */
+const untracked =
+  (what: string, earlierReason: string) =>
+  ({ context }: Database): never =>
+    fail(
+      `${supports(context.release, 'eviction') ? 'kvraft does not replicate reads' : earlierReason}, ${what} not tracked.`,
+    );
+
 export const objectCommands: readonly Command[] = since('objectCommands', [
   subcommand('encoding', encodingOf),
   subcommand('refcount', () => 1),
   // Reads are not replicated, and programs delete keys by these numbers. Redis also refuses whichever of the two it does not track.
-  subcommand('idletime', () => fail('kvraft does not replicate reads, idle time not tracked.')),
-  subcommand('freq', () => fail('kvraft does not replicate reads, access frequency not tracked.')),
+  subcommand('idletime', untracked('idle time', 'kvraft does not evict keys')),
+  subcommand('freq', untracked('access frequency', 'An LFU maxmemory policy is not selected')),
 ]);
 
 const isInteger = (text: string): boolean => parseInteger(text) !== null;
