@@ -203,9 +203,9 @@ const checks: Readonly<Record<string, readonly Check[]>> = {
   'memory of a script': [exact(perMebibyte('t[i] = i .. s'), /^-.*redisScriptBytesMax/, 8 * MIB)],
   'unread replies and messages of a client': [checkUnread],
   'pipeline of a client that does not read': [checkPipeline],
-  'keys of blocked commands': [checkBlockedKeys],
   // It has no figure. The tests of `SubscriptionMemory` check it.
   subscriptions: [],
+  'keys of blocked commands': [checkBlockedKeys],
   'channel name': [exact((redis, size) => redis.call(['SUBSCRIBE', text(size)]))],
   'pattern of a subscription': [exact((redis, size) => redis.call(['PSUBSCRIBE', text(size)]))],
   'inline command': [
