@@ -81,7 +81,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   if (args.length % 2 !== 0) return SYNTAX_ERROR;
   const fixed = fixedParameters(client);
   let events: string | null = null;
-  let maxmemory: QuotaLimits | null = null;
+  let maxmemory: QuotaLimits = {};
   const settings: Partial<Record<SettingName, number>> = {};
   const { activity } = client.setup.service;
   const slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
@@ -93,7 +93,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     const setting = name === TRACKED_KEYS ? 'redisTrackedKeysMax' : settingNamed(name);
     const limit = parseMaxmemory(name, value);
     if (typeof limit === 'string') return failed(limit);
-    if (limit !== null) maxmemory = { ...(maxmemory ?? {}), ...limit };
+    if (limit !== null) maxmemory = { ...maxmemory, ...limit };
     else if (setting !== undefined) {
       const fault = settingFault(setting, (settings[setting] = parseSetting(setting, value) ?? NaN));
       if (fault !== null) return failed(fault);
@@ -145,10 +145,9 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     };
     const setSettings = (): void =>
       write(Object.keys(settings).length === 0 ? null : { action: 'set-settings', settings }, setEvents);
-    const given = maxmemory;
-    if (given === null) return setSettings();
+    if (Object.keys(maxmemory).length === 0) return setSettings();
     setup.service.read(principal, deadlineMs, (view) =>
-      view.ok ? write(maxmemoryChange(view.redisQuota, given), setSettings) : done(view.error),
+      view.ok ? write(maxmemoryChange(view.redisQuota, maxmemory), setSettings) : done(view.error),
     );
   });
 }
