@@ -29,10 +29,13 @@ take() {
     echo "kvraft: cannot give $1 to user $owner: run chown on the host, or add the capability CHOWN" >&2
 }
 
-if [ "${1-}" = redis-server ]; then
-  shift
+if [ "${1-}" = redis-server ] || [ "${1-}" = server ]; then
   [ "$PWD" = / ] || $as_owner test -w . -a -r . || chown "$owner" . || true
   take ./kvraft ! -user "${owner%:*}"
+fi
+
+if [ "${1-}" = redis-server ]; then
+  shift
   # Redis runs as root unless its entry point starts it. A start must be able to read its files, and a write-back to move them.
   for file in *.rdb *.aof *.acl */*.manifest; do
     case " $* " in

@@ -14,11 +14,11 @@ refuse() {
 # Prints REDIS_<name>, or else VALKEY_<name>.
 setting() { printenv "REDIS_$1" "VALKEY_$1" | grep -m 1 . || true; }
 
-# Refuses a variable of Bitnami's images, unless it is empty or has the value that changes nothing.
-refuse_setting() {
+# Prints a variable of Bitnami's images with advice, unless it is empty or matches the values that change nothing.
+unsupported() {
   case $(setting "$1") in
     '' | $2) ;;
-    *) refuse "REDIS_$1 or VALKEY_$1 is set, which this image does not read: unset it, and pass $3 in REDIS_EXTRA_FLAGS" ;;
+    *) printf '\n  %s' "REDIS_$1 or VALKEY_$1: $3" ;;
   esac
 }
 
@@ -34,13 +34,16 @@ password_file=$(setting PASSWORD_FILE)
 # The images of Bitnami and Redis Stack read their variables only if the container has no command of its own.
 # The flags that kvraft's messages ask for do not count, because following that advice must not remove the password.
 if [ $# = 0 ] || [ "$1" = --use-data ] || [ "$1" = --skip-unsupported ]; then
-  [ ! -e /opt/bitnami ] || refuse 'this image does not read the files in /opt/bitnami: mount a redis.conf elsewhere,' \
-    'and pass its path and --requirepass <password> as the command'
-  refuse_setting TLS_ENABLED no '--port 0, --tls-port and the other TLS directives'
-  refuse_setting ACLFILE '' --aclfile
-  refuse_setting DISABLE_COMMANDS '' --rename-command
-  refuse_setting ALLOW_REMOTE_CONNECTIONS yes '--bind 127.0.0.1'
-  refuse_setting REPLICATION_MODE '[mp]*' --replicaof
+  found=$(
+    unsupported TLS_ENABLED '[nNfF0]*' 'add --port 0, --tls-port and the other TLS directives'
+    unsupported ACLFILE '' 'add --aclfile <file>'
+    unsupported DISABLE_COMMANDS '' "add --rename-command <command> '' for each command"
+    unsupported ALLOW_REMOTE_CONNECTIONS '[yYtT1]*' 'add --bind 127.0.0.1'
+    unsupported REPLICATION_MODE '[mp]*' 'kvraft cannot be a replica of Redis, so remove this service'
+    [ ! -e /opt/bitnami ] || printf '\n  %s' 'the files in /opt/bitnami: name your redis.conf as the first argument'
+  )
+  [ -z "$found" ] || refuse "this image does not read these settings of Bitnami's. Give the container the command" \
+    "redis-server --appendonly yes --requirepass <password>, and replace them:$found"
   set -- ${REDIS_ARGS-} ${REDIS_EXTRA_FLAGS-} "$@"
   [ -z "$password_file" ] || password=$(cat "$password_file")
   if [ -n "$password$password_file" ]; then

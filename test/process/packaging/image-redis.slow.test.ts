@@ -1,9 +1,12 @@
 /** Builds the image `kvraft-redis` once, and runs it in the place of Redis and Valkey. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { COMMAND_MS_MAX, Docker, succeeded, type Container } from '../../support/docker.ts';
 import { imageNode, ImageStore } from '../../support/image.ts';
 import { whyNoNamespaces } from '../../support/namespaces.ts';
+import { blocks } from '../../support/pages.ts';
 import { skipWithout } from '../../support/platforms.ts';
 import { whyWithout } from '../../support/programs.ts';
 import {
@@ -13,6 +16,7 @@ import {
   redisServices,
   type RedisService,
 } from '../../support/redis-services.ts';
+import { root } from '../../support/root.ts';
 
 const IMAGE = 'kvraft-redis';
 
@@ -21,6 +25,10 @@ const skip =
   skipWithout(imageNode) ||
   whyWithout('buildah', 'runc', 'debian-bookworm.tar') ||
   whyWithout('redis-server', 'redis-server-6', 'redis-server-8', 'valkey-server');
+
+/** The first block of the manual that contains this text. */
+const block = (text: string): string =>
+  blocks('sh', 'docs/redis-server.md').find((each) => each.includes(text)) ?? assert.fail(text);
 
 let store: ImageStore;
 
@@ -112,17 +120,53 @@ for (const [shape, service] of Object.entries<RedisService>(redisServices))
 
 test('a service goes back to Redis, and returns with the writes that Redis has added', { skip }, async () => {
   await using docker = new Docker(store);
-  const service = redisServices["the server as the entry point, with root's configuration, as in Kubernetes manifests"];
+  const service =
+    redisServices["the server as the entry point, with root's configuration, as in Kubernetes manifests"];
   const visit = async (image: string[], visits: number): Promise<void> => {
     const server = await up(docker, service, image);
-    assert.equal(await redis(server, `${READS}\nincr visits`, service.client), `${dataWith(visits)} ${visits + 1}`);
+    assert.equal(
+      await redis(server, `${READS}\nincr visits`, service.client),
+      `${dataWith(visits)} ${visits + 1}`,
+    );
     await docker.stop('redis');
   };
   await fill(docker, service);
   await visit([IMAGE], 1);
-  assert.match(await docker.line(`docker run --rm -v ./claim:/data ${IMAGE} kvraft redis-server --write-back`), /^wrote 5 keys/);
+  assert.match(await docker.line(block('docker run').replace('redis:', './claim:')), /^wrote 5 keys/);
   await visit(originalOf(service), 2);
   await visit([IMAGE], 3);
+});
+
+test('a service grows into three containers', { skip }, async () => {
+  await using docker = new Docker(store);
+  const service = redisServices['bare flags with a password, as in Langfuse'];
+  await fill(docker, service);
+  await up(docker, service);
+  await docker.stop('redis');
+
+  // The containers get the addresses of the manual's example, in this order.
+  const steps = readFileSync(join(root, 'docs', 'redis-server.md'), 'utf8').matchAll(
+    /^ {3}```sh\n([^`]*)```/gm,
+  );
+  const [configure = '', start = '', register = '', joinCluster = '', wait = ''] = Array.from(
+    steps,
+    ([, text = '']) => text.replaceAll(/^ {3}/gm, ''),
+  );
+  const first = await serve(
+    docker,
+    [...service.options, IMAGE, 'sh', '-ec', configure + start],
+    service.client,
+  );
+  await sh(first, register);
+  const secret = `--volume=${docker.volume('redis')}/kvraft/cluster/cluster-secret:/data/cluster-secret:ro`;
+  const others: Container[] = [];
+  for (const id of [1, 2]) {
+    const command = joinCluster.replace('server 1', `server ${id}`);
+    others.push(await docker.run(`--volume=./data-${id}:/data`, secret, IMAGE, 'sh', '-c', command));
+  }
+  await sh(first, wait);
+  await docker.stop('redis');
+  for (const other of others) assert.equal(await redis(other, READS, service.client), dataWith(1));
 });
 
 test('commands in the container run as the server does', { skip }, async () => {
@@ -133,7 +177,10 @@ test('commands in the container run as the server does', { skip }, async () => {
   await sh(server, 'kvraft redis-server --write-back');
   assert.equal(await sh(server, 'find /data ! -user 999'), '');
   assert.equal(await sh(server, 'id -u redis; id -u valkey'), '999\n999\n');
-  assert.equal(await sh(server, `nc -z localhost 6379; VALKEYCLI_AUTH='${PASSWORD}' valkey-cli ping`), 'PONG\n');
+  assert.equal(
+    await sh(server, `nc -z localhost 6379; VALKEYCLI_AUTH='${PASSWORD}' valkey-cli ping`),
+    'PONG\n',
+  );
   assert.ok(!server.log.includes(PASSWORD));
 
   // Clients in other containers connect too, with the same image.
@@ -183,7 +230,7 @@ test('a container stops if it would be open, run as root or lose its data', { sk
   await docker.shell('touch empty; install -d -o 999 private; umask 077; echo REDIS > private/dump.rdb');
   for (const [args, message] of [
     [`-v old:/bitnami/redis/data ${IMAGE}`, /keeps its data in \/data/],
-    [`-v ./empty:/opt/bitnami/redis/mounted-etc/redis.conf ${IMAGE}`, /does not read the files/],
+    [`-v ./empty:/opt/bitnami/redis/mounted-etc/redis.conf ${IMAGE}`, /the files in \/opt\/bitnami/],
     [`-e REDIS_TLS_ENABLED=yes ${IMAGE}`, /REDIS_TLS_ENABLED/],
     [`-e VALKEY_DISABLE_COMMANDS=FLUSHALL ${IMAGE}`, /VALKEY_DISABLE_COMMANDS/],
     [`-e REDIS_PASSWORD_FILE=/missing ${IMAGE}`, /missing: No such file/],
