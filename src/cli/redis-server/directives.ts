@@ -1,5 +1,6 @@
 /** What kvraft does with each directive of Redis 6 to 8 and Valkey. docs/redis-server.md is generated from this table. */
 import { DATABASES } from '../../api/redis/request.ts';
+import { SETTINGS } from '../../api/settings.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { PORT_MAX } from '../../server/config/listeners.ts';
 import { parseMaxmemory } from '../../server/protocols/redis/commands/maxmemory.ts';
@@ -97,7 +98,7 @@ const network: readonly Row[] = [
   translated(
     'timeout',
     'closes idle connections',
-    (settings, value) => (settings.idleSecondsMax = integer(value, 0)),
+    (settings, value) => (settings.idleSecondsMax = integer(value, 0, SETTINGS.redisIdleMsMax.max / 1_000)),
   ),
   refused('rdma-port', /^0$/, 'kvraft has no RDMA: use port'),
   refused('client-default-resp', /^2$/, 'connections start with RESP2: let clients send HELLO 3'),
@@ -146,7 +147,7 @@ const tls: readonly Row[] = [
   refused('tls-ciphers tls-ciphersuites', /^$/, 'set `NODE_OPTIONS=--tls-cipher-list=<ciphers>` instead'),
   translated(
     'tls-prefer-server-ciphers tls-session-* tls-dh-params-file tls-auto-reload-interval',
-    'kvraft is always strict: it chooses the cipher, resumes no sessions, and exchanges keys only with elliptic curves',
+    'kvraft is always strict: it chooses the cipher and the key exchange itself, and resumes no sessions',
     () => undefined,
   ),
 ];
@@ -243,7 +244,7 @@ const data: readonly Row[] = [
   refused(
     'sentinel',
     null,
-    'kvraft needs no separate Sentinel: remove this service, and point its clients at the Redis port',
+    'kvraft needs no separate Sentinel: remove this service, point its clients at the Redis port, and set `KVRAFT_REDIS_MASTER_NAME` there',
   ),
   refused(
     'loadmodule *.* search-* ts-* bf-* cf-*',

@@ -39,8 +39,10 @@ function configure(
   [ClientPort, LogPort, HttpPort]: Ports,
   connectionsMax: number,
 ): ClusterConfig {
-  const text = configFileText([{ Id: ALONE, Hostname: 'localhost', ClientPort, LogPort, HttpPort }], {
+  // Without a host name, Sentinel commands report the address that the client has used.
+  const text = configFileText([{ Id: ALONE, ClientPort, LogPort, HttpPort }], {
     path: '..',
+    bind: 'localhost',
     ...(connectionsMax > 0 && { connectionsMax }),
   });
   // The data follows Redis's `dir`.

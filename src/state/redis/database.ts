@@ -16,6 +16,7 @@ import {
   recordLease,
 } from '../keys/records.ts';
 import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../keys/records.ts';
+import type { ShownQuota } from '../../api/access-change.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
@@ -24,6 +25,7 @@ import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../values/stand-in.ts';
+import type { RequestCursors } from './cursors/request.ts';
 import { KnownSlots } from './known-slots.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import { CONVERTED_COPIES, MEMORY } from './request-memory.ts';
@@ -93,6 +95,8 @@ export interface Context {
   readonly allowsWrites?: (db: Database) => boolean;
   /** True if a scan of the range may have to skip the records of a large deletion. */
   mayHaveDeletedIn(range: KeyRange): boolean;
+  /** The quota on all Redis keys, as it was before the request. */
+  redisQuota(): ShownQuota | null;
   /** The keys of a lease that has `SHARED_OWNER`; none for any other lease. */
   sharedKeysOf(lease: number): Iterable<string>;
 }
@@ -128,6 +132,8 @@ export class Database {
   changedRows: Map<string, string | undefined> | null = null;
   /** What the scripts of a local read need from the log (`KeepCommand`). */
   scripts: (readonly [string, string, ...string[]])[] | null = null;
+  /** Null until the request uses SCAN. */
+  cursors: RequestCursors | null = null;
   /** Runs once the request's writes are committed. */
   readonly afterCommit: (() => void)[] = [];
   /** Set by a blocking command that found nothing. It is ignored in MULTI blocks and scripts. */

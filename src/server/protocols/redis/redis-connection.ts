@@ -81,8 +81,6 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   readonly #commands: (CommandStatistics | null)[] = [];
   /** When the steps were planned, or the blocked one was last woken. */
   #startMs = 0;
-  /** When `closeIfIdle` last found the client waiting for the server. */
-  #waitedMs = 0;
   #stepsBytes = 0;
   /** True if the group has only finished replies and started `EagerStep`s, so that later commands can join it. */
   #isGroupOpen = true;
@@ -98,6 +96,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   #hasInputEnded = false;
   /** True once no more steps run and no more output is sent. */
   #hasEnded = false;
+  /** When `closeIfIdle` last found the connection in use. Null if it has had traffic since. */
+  #quietSinceMs: number | null = null;
   #wait: Wait | null = null;
   #unregister: (() => void) | null = null;
 
@@ -136,15 +136,6 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     else this.#unregister = leader.onLost(this.principal.guard, () => this.#end());
   }
 
-  /** Implements Redis's `timeout`, which spares subscribers, monitors and blocked clients. Call it regularly. */
-  closeIfIdle(idleMsMax: number): void {
-    const { isSubscribed, lastCommand, activeMs } = this.#state;
-    const nowMs = this.#setup.clock.monotonicMs();
-    const isTransferring = this.#parser.isInBulk || this.#stream.unsentBytes > 0;
-    if (this.#isBusy || isTransferring || isSubscribed || lastCommand === 'monitor') this.#waitedMs = nowMs;
-    else if (nowMs - Math.max(activeMs, this.#waitedMs) > idleMsMax) this.kill();
-  }
-
   // The ClientConnection interface.
 
   get client(): Principal {
@@ -153,6 +144,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   received(chunk: Buffer): void {
     if (this.#hasInputEnded) return;
+    this.#quietSinceMs = null;
     this.#flow.received(chunk.length);
     this.#setup.service.redis.statistics.countInput(chunk.length);
     this.#parser.push(chunk);
@@ -214,6 +206,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   get address(): string {
     return this.#state.address;
+  }
+
+  closeIfIdle(idleMsMax: number): void {
+    const nowMs = this.#setup.clock.monotonicMs();
+    const isWaiting = this.#isBusy || this.#next < this.#steps.length || this.#stream.unsentBytes > 0;
+    const isListening = this.#state.isSubscribed || this.#setup.service.activity.monitors.has(this);
+    if (isWaiting || isListening || this.#quietSinceMs === null) this.#quietSinceMs = nowMs;
+    else if (nowMs - this.#quietSinceMs > idleMsMax) this.kill();
   }
 
   describe(): string {
@@ -318,6 +318,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   #transmit(bytes: Uint8Array): void {
+    this.#quietSinceMs = null;
     this.#setup.service.redis.statistics.countOutput(bytes.length);
     this.#stream.write(bytes);
   }

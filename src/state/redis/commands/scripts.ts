@@ -10,6 +10,7 @@ import type { ScriptHost } from '../lua/redis-library.ts';
 import * as store from '../lua/script-store.ts';
 import { OK, RedisError, type Reply, status } from '../../../api/redis/reply.ts';
 import type { StoredScript } from '../state.ts';
+import { findServerCommand } from './server-in-scripts.ts';
 import { COST, costOfBytes } from '../work.ts';
 
 /** The lookups of the command table, which cannot be imported because it contains these commands. */
@@ -37,11 +38,12 @@ const OF_THE_PORT =
 /** The name of a server's own request. `findCommand` refuses a name with `|`, so no client or script can send it. */
 const KEEP = 'script|keep';
 
-/** Stores a script that a server has run outside the log, or without its text, marks it as used. Requires `localScripts`. */
-export type KeepCommand = readonly [name: string, sha: string, ...text: string[]];
+/** Stores what a script that has run outside the log leaves behind: its text, the mark that it was used, or its cursors. */
+export type KeepCommand = readonly string[];
 
 export const isKeepCommand = (args: readonly string[]): boolean => args[0] === KEEP;
 
+/** Without the text, it marks the script as used. Requires `localScripts`. */
 export function keepScript(db: Database, [, sha = '', text]: readonly string[]): Reply {
   const script = store.findScript(db, sha);
   if (script !== null) store.markUsed(db, sha, script);
@@ -137,7 +139,8 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
   return {
     call(args, resp) {
       try {
-        const command = find(db.context.release, args);
+        const { release } = db.context;
+        const command = find(release, args) ?? findServerCommand(release, args);
         if (command === null || command instanceof RedisError || command.isScripting) refuse(args, command);
         if (db.isInReadOnlyScript && command.access !== 'read')
           fail('Write commands are not allowed from read-only scripts.');
