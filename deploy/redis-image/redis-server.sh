@@ -28,8 +28,9 @@ case " $* " in
     "mount Bitnami's data directory there, and add --appendonly yes to REDIS_EXTRA_FLAGS" ;;
 esac
 
-password=$(setting PASSWORD)
-password_file=$(setting PASSWORD_FILE)
+# A user of the default image expects its variables to protect this one too.
+password=${KVRAFT_PASSWORD:-$(setting PASSWORD)}
+password_file=${KVRAFT_PASSWORD_FILE:-$(setting PASSWORD_FILE)}
 
 # The images of Bitnami and Redis Stack read their variables only if the container has no command of its own.
 # The flags that kvraft's messages ask for do not count, because following that advice must not remove the password.

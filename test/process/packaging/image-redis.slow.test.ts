@@ -206,17 +206,19 @@ test('a signal stops a server that is still starting', { skip }, async () => {
   assert.match(String(await server.stop('SIGTERM')), /^(?:0|143)$/, server.log);
 });
 
-test("the passwords of Bitnami's and Redis Stack's images protect the server", { skip }, async () => {
+test('the password settings of other images protect the server', { skip }, async () => {
   await using docker = new Docker(store);
   await docker.shell('umask 077; echo secret > password; echo requirepass secret > stack.conf');
   for (const args of [
     ['--env=REDIS_PASSWORD=secret', IMAGE, '--skip-unsupported'],
     ['--env=VALKEY_PASSWORD_FILE=/run/password', '--volume=./password:/run/password:ro', IMAGE],
+    ['--env=KVRAFT_PASSWORD=secret', IMAGE],
     ['--env=REDIS_ARGS=--requirepass secret --save 60 1', IMAGE],
     ['--volume=./stack.conf:/redis-stack.conf', IMAGE],
   ]) {
     const server = await serve(docker, args, ['-a', 'secret']);
     assert.match(await redis(server, 'dbsize'), /^NOAUTH/, args[0]);
+    await sh(server, 'kvraft put greeting hello');
     await server.stop('SIGKILL');
   }
   const open = await serve(docker, ['--env=REDIS_PASSWORD=secret', IMAGE, '--appendonly', 'yes']);
