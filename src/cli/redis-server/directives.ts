@@ -8,7 +8,7 @@ import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
 import { normalizeEvents } from '../../state/redis/pubsub.ts';
 import { disabledBy } from './acl.ts';
 import type { Settings } from './settings.ts';
-import type { Directive } from './syntax.ts';
+import { COMMAND_LINE, type Directive } from './syntax.ts';
 import { fileName, integer, isYes, oneOf, password, refuse } from './values.ts';
 
 export interface Row {
@@ -264,8 +264,18 @@ const operation: readonly Row[] = [
     settings.logLevel = LOG_LEVELS[oneOf(value, ['debug', 'verbose', 'notice', 'warning', 'nothing'])];
   }),
   warned('logfile syslog-enabled', /^(no|\/dev\/std(out|err))?$/i, 'kvraft logs to standard error'),
-  warned('daemonize', /^no$/i, 'kvraft stays in the foreground'),
-  warned('supervised', /^no$/i, 'kvraft does not notify a supervisor: under systemd, use `Type=exec`'),
+  {
+    ...warned('daemonize', /^no$/i, 'kvraft stays in the foreground'),
+    // Packages set it in their files by default, but a script that passes the flag would wait forever.
+    apply: (_settings, value, { origin }) =>
+      isYes(value) &&
+      origin === COMMAND_LINE &&
+      refuse('kvraft stays in the foreground: remove the flag, and end the command with &'),
+  },
+  {
+    ...warned('supervised', /^no$/i, 'kvraft does not notify a supervisor: under systemd, use `Type=exec`'),
+    apply: (settings, value) => (settings.isSupervised = /^(systemd|auto)$/i.test(value)),
+  },
   ignored(
     `pidfile syslog-* log-format log-timestamp-format always-show-logo set-proc-title proc-title-template crash-* oom-score-adj
     oom-score-adj-values disable-thp *-cpulist *_cpulist shutdown-* ignore-warnings use-exit-on-panic watchdog-period debug-context

@@ -35,6 +35,10 @@ export async function planLoad(
   logger: Logger,
 ): Promise<LoadPlan | null> {
   const { files: names, choices, directory } = translation;
+  if (volume.hasLostData)
+    throw invalid(
+      `the data directory is missing from ${volume.volume}, and Redis's files can be older: put it back, or move ${volume.volume} away to load those files`,
+    );
   const comparison = volume.isLoaded ? await volume.compare(names) : null;
   if (comparison !== null && keepsData(volume, comparison, translation, logger)) return null;
   const files = comparison?.files ?? (await fingerprintsOf(directory, names));
@@ -110,7 +114,7 @@ export async function load(
       { keys, expired },
       `loaded ${counted(keys, 'key')}; kvraft does not update Redis's files from now on`,
     );
-  }
+  } else logger.info({}, `starting without data, because there is no file to load in ${volume.directory}`);
   const { version } = await client.status();
   const rdbVersion = await rdbVersionOf(volume.directory, files);
   volume.updateRecord({ files, names, version, rdbVersion, isWriteBack: false });

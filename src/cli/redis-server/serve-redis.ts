@@ -13,12 +13,15 @@ import { serve } from '../serve/serve.ts';
 import { usersOf, type RedisUser } from './acl.ts';
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
+import { checkEnvironment, redisRunningIn } from './surroundings.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
 import { Volume } from './volume.ts';
 
 /** For each request of the server to itself, which can follow the replay of a long log. */
 export const OWN_TIMEOUT_MS = 600_000;
+
+const isOpenTo = (users: readonly RedisUser[]): boolean => users.some(({ password }) => password === null);
 
 async function redisSettingsOf(
   translation: Translation,
@@ -36,7 +39,7 @@ async function redisSettingsOf(
     ...translation,
     tls: keys && { ...tls, keys },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
-    isDefaultUserOpen: users.some(({ password }) => password === null),
+    isDefaultUserOpen: isOpenTo(users),
   };
 }
 
@@ -79,8 +82,9 @@ function recordStop(volume: Volume, { version }: RunningServer, logger: Logger):
 }
 
 export async function serveRedis(translation: Translation): Promise<void> {
-  const { directory, ignored, warnings, logLevel } = translation;
+  const { directory, ignored, warnings, logLevel, isSupervised } = translation;
   const users = usersOf(translation, directory);
+  checkEnvironment(process.env, { isOpen: isOpenTo(users), isSupervised });
   const volume = new Volume(directory);
   await lockDirectory(volume.volume);
   let phase: 'starting' | 'serving' | 'stopping' = 'starting';
@@ -90,6 +94,12 @@ export async function serveRedis(translation: Translation): Promise<void> {
     if (ignored.length > 0)
       logger.info({}, `ignoring directives that do not apply to kvraft: ${ignored.join(' ')}`);
     for (const warning of warnings) logger.warn({}, warning);
+    const redis = redisRunningIn(directory);
+    if (redis !== null)
+      logger.warn(
+        {},
+        `Redis is running in ${directory} as process ${redis}: if it uses the same files, kvraft lacks its latest writes; stop both, and start kvraft again`,
+      );
     const settings = await redisSettingsOf(translation, users, logger);
     // A write-back must not replace files while they are compared or loaded.
     const lock = await lockDirectory(resolve(volume.volume, 'write-back'));
@@ -117,6 +127,7 @@ export async function serveRedis(translation: Translation): Promise<void> {
       prepare().catch(async (error: unknown) => {
         if (phase === 'stopping') return;
         await server.stop();
+        recordStop(volume, server, logger);
         if (volume.isLoaded) throw error;
         volume.discardLoad();
         if (!(error instanceof KvraftError)) throw error;

@@ -30,6 +30,8 @@ export interface Settings {
   events: string;
   slowLog: Record<string, number>;
   logLevel: string;
+  /** Whether Redis would notify systemd. */
+  isSupervised: boolean;
   files: FileNames;
   writesBack: boolean;
   skipsUnsupported: boolean;
@@ -56,6 +58,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   events: '',
   slowLog: {},
   logLevel: 'info',
+  isSupervised: false,
   files: {
     snapshot: 'dump.rdb',
     isAppendOnly: false,

@@ -73,6 +73,11 @@ export class Volume {
     return existsSync(this.#data) && !this.has('loading');
   }
 
+  /** Whether the data of a completed load is missing. Redis's files then lack the writes since the last sync. */
+  get hasLostData(): boolean {
+    return !existsSync(this.#data) && !this.has('loading') && existsSync(this.#path('redis.json'));
+  }
+
   /** Without a readable record, all of Redis's files count as changed. */
   get record(): SyncRecord {
     try {

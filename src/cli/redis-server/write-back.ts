@@ -1,6 +1,6 @@
 /** `--write-back`: replaces Redis's files with the keys that kvraft has, whether or not its server is running. */
-import { constants, existsSync, readFileSync, renameSync, statSync } from 'node:fs';
-import { chmod, copyFile, open, writeFile } from 'node:fs/promises';
+import { constants, readFileSync, renameSync, statSync } from 'node:fs';
+import { chmod, chown, copyFile, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FileTarget } from '../../backup/target.ts';
 import { counted } from '../../base/counted.ts';
@@ -19,9 +19,12 @@ import { prepareOwnServer } from './own-server.ts';
 import { entriesIn, fingerprintsOf } from './redis-files.ts';
 import { OWN_TIMEOUT_MS } from './serve-redis.ts';
 import type { FileNames } from './settings.ts';
+import { redisRunningIn } from './surroundings.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
 import { Volume } from './volume.ts';
+
+const PERMISSIONS = 0o777;
 
 interface Source extends AsyncDisposable {
   readonly client: Client;
@@ -110,13 +113,19 @@ function moveAll(names: readonly string[], from: string, to: string): void {
   nodeVfs.syncDirectory(to);
 }
 
+/** Gives a new file the owner and the permissions of Redis's file or directory, so that Redis can use it, and no further user. */
+async function inheritAccess(file: string, model: string): Promise<void> {
+  const stats = statSync(model);
+  // A directory can only restrict the permissions: /tmp is writable for all users.
+  await chmod(file, stats.isDirectory() ? stats.mode & statSync(file).mode & PERMISSIONS : stats.mode);
+  if (process.getuid?.() === 0) await chown(file, stats.uid, stats.gid);
+}
+
 /** Returns the directory that has the replaced files, or null if there were none. */
 async function install(volume: Volume, staging: string, names: FileNames): Promise<string | null> {
   const { directory } = volume;
   const [replaced, written] = [entriesIn(directory, names), entriesIn(staging, names)];
-  const snapshot = join(directory, names.snapshot);
-  if (existsSync(snapshot))
-    for (const name of written) await chmod(join(staging, name), statSync(snapshot).mode);
+  for (const name of written) await inheritAccess(join(staging, name), join(directory, replaced[0] ?? '.'));
   const archive = replaced.length === 0 ? null : volume.newArchive();
   if (archive !== null) moveAll(replaced, directory, archive);
   moveAll(written, staging, directory);
@@ -137,6 +146,7 @@ export async function writeBack(translation: Translation): Promise<void> {
     throw invalid(
       `there is nothing to write back, because kvraft has not completed a start in ${volume.directory}; to choose another directory, add --dir`,
     );
+  const redis = redisRunningIn(volume.directory);
   becomeOwnerOf(volume.volume);
   await lockDirectory(join(volume.volume, 'write-back'));
   const { names: recorded = translation.files, rdbVersion } = volume.record;
@@ -146,6 +156,11 @@ export async function writeBack(translation: Translation): Promise<void> {
     throw invalid(
       `Redis has changed ${changed.join(', ')} since kvraft last loaded or wrote its files, so they can be newer than kvraft's data. ` +
         `To replace them anyway, stop Redis and add --use-data ${choices.kvraft}`,
+    );
+  if (redis !== null && !translation.choices.includes(choices.kvraft))
+    throw invalid(
+      `Redis is running in ${volume.directory} as process ${redis}, and would overwrite the new files with its own data. ` +
+        `Stop it first. If it uses other files, add --use-data ${choices.kvraft}`,
     );
   await using source = await openSource(volume);
   await volume.withTemporaryFiles(join('write-back', 'files'), async (staging) => {

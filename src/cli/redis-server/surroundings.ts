@@ -1,0 +1,45 @@
+/** Checks what surrounds the server: its environment, its supervisor, and a Redis that has not stopped. */
+import { existsSync, readdirSync, readlinkSync, statSync } from 'node:fs';
+import { basename } from 'node:path';
+import type { Environment } from '../../server/config/fields.ts';
+import { invalid } from './syntax.ts';
+
+/** `kvraft server` takes its password from these in its image. */
+const PASSWORD_VARIABLES = ['KVRAFT_PASSWORD', 'KVRAFT_PASSWORD_FILE'];
+
+/** Throws if the environment expects a password or a notification that the server would not provide. */
+export function checkEnvironment(
+  environment: Environment,
+  { isOpen, isSupervised }: { readonly isOpen: boolean; readonly isSupervised: boolean },
+): void {
+  const isSet = (name: string): boolean => (environment[name] ?? '') !== '';
+  const variable = PASSWORD_VARIABLES.find(isSet);
+  if (isOpen && variable !== undefined)
+    throw invalid(
+      `${variable} does not apply to redis-server, so clients would need no password: set requirepass, or unset the variable`,
+    );
+  if (isSupervised && isSet('NOTIFY_SOCKET'))
+    throw invalid(
+      'systemd is waiting for a notification that kvraft cannot send: set Type=exec in the unit, and use --supervised no; see docs/redis-server.md#systemd',
+    );
+}
+
+/**
+ * Returns the id of a Redis or Valkey whose `dir` is this directory, or null. It sees only the processes that Linux lets
+ * this user inspect, so none in another container.
+ */
+export function redisRunningIn(directory: string): string | null {
+  if (!existsSync('/proc')) return null;
+  const own = statSync(directory, { bigint: true });
+  const isRedis = (id: string): boolean => {
+    try {
+      // Debian's server is a link to its redis-check-rdb.
+      if (!/^(redis|valkey)-(server|check-rdb)/.test(basename(readlinkSync(`/proc/${id}/exe`)))) return false;
+      const { dev, ino } = statSync(`/proc/${id}/cwd`, { bigint: true });
+      return dev === own.dev && ino === own.ino;
+    } catch {
+      return false;
+    }
+  };
+  return readdirSync('/proc').find(isRedis) ?? null;
+}
