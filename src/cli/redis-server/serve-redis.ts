@@ -14,6 +14,7 @@ import { usersOf, type RedisUser } from './acl.ts';
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
 import { checkEnvironment, redisRunningIn } from './surroundings.ts';
+import { saveApart } from './save.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
 import { Volume } from './volume.ts';
@@ -37,6 +38,7 @@ async function redisSettingsOf(
   const keys = await openTls(tls.port === 0 ? null : { cert, key, ...(tls.ca !== '' && { ca }) }, logger);
   return {
     ...translation,
+    save: saveApart(translation, logger),
     tls: keys && { ...tls, keys },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     isDefaultUserOpen: isOpenTo(users),

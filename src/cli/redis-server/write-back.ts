@@ -121,11 +121,17 @@ async function inheritAccess(file: string, model: string): Promise<void> {
   if (process.getuid?.() === 0) await chown(file, stats.uid, stats.gid);
 }
 
-/** Returns the directory that has the replaced files, or null if there were none. */
-async function install(volume: Volume, staging: string, names: FileNames): Promise<string | null> {
+/** Returns the directory that has the replaced files, or null if there were none. Those of an earlier write-back are not kept. */
+async function install(
+  volume: Volume,
+  staging: string,
+  names: FileNames,
+  isOwn: boolean,
+): Promise<string | null> {
   const { directory } = volume;
-  const [replaced, written] = [entriesIn(directory, names), entriesIn(staging, names)];
-  for (const name of written) await inheritAccess(join(staging, name), join(directory, replaced[0] ?? '.'));
+  const [existing, written] = [entriesIn(directory, names), entriesIn(staging, names)];
+  for (const name of written) await inheritAccess(join(staging, name), join(directory, existing[0] ?? '.'));
+  const replaced = existing.filter((name) => !isOwn || !written.includes(name));
   const archive = replaced.length === 0 ? null : volume.newArchive();
   if (archive !== null) moveAll(replaced, directory, archive);
   moveAll(written, staging, directory);
@@ -149,7 +155,7 @@ export async function writeBack(translation: Translation): Promise<void> {
   const redis = redisRunningIn(volume.directory);
   becomeOwnerOf(volume.volume);
   await lockDirectory(join(volume.volume, 'write-back'));
-  const { names: recorded = translation.files, rdbVersion } = volume.record;
+  const { names: recorded = translation.files, rdbVersion, isWriteBack } = volume.record;
   const names = { ...recorded, isAppendOnly: recorded.isAppendOnly || translation.files.isAppendOnly };
   const { files: before, changed, choices } = await volume.compare(names);
   if (changed.length > 0 && !translation.choices.includes(choices.kvraft))
@@ -172,7 +178,7 @@ export async function writeBack(translation: Translation): Promise<void> {
     const files = await fingerprintsOf(staging, names);
     // After a crash in between, neither the old files nor the new ones count as changed.
     volume.updateRecord({ files: [...before, ...files] });
-    const archive = await install(volume, staging, names);
+    const archive = await install(volume, staging, names, isWriteBack && changed.length === 0);
     volume.updateRecord({ files, names, version, isWriteBack: true });
     if (!source.isRunning) volume.mark('unchanged');
     console.log(

@@ -11,6 +11,7 @@ import { RedisListener } from '../protocols/redis/redis-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
+import { Snapshots } from '../protocols/redis/snapshots.ts';
 import type { RedisSettings } from './redis-settings.ts';
 
 const WILDCARDS: Readonly<Record<string, string>> = { '*': '0.0.0.0', '::*': '::' };
@@ -35,6 +36,7 @@ export class RedisPorts implements Listener {
   readonly #settings: RedisSettings;
   readonly #context: ListenerContext;
   readonly #acceptor: TlsAcceptor | null;
+  readonly #snapshots: Snapshots;
   readonly #listeners: Listener[] = [];
 
   constructor(settings: RedisSettings, context: ListenerContext) {
@@ -42,6 +44,7 @@ export class RedisPorts implements Listener {
     this.port = port || (tls?.port ?? 0);
     this.#settings = settings;
     this.#context = context;
+    this.#snapshots = new Snapshots(settings.save, context.clock);
     this.#acceptor =
       tls && new TlsAcceptor({ ...context, tls: tls.keys, wantsCertificate: tls.wantsCertificate });
   }
@@ -95,7 +98,11 @@ export class RedisPorts implements Listener {
     const cluster = redisCluster({ protocol: 'redis', port: address.port }, this.#context);
     const listener = new RedisListener({
       ...{ ...address, tls, service, clock, logger, admission, settings: service.settings.requests },
-      cluster: { ...cluster, parameters: { ...cluster.parameters, ...parametersOf(this.#settings) } },
+      cluster: {
+        ...cluster,
+        snapshots: this.#snapshots,
+        parameters: { ...cluster.parameters, ...parametersOf(this.#settings) },
+      },
       // In Redis, a certificate does not replace a password.
       identity: isDefaultUserOpen
         ? { certificate: DEFAULT_USER, isDefaultUser: true }

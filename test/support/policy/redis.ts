@@ -99,6 +99,8 @@ const keyRows: Readonly<Record<string, Row>> = {
   'latency|reset': ['admin', ['totals'], 'latency reset'],
   'latency|doctor': ['admin', ['totals'], 'latency doctor'],
   monitor: ['admin', ['totals'], 'monitor;reset;auth LOGIN'],
+  save: ['admin', [], 'save', EXECUTED],
+  bgsave: ['admin', [], 'bgsave', EXECUTED],
   'config|resetstat': ['admin', [], 'config resetstat'],
 };
 

@@ -19,6 +19,7 @@ import { aclCommands } from './commands/acl.ts';
 import { diagnosisCommands, feedMonitors } from './commands/diagnosis.ts';
 import { describeAll, type Descriptions } from './commands/descriptions.ts';
 import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
+import { saveCommands } from './commands/save.ts';
 import { isOffered, sentinelCommands } from './commands/sentinel.ts';
 import { serverCommands } from './commands/server.ts';
 import { subscribeCommands } from './commands/subscribe.ts';
@@ -72,6 +73,7 @@ export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>>
   sentinel: sentinelCommands,
   server: [
     ...serverCommands,
+    ...saveCommands,
     ...diagnosisCommands,
     ...aclCommands(commandsOf),
     ...introspectionCommands(commandsOf),

@@ -130,7 +130,9 @@ function isAllowed(db: Database, command: Command | undefined, args: readonly st
   const name = option(args[0]);
   const isKnown =
     command === undefined
-      ? NOT_IN_SCRIPTS.has(name) || OF_THE_PORT.test(`${name}|${option(args[1])}`)
+      ? NOT_IN_SCRIPTS.has(name) ||
+        OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
+        (name === 'bgsave' && supports(release, 'serverCommandsInScripts'))
       : supports(release, command.feature);
   return isKnown ? permissions === null || denialOf(permissions, db.prefix, command, args) === null : null;
 }

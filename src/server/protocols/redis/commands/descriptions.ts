@@ -34,12 +34,12 @@ const isFast = among(`
   sadd scard sismember smismember smove spop srem xack xadd xautoclaim xclaim xdel xlen xsetid
   bzpopmax bzpopmin zadd zcard zcount zincrby zlexcount zmscore zpopmax zpopmin zrank zrem zrevrank zscore`);
 export const isAdministrative =
-  among(`config latency module monitor sentinel slowlog acl|dryrun acl|getuser acl|list acl|log acl|users
+  among(`bgsave config latency module monitor save sentinel slowlog acl|dryrun acl|getuser acl|list acl|log acl|users
   client|kill client|list client|no-evict client|unblock`);
 const isRefusedInScripts = among(
-  'acl auth client config function hello latency module monitor quit reset role script waitaof',
+  'acl auth bgsave client config function hello latency module monitor quit reset role save script waitaof',
 );
-const needsLoadedData = among('function module ping sentinel wait waitaof');
+const needsLoadedData = among('bgsave function module ping save sentinel wait waitaof');
 const usesNoData = among('echo ping publish script select spublish time');
 const runsWhileBusy = among('auth discard hello multi quit reset script|kill unwatch watch');
 const isDangerous = among('flushall flushdb info keys restore sort sort_ro');
@@ -88,6 +88,7 @@ function flagsOf(row: Row, group: string): string[] {
     ...{ loading, stale: loading || isEval || name === 'script|load' },
     ...{ skip_monitor: isEval, skip_slowlog: name === 'exec', fast: isFast(name) },
     ...{ no_auth: !isData && row.needs === 'nothing', no_mandatory_keys: isEval },
+    no_async_loading: name === 'save' || name === 'bgsave',
     no_multi: !isData && row.inMulti === 'refused' && name !== 'monitor',
     movablekeys: isData && (row.keys.find !== undefined || name === 'sort_ro'),
     allow_busy: runsWhileBusy(name),

@@ -11,8 +11,9 @@ import { maxmemoryInfo } from './maxmemory.ts';
 
 export const LATENCY_PERCENTILES = [50, 99, 99.9];
 
-/** Every acknowledged write is on disk, so the data is always saved. */
-export const lastSave = ({ setup }: RedisClient): number => Math.floor(setup.clock.wallMs() / 1_000);
+/** Every acknowledged write is on disk, so without a snapshot file to keep up to date, the data is always saved. */
+export const lastSave = ({ setup }: RedisClient): number =>
+  setup.cluster.snapshots?.lastSaveS ?? Math.floor(setup.clock.wallMs() / 1_000);
 
 /** `view` is null while a restore is incomplete. */
 const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | null) => Fields>> = {
@@ -42,6 +43,7 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
       aof_pending_rewrite: 0,
       aof_delayed_fsync: 0,
     },
+    ...client.setup.cluster.snapshots?.info,
   }),
   Stats: statsInfo,
   Replication: replicationInfo,

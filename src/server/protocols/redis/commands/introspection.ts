@@ -17,7 +17,7 @@ const reasons = new Map(
     'it tests the internals of Redis': 'pfdebug pfselftest',
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
-    'every write is already on disk; for a backup, use kvraft backup': 'save bgsave bgrewriteaof',
+    'every write is already on disk; for a backup, use kvraft backup': 'bgrewriteaof',
     'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',
     'use kvraft user and kvraft role': 'acl|setuser acl|deluser acl|load acl|save',
     'use LATENCY HISTORY': 'latency|graph',
