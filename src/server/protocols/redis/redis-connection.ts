@@ -208,12 +208,12 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     return this.#state.address;
   }
 
-  closeIfIdle(idleMsMax: number): void {
+  closeIfIdle(sinceMs: number): void {
     const nowMs = this.#setup.clock.monotonicMs();
     const isWaiting = this.#isBusy || this.#next < this.#steps.length || this.#stream.unsentBytes > 0;
     const isListening = this.#state.isSubscribed || this.#setup.service.activity.monitors.has(this);
     if (isWaiting || isListening || this.#quietSinceMs === null) this.#quietSinceMs = nowMs;
-    else if (nowMs - this.#quietSinceMs > idleMsMax) this.kill();
+    else if (this.#quietSinceMs < sinceMs) this.kill();
   }
 
   describe(): string {

@@ -25,7 +25,9 @@ export function startTicks({ clock, monitor, service, admission }: RedisSetup): 
       monitor.tick();
       service.redis.statistics.sample(clock.monotonicMs());
       const { redisIdleMsMax } = service.store.settings;
-      if (redisIdleMsMax > 0) service.redis.clients.closeIdle(redisIdleMsMax);
+      const sinceMs = clock.monotonicMs() - redisIdleMsMax;
+      // After a stall, this timer runs before the input that has arrived meanwhile is read.
+      if (redisIdleMsMax > 0) clock.nextTurn(() => service.redis.clients.closeIdle(sinceMs));
       if (!service.redis.countExpiries()) pauseMs = COUNT_EVERY_MS;
     } catch (error) {
       // As with a client's request, a bug must not end the process, and the scan can find damage.

@@ -22,8 +22,11 @@ export interface ListedClient extends CacheOwner {
   readonly isWatching: boolean;
   /** The client's address and port. */
   readonly address: string;
-  /** Must be called regularly. As in Redis, a client that waits for a reply or for messages is not idle. */
-  closeIfIdle(idleMsMax: number): void;
+  /**
+   * Closes a connection that has been idle since before this monotonic time. Must be called regularly. As in Redis, a client that waits
+   * for a reply or for messages is not idle.
+   */
+  closeIfIdle(sinceMs: number): void;
   /** The client's line in CLIENT LIST. */
   describe(): string;
   /** Returns false if the client is not blocked. */
@@ -36,8 +39,8 @@ export class RedisClients {
   /** The number of connections since the server started. */
   accepted = 0;
 
-  closeIdle(idleMsMax: number): void {
-    for (const client of this.connected) client.principal.guard.run(() => client.closeIfIdle(idleMsMax));
+  closeIdle(sinceMs: number): void {
+    for (const client of this.connected) client.principal.guard.run(() => client.closeIfIdle(sinceMs));
   }
 
   /** Returns one line for each client that the request has listed, closed or unblocked. */
