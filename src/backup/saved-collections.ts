@@ -96,6 +96,7 @@ export class SavedCollections implements Disposable {
       offsets: NO_OFFSETS,
       mayHaveDeletedIn: () => false,
       redisQuota: () => null,
+      evictionOf: () => undefined,
       sharedKeysOf: () => [],
     };
     return async (database, commands) => {

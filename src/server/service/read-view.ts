@@ -149,8 +149,7 @@ export class ReadView {
     this.#admit(AUTHENTICATED);
     const prefix = databasePrefix(database);
     if (this.#principal.enforcedPermissions?.mayReadSome(prefix) === false) return undefined;
-    return this.#source.machine.quotas.matching(prefix).findLast(({ limits }) => limits.evict !== undefined)
-      ?.limits.evict;
+    return this.#source.machine.quotas.evictionOf(prefix);
   }
 
   /** The number of stored Lua scripts. */

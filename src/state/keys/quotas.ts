@@ -131,6 +131,11 @@ export class Quotas {
     return found;
   }
 
+  /** The policy of the innermost quota that can evict any key with this prefix. */
+  evictionOf(prefix: string): EvictionPolicy | undefined {
+    return this.matching(prefix).findLast(({ limits }) => limits.evict !== undefined)?.limits.evict;
+  }
+
   load(): void {
     this.#unsaved.clear();
     this.#quotas = new Map();
@@ -376,6 +381,7 @@ export interface QuotaView extends Iterable<ShownQuota> {
   readonly isEmpty: boolean;
   find(prefix: string): ShownQuota | null;
   matching(key: string): readonly HeldQuota[];
+  evictionOf(prefix: string): EvictionPolicy | undefined;
 }
 
 /** Yields the quotas of a saved state for a backup, each encoded as a `set-quota` change. */

@@ -17,6 +17,7 @@ import {
 } from '../keys/records.ts';
 import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../keys/records.ts';
 import type { ShownQuota } from '../../api/access-change.ts';
+import type { EvictionPolicy } from '../../api/eviction-policies.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
@@ -97,6 +98,8 @@ export interface Context {
   mayHaveDeletedIn(range: KeyRange): boolean;
   /** The quota on all Redis keys, as it was before the request. */
   redisQuota(): ShownQuota | null;
+  /** See `Quotas.evictionOf`. */
+  evictionOf(prefix: string): EvictionPolicy | undefined;
   /** The keys of a lease that has `SHARED_OWNER`; none for any other lease. */
   sharedKeysOf(lease: number): Iterable<string>;
 }

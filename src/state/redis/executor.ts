@@ -87,7 +87,7 @@ interface ExecutorParts {
   readonly txn: Txn;
   readonly keys: KeySpace;
   readonly leases: Leases;
-  readonly quotas: Pick<Quotas, 'find'>;
+  readonly quotas: Pick<Quotas, 'find' | 'evictionOf'>;
   readonly state: RedisState;
   readonly cache: BatchCache;
   readonly liveImport: LiveImport;
@@ -192,6 +192,7 @@ export class RedisExecutor {
       allowsWrites: this.#allowsWrites,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
       redisQuota: this.#redisQuota,
+      evictionOf: this.#evictionOf,
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp, known);
@@ -261,6 +262,7 @@ export class RedisExecutor {
       isLocal: true,
       mayHaveDeletedIn: this.#mayHaveDeletedIn,
       redisQuota: this.#redisQuota,
+      evictionOf: this.#evictionOf,
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp);
@@ -280,9 +282,12 @@ export class RedisExecutor {
 
   readonly scriptOf = (sha: string): StoredScript | null => storedScript(this.#parts.state, sha);
 
-  get cursors(): StoredCursorsView {
-    return this.#parts.state.cursors;
-  }
+  readonly cursors: StoredCursorsView = {
+    positionOf: (user, cursor) => {
+      const { state, access } = this.#parts;
+      return state.cursors.find(user, access.isOn ? access.permissionsOf(user) : null, cursor)?.position;
+    },
+  };
 
   get scriptCount(): number {
     return scriptCount(this.#parts.state);
@@ -341,6 +346,7 @@ export class RedisExecutor {
   readonly #mayHaveDeletedIn: Context['mayHaveDeletedIn'] = (range) =>
     this.#parts.keys.mayHaveDeletedIn(range);
   readonly #redisQuota: Context['redisQuota'] = () => this.#parts.quotas.find(REDIS_PREFIX);
+  readonly #evictionOf: Context['evictionOf'] = (prefix) => this.#parts.quotas.evictionOf(prefix);
   readonly #sharedKeysOf: Context['sharedKeysOf'] = (lease) =>
     this.#parts.leases.get(lease)?.owner === SHARED_OWNER ? this.#parts.leases.membersOf(lease) : [];
   /** The storage may overwrite the record in place, because a slot drops it when the key is written. */

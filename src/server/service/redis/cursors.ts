@@ -19,7 +19,13 @@ import {
   type Cursor,
 } from '../../../state/redis/cursors/format.ts';
 import { CursorPool } from '../../../state/redis/cursors/pool.ts';
-import { cursorFields, KEEP_CURSORS, type StoredCursorsView } from '../../../state/redis/cursors/stored.ts';
+import {
+  cursorFields,
+  KEEP_CURSORS,
+  storable,
+  type Cursors,
+  type StoredCursorsView,
+} from '../../../state/redis/cursors/stored.ts';
 
 const CHAIN_BYTES_MAX = 64 * 1_024;
 const CHAIN_OVERHEAD_BYTES = 256;
@@ -99,12 +105,12 @@ export class ScanCursors {
 
   /** The command that lets scripts look up these cursors, or null if this server can add nothing to what they know. */
   keepCommand(user: string, texts: readonly string[]): string[] | null {
-    const fields = texts.flatMap((text) => {
+    const cursors = texts.flatMap((text): Cursors => {
       const cursor = this.isStored(user, text) ? null : parseCursor(user, text);
       const position = cursor === null ? undefined : this.#nearest(user, cursor);
-      return position === undefined ? [] : cursorFields(user, text, 'latest', position);
+      return position === undefined ? [] : [[text, { position, database: null }]];
     });
-    return fields.length === 0 ? null : [KEEP_CURSORS, ...fields];
+    return cursors.length === 0 ? null : [KEEP_CURSORS, ...cursorFields(user, 'latest', storable(cursors))];
   }
 
   /** Waits for the positions that may still be on their way. Call it behind a read barrier. It can call back at once. */

@@ -12,6 +12,7 @@ import {
   type Args,
 } from '../arguments.ts';
 import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { keyAtPosition } from '../cursors/format.ts';
 import { RequestCursors } from '../cursors/request.ts';
 import type { Database } from '../database.ts';
 import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
@@ -231,7 +232,7 @@ function scan(db: Database, args: Args): Reply {
   if (position !== '0' && (position.length > positionCharsMax(release) || !POSITION.test(position)))
     fail('invalid cursor');
   const { pattern, count, type } = scanOptions(args, 2, 'type');
-  const from = position.slice(1).replace(/.../g, (code) => String.fromCharCode(Number(code)));
+  const from = keyAtPosition(position);
   const keys: string[] = [];
   let left = count;
   let next = '0';
@@ -244,7 +245,7 @@ function scan(db: Database, args: Args): Reply {
     return left >= 0;
   };
   db.scan(literalPrefix(pattern), from, visit, resumeAt);
-  return [cursors !== null && db.isInScript ? cursors.issue(args[1], next) : next, keys];
+  return [cursors !== null && db.isInScript ? cursors.issue(args[1], next, db.index) : next, keys];
 }
 
 function flush(db: Database, args: Args, indexes: readonly number[]): Reply {

@@ -47,3 +47,14 @@ test('scripts in the log of cluster version 4 can call neither', () => {
   for (const line of ['info', 'pubsub numpat'])
     assertError(inScript(new Redis({}, 4), line), /Unknown Redis command/);
 });
+
+test('INFO in a script reports the eviction policy of the selected database', () => {
+  const redis = new Redis();
+  const change = { action: 'set-quota', prefix: 'redis/1/', keys: 10, evict: 'allkeys-lru' } as const;
+  redis.client.do(1, { op: 'access', change });
+  const script = "redis.call('select', ARGV[1]) return redis.call('info'):match('maxmemory_policy:(%S+)')";
+  assert.deepEqual(
+    [0, 1].map((database) => redis.call('eval', script, 0, database)),
+    ['noeviction', 'allkeys-lru'],
+  );
+});

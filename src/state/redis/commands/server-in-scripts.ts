@@ -1,7 +1,7 @@
 /** The server commands that scripts can call. They answer from the replicated state, because every replica runs a script. */
 import { supports } from '../../../common/releases.ts';
 import type { RedisError, Reply } from '../../../api/redis/reply.ts';
-import { REDIS_PREFIX, REDIS_VERSION } from '../../../api/redis/request.ts';
+import { REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { arityError, fail, option, type Args } from '../arguments.ts';
 import { hasArity, NO_KEYS, read, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
@@ -37,18 +37,19 @@ const counts =
       return [channel, db.context.state.pubsub.subscribers(kind + channel, db.context.stampMs)];
     });
 
-/** As outside scripts, `used_memory` is the size that `maxmemory` counts. */
-function memoryInfo({ context }: Database): string[] {
+/** As outside scripts, `used_memory` is the size that `maxmemory` counts, and the policy is that of the selected database. */
+function memoryInfo({ context, prefix }: Database): string[] {
+  const policy = context.permissions?.mayReadSome(prefix) === false ? undefined : context.evictionOf(prefix);
   const quota = context.permissions?.mayReadSome(REDIS_PREFIX) === false ? null : context.redisQuota();
   return [
     ...(quota?.limits.bytes === undefined ? [] : [`used_memory:${quota.used.bytes}`]),
-    ...[`maxmemory:${quota?.limits.bytes ?? 0}`, `maxmemory_policy:${quota?.limits.evict ?? 'noeviction'}`],
+    ...[`maxmemory:${quota?.limits.bytes ?? 0}`, `maxmemory_policy:${policy ?? 'noeviction'}`],
   ];
 }
 
-/** The fields of INFO that are true of the whole cluster. */
+/** The fields of INFO that are true of the whole cluster. They are replicated behavior, so changing one, even the version, needs a new release. */
 const sections: Readonly<Record<string, (db: Database) => string[]>> = {
-  Server: () => [`redis_version:${REDIS_VERSION}`, 'redis_mode:standalone', 'server_name:kvraft'],
+  Server: () => ['redis_version:7.2.0', 'redis_mode:standalone', 'server_name:kvraft'],
   Memory: memoryInfo,
   Persistence: () => ['loading:0', 'aof_enabled:1'],
   Replication: () => ['role:master'],

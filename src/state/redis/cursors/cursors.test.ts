@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng } from '../../../base/prng.ts';
 import { RELEASE } from '../../../common/releases.ts';
+import type { AccessChange } from '../../../api/access-change.ts';
 import { NO_ORIGIN } from '../../../api/redis/request.ts';
 import { firstCursor, parseCursor } from './format.ts';
 import { byTier } from '#test/support/full.js';
@@ -89,14 +90,53 @@ test('a cursor lasts between calls: in an integer reply, in a key, or that of an
 test('a lost cursor restarts its scan three times, and is then refused', () => {
   const redis = filled(5);
   let [cursor] = page(redis, '0');
-  for (const user of ['a', 'b', 'c']) {
-    redis.user = user;
-    const [next, keys] = page(redis, cursor);
+  const lost = (): string => String(Number(cursor) + 1);
+  for (let restarts = 0; restarts < 3; restarts++) {
+    const [next, keys] = page(redis, lost());
     assert.deepEqual([keys, page(redis, next)[1]], [[keyAt(0)], [keyAt(1)]]);
     cursor = next;
   }
-  redis.user = 'd';
-  assertError(page(redis, cursor), /invalid cursor/);
+  assertError(page(redis, lost()), /invalid cursor/);
+});
+
+/** Turns authentication on. Each user can write the keys with one prefix. */
+function addUsers(redis: Redis, prefixes: Record<string, string>): void {
+  const apply = (change: AccessChange): unknown => redis.client.do(1, { op: 'access', change });
+  for (const [user, prefix] of Object.entries(prefixes)) {
+    apply({ action: 'set-role', role: user, grants: { read: [], write: [prefix], manage: [] } });
+    apply({ action: 'set-user', user, roles: [user] });
+  }
+  apply({ action: 'set-user', user: 'root', roles: ['admin'] });
+  apply({ action: 'switch', on: true });
+}
+
+test('users share a cursor through a key, also one that was stored at cluster version 4', () => {
+  const redis = filled(12, 4);
+  addUsers(redis, { u0: 'redis/', u1: 'redis/0/', u2: 'redis/0/site:' });
+  const script = `local p = redis.call('scan', redis.call('get', 'site:at') or 0, 'match', 'site:p*', 'count', 1)
+    redis.call('set', 'site:at', p[1]) return p[2][1]`;
+  for (let at = 0; at < 12; at++) {
+    if (at === 2) redis.opened.machine.upgrade(RELEASE, 0);
+    checkSaved(redis.opened);
+    redis.opened.machine.load();
+    redis.user = `u${at % 3}`;
+    assert.equal(redis.call('eval', script, 0), keyAt(at));
+  }
+});
+
+test('a cursor at a key that the user cannot read looks like one that does not exist', () => {
+  const redis = filled(5);
+  addUsers(redis, { reader: 'redis/0/', neighbor: 'redis/0/t', stranger: 'redis/1/' });
+  redis.user = 'root';
+  const [cursor] = page(redis, '0');
+  const { cursors } = redis.opened.machine.redis;
+  assert.deepEqual(
+    ['reader', 'neighbor', 'stranger'].map((user) => cursors.positionOf(user, cursor) !== undefined),
+    [true, false, false],
+  );
+  redis.user = 'stranger';
+  const script = `redis.call('select', 1) redis.call('mset', 'a', 1, 'z', 1) ${ONE_PAGE}[2]`;
+  assert.deepEqual(redis.call('eval', script, 0, cursor, '*'), ['a']);
 });
 
 /** Fewer than 90 of these keys fill a pool of stored cursors. */
@@ -154,6 +194,28 @@ test('a read-only script asks the log for its cursors only once', () => {
   for (const command of scripts ?? []) redis.call(...command);
   assert.deepEqual(page(redis, (reply as string[])[0]!)[1], [keyAt(1)]);
   assert.equal(read().scripts, null);
+});
+
+test('a script that starts many scans stores only the newest cursors', () => {
+  const script = `local c for i = 0, ARGV[1] - 1 do
+    c = redis.call('scan', '1' .. string.format('site:prices:%07d', i):gsub('.', function(x) return ('%03d'):format(x:byte()) end), 'count', 1)[1]
+    end return c`;
+  for (const [redis, count] of [
+    [filled(1_600), 1_500],
+    [withLongKeys(), 100],
+  ] as const) {
+    const commands = [['eval_ro', script, '0', String(count)]];
+    const { reply, scripts } = redis.opened.machine.redis.read(
+      { database: 0, resp: 2, commands },
+      NO_ORIGIN,
+      1,
+      null,
+    );
+    const kept = scripts?.at(-1) ?? [];
+    assert.ok(kept.length <= 1 + 4 * 1_024 && kept.join('').length < 300_000);
+    redis.call(...kept);
+    assert.ok(page(redis, reply as string)[1][0]?.startsWith(keyAt(count)));
+  }
 });
 
 test('at cluster version 4 a script gets positions, which still work after the upgrade', () => {

@@ -47,6 +47,10 @@ export const chainName = (user: string, first: number): string =>
 
 export const firstOfChain = (name: string): number => LONG.base + Number.parseInt(name, 10) * PAGES;
 
+/** The key that a position spells out. */
+export const keyAtPosition = (position: string): string =>
+  position.slice(1).replace(/.../g, (code) => String.fromCharCode(Number(code)));
+
 /** Whether a position can serve as its own cursor. It cannot replace a cursor, which counts the scan's restarts. */
 export const isOwnCursor = (position: string, given: string): boolean =>
   position.length < SHORT.digits && !isCursor(given);
