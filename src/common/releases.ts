@@ -164,6 +164,10 @@ const FEATURES = {
   serverCommandsInScripts: 5,
   /** The replicated setting `redisIdleMsMax`. */
   idleTimeout: 5,
+  /** Subscription counts are removed in chunks, and a server that sends all of its counts again removes the outdated ones itself. */
+  chunkedCounts: 5,
+  /** Matching a message against the subscribed patterns does not count towards the publisher's work budget. */
+  freePatternMatching: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -18,6 +18,7 @@ test('the counts of a server expire unless it renews them, and it then has to se
   redis.nowMs++;
   assert.equal(redis.call('publish', 'news', 'm'), 2);
   assert.equal(update(redis, 1, false, [['cnews', 1]]), 'not-applied');
+  redis.nowMs += SUBSCRIPTIONS_TTL_MS;
   update(redis, 0, true, [['cother', 1]]);
   assert.equal(redis.call('publish', 'news', 'm'), 0);
   checkSaved(redis.opened);
@@ -55,4 +56,40 @@ test('a pattern that backtracks too much is detected', () => {
     ['*a', '*:b:*', `*${'a'.repeat(500)}b`].map((pattern) => matchesCheaply(pattern, text)),
     [true, false, null],
   );
+});
+
+test('expired counts are removed in chunks, which are the same after a restart', () => {
+  const counts = Array.from({ length: 12_000 }, (_, at) => [`c${12_000 - at}`, 1] as const);
+  const [steady, restarting, old] = [new Redis(), new Redis(), new Redis({}, 4)];
+  const all = [steady, restarting, old];
+  const left = (): number[] => all.map(({ opened }) => opened.machine.internals.redis.pubsub.topicCount);
+  for (const redis of all) {
+    update(redis, 1, true, counts);
+    redis.nowMs += SUBSCRIPTIONS_TTL_MS;
+  }
+  for (const isLast of [false, false, true]) {
+    checkSaved(restarting.opened);
+    restarting.opened.machine.load();
+    for (const redis of all) assert.equal(update(redis, 1, false, []), 'not-applied');
+    assert.deepEqual(
+      left().map((count) => count === 0),
+      [isLast, isLast, true],
+    );
+    assert.equal(restarting.opened.machine.stateHash(), steady.opened.machine.stateHash());
+  }
+  checkSaved(steady.opened);
+});
+
+test("other clients' patterns make PUBLISH fail only at cluster version 4", () => {
+  const patterns = Array.from({ length: 1_000 }, (_, at) => [`p${at}:*`.padEnd(1_000, '*'), 1] as const);
+  const script =
+    "local n = {} for i = 1, 100 do n[i] = redis.call('publish', '7:a', 'm') end return {n[1], n[100]}";
+  for (const redis of [new Redis(), new Redis({}, 4)]) {
+    let messages = 0;
+    redis.opened.machine.pubsub.onMessage = () => messages++;
+    update(redis, 0, true, [['c7:a', 2], ...patterns]);
+    const reply = redis.call('eval', script, 0);
+    if (redis.opened.machine.release === 4) assertError(reply, /redisWorkMsBase/);
+    else assert.deepEqual([reply, messages, redis.call('publish', '7:a', 'm')], [[3, 2], 100, 3]);
+  }
 });

@@ -9,6 +9,7 @@
  *     <server> 0x20 <topic>     the number of the server's clients that subscribe to the topic
  */
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
+import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../namespaces.ts';
 import type { StateHash } from '../state-hash.ts';
@@ -30,6 +31,9 @@ export const channelKey = (channel: string): string => `${REDIS_PREFIX}channels/
 
 /** The memory that every server needs for the count of one server's topic. */
 export const replicatedBytesOf = (topic: string): number => 96 + topic.length;
+
+/** What one update removes of expired counts, by `replicatedBytesOf`. This is replicated behavior, and more than an update adds. */
+const SWEPT_BYTES_MAX = 512 * 1_024;
 
 export interface Message {
   readonly kind: typeof CHANNEL | typeof SHARD_CHANNEL;
@@ -54,6 +58,8 @@ interface ServerCounts {
   readonly topics: Map<string, number>;
   /** The patterns among the topics, which each message is matched against. */
   readonly patterns: Set<string>;
+  /** No topic below this one is stored. It only spares `#sweep` a scan of deleted entries. */
+  sweptTo: string;
 }
 
 const SETTING_KEY = namespaces.pubsub;
@@ -61,7 +67,15 @@ const SETTING_KEY = namespaces.pubsub;
 /** What the service uses. Only log entries change the state. */
 export type PubSubView = Pick<
   PubSub,
-  'onMessage' | 'onCursors' | 'onLoad' | 'events' | 'subscribers' | 'names' | 'bytesExcept'
+  | 'onMessage'
+  | 'onCursors'
+  | 'onLoad'
+  | 'events'
+  | 'subscribers'
+  | 'names'
+  | 'bytesExcept'
+  | 'topicsOf'
+  | 'isSweeping'
 >;
 
 export class PubSub {
@@ -71,6 +85,8 @@ export class PubSub {
   onCursors: (fields: readonly string[]) => void = () => undefined;
   /** Called when a snapshot has replaced the state, so that messages may have been skipped. */
   onLoad: () => void = () => undefined;
+  /** Whether the last update has left expired counts for further updates to remove. */
+  isSweeping = false;
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly #servers = new Map<string, ServerCounts>();
@@ -115,18 +131,21 @@ export class PubSub {
   };
 
   /**
-   * Sets and renews the counts of a server. With `isComplete` they replace all earlier ones. Otherwise they are changes, and
-   * the result is false if the earlier counts have expired.
+   * Sets and renews the counts of a server. Without `isComplete` they are changes, and the result is false if the earlier counts have
+   * expired. With it, the server starts to send all of its counts. Before `chunkedCounts`, that also removes the earlier ones.
    */
   update(
     server: string,
     isComplete: boolean,
     counts: Iterable<readonly [string, number]>,
     nowMs: number,
+    release: number,
   ): boolean {
-    for (const [other, { expiresAtMs }] of [...this.#servers])
-      if (expiresAtMs <= nowMs || (isComplete && other === server)) this.#forget(other);
-    if (!isComplete && !this.#servers.has(server)) return false;
+    if (supports(release, 'chunkedCounts')) this.isSweeping = !this.#sweep(server, nowMs);
+    else
+      for (const [other, { expiresAtMs }] of [...this.#servers])
+        if (expiresAtMs <= nowMs || (isComplete && other === server)) this.#forget(other);
+    if (!isComplete && (this.#servers.get(server)?.expiresAtMs ?? 0) <= nowMs) return false;
     this.#set(server, '', nowMs + SUBSCRIPTIONS_TTL_MS);
     for (const [topic, count] of counts) this.#set(server, topic, count);
     if (this.#servers.get(server)?.topics.size === 0) this.#forget(server);
@@ -141,12 +160,17 @@ export class PubSub {
     return count;
   }
 
+  /** The topics for which a server has a count. */
+  topicsOf(server: string): Iterable<string> {
+    return this.#servers.get(server)?.topics.keys() ?? [];
+  }
+
   /** The number of counts of all servers, including expired ones. */
   get topicCount(): number {
     return [...this.#servers.values()].reduce((sum, { topics }) => sum + topics.size, 0);
   }
 
-  /** The memory for the counts of the other servers. It omits expired ones, which the next update removes. */
+  /** The memory for the counts of the other servers. It omits expired ones, which updates remove faster than they add others. */
   bytesExcept(server: string, nowMs: number): number {
     let sum = 0;
     for (const [other, { expiresAtMs, bytes }] of this.#servers)
@@ -165,17 +189,43 @@ export class PubSub {
     return [...names].sort();
   }
 
-  /** The number of subscriptions that a message matches. `charge` receives the steps that matching the patterns takes. */
-  receivers({ kind, channel }: Message, nowMs: number, charge: (steps: number) => void): number {
-    let count = this.subscribers(kind + channel, nowMs);
+  /** The number of pattern subscriptions that match a channel. `charge` receives the steps that matching takes. */
+  patternSubscribers(channel: string, nowMs: number, charge: (steps: number) => void): number {
+    let count = 0;
     for (const { expiresAtMs, topics, patterns } of this.#servers.values()) {
-      if (expiresAtMs <= nowMs || kind === SHARD_CHANNEL) continue;
+      if (expiresAtMs <= nowMs) continue;
       for (const topic of patterns) {
         charge(topic.length);
         if (matchesGlob(topic.slice(1), channel, charge)) count += topics.get(topic) ?? 0;
       }
     }
     return count;
+  }
+
+  /**
+   * Removes a chunk of the expired counts, and returns true if none is left. Those of the updating server go first, because it is about
+   * to renew them. The order is that of the storage, because that of the maps differs after a restart.
+   */
+  #sweep(updating: string, nowMs: number): boolean {
+    let bytesLeft = SWEPT_BYTES_MAX;
+    for (const server of new Set([updating, ...[...this.#servers.keys()].sort()])) {
+      const counts = this.#servers.get(server);
+      if (counts === undefined || counts.expiresAtMs > nowMs) continue;
+      const prefix = `${namespaces.pubsub}${server} `;
+      const topics: string[] = [];
+      for (const [key] of this.#storage.range({ ...prefixRange(prefix), start: prefix + counts.sweptTo })) {
+        if (bytesLeft <= 0) break;
+        if (key === prefix) continue;
+        const topic = key.slice(prefix.length);
+        topics.push(topic);
+        bytesLeft -= replicatedBytesOf(topic);
+      }
+      for (const topic of topics) this.#set(server, topic, 0);
+      counts.sweptTo = topics.at(-1) ?? counts.sweptTo;
+      if (counts.topics.size > 0) return false;
+      this.#forget(server);
+    }
+    return true;
   }
 
   #forget(server: string): void {
@@ -195,6 +245,7 @@ export class PubSub {
       bytes: 0,
       topics: new Map(),
       patterns: new Set(),
+      sweptTo: '',
     };
     this.#servers.set(server, counts);
     if (topic === '') counts.expiresAtMs = value;
@@ -205,6 +256,7 @@ export class PubSub {
     else {
       const copy = copyText(topic);
       counts.topics.set(copy, value);
+      counts.sweptTo = '';
       counts.bytes += replicatedBytesOf(copy);
       if (copy.startsWith(PATTERN)) counts.patterns.add(copy);
     }
@@ -230,15 +282,26 @@ export function normalizeEvents(text: string): string | null {
 
 class TooCostly extends Error {}
 
-/** Like `matchesGlob`, for work outside a request's budget. Returns null if the pattern needs far more steps than usual ones. */
-export function matchesCheaply(pattern: string, text: string): boolean | null {
-  let left = 8 * text.length + 256;
+/** Returns what `run` does, or null as soon as `allows` refuses the steps that it charges. */
+export function whileAllowed<T>(
+  allows: (steps: number) => boolean,
+  run: (charge: (steps: number) => void) => T,
+): T | null {
   try {
-    return matchesGlob(pattern, text, (steps) => {
-      if ((left -= steps) < 0) throw new TooCostly();
+    return run((steps) => {
+      if (!allows(steps)) throw new TooCostly();
     });
   } catch (error) {
     if (error instanceof TooCostly) return null;
     throw error;
   }
+}
+
+/** Like `matchesGlob`, for work outside a request's budget. Returns null if the pattern needs far more steps than usual ones. */
+export function matchesCheaply(pattern: string, text: string): boolean | null {
+  let left = 8 * text.length + 256;
+  return whileAllowed(
+    (steps) => (left -= steps) >= 0,
+    (charge) => matchesGlob(pattern, text, charge),
+  );
 }

@@ -54,6 +54,9 @@ const PULSE_CALLS = 4_096;
 const FREE_REMOVALS_MAX = 8;
 const FREE_REMOVAL_UNITS_MIN = UNITS_PER_MS;
 
+/** What a request can spend, outside its budget, on matching its messages against the patterns of subscribers. */
+const MATCHING_UNITS_MAX = 500 * UNITS_PER_MS;
+
 /** Once the requests of a log entry have done this much work, the rest are deferred to another entry. */
 const ENTRY_WORK_MAX = 10_000_000;
 
@@ -75,8 +78,9 @@ export class Work {
   readonly pulse: () => void;
   protected entryUsed = 0;
   #earned = 0;
-  /** The work and the number of the request's free removals. */
+  /** The work that does not count towards the budget: free removals and matching. */
   #freeUnits = 0;
+  #matchingUnits = 0;
   #freeRemovals = 0;
   #isRemoving = false;
   #heldBytes = 0;
@@ -108,7 +112,7 @@ export class Work {
   /** Starts counting for a request with these commands. */
   begin(settings: SettingValues, commands: readonly (readonly string[])[]): void {
     this.settings = settings;
-    this.used = this.saved = this.collected = this.#earned = this.#heldBytes = 0;
+    this.used = this.saved = this.collected = this.#earned = this.#heldBytes = this.#matchingUnits = 0;
     this.#freeUnits = this.#freeRemovals = this.#addedBytes = this.#addedCount = this.#pageBytes = 0;
     this.memory.begin(settings.redisRequestMemoryBytesMax);
     this.#checkAt = PULSE_UNITS;
@@ -161,6 +165,19 @@ export class Work {
     this.#checkAt = Math.min(this.#checkAt + units, this.budget + 1);
     this.charge(units);
     this.saved += units;
+  }
+
+  get canMatch(): boolean {
+    return this.#matchingUnits < MATCHING_UNITS_MAX;
+  }
+
+  /** Counts work for the patterns of subscribers, which never exceeds the budget. Returns `canMatch`. */
+  chargeMatching(units: number): boolean {
+    const allowed = Math.min(units, MATCHING_UNITS_MAX - this.#matchingUnits);
+    this.#matchingUnits += allowed;
+    this.#freeUnits += allowed;
+    this.charge(allowed);
+    return this.canMatch;
   }
 
   /** Wraps a function that runs for each of many items without a charge, such as the comparison of a sort, so that it sends pulses. */

@@ -66,15 +66,7 @@ for (const hasPort of [true, false])
 
     test('admits only the commands of Sentinel clients', async () => {
       const everywhere = ['auth', 'quit', 'reset'];
-      const asSentinel = [
-        'client|setinfo',
-        'client|setname',
-        'hello',
-        'ping',
-        'psubscribe',
-        'punsubscribe',
-        'unsubscribe',
-      ];
+      const asSentinel = ['client|setinfo', 'client|setname', 'hello', 'ping', 'punsubscribe', 'unsubscribe'];
       const expected = hasPort ? ['auth', 'quit', 'info', 'role'] : everywhere;
       assert.deepEqual(await admitted(sentinelPorts[0]!), [...expected, ...asSentinel].sort());
       if (hasPort) assert.deepEqual(await admitted(dataPorts[0]!), everywhere);
@@ -105,7 +97,8 @@ for (const hasPort of [true, false])
       await guest.call('HELLO 3');
       await guest.expect(
         ['SUBSCRIBE zebra', /^-NOAUTH/],
-        [`PSUBSCRIBE ${'x'.repeat(65)}`, /^-NOAUTH/],
+        [`PSUBSCRIBE ${'*'.repeat(65)}`, /^-NOAUTH/],
+        ['PSUBSCRIBE +switch-* jobs.*', /^-NOAUTH/],
         ['SUBSCRIBE +switch-master', /:1$/],
         ['PSUBSCRIBE *', /:2$/],
       );

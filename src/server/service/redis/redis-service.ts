@@ -51,9 +51,16 @@ export class RedisService {
     const memory = new SubscriptionMemory(hub.memory, {
       requestBytesMax: () => hub.machine.settings.redisRequestMemoryBytesMax,
       othersBytes: () => hub.machine.pubsub.bytesExcept(String(serverId), replica.logTimeMs),
+      release: () => hub.machine.release,
     });
-    this.subscriptions = new Subscriptions(hub, memory, clock, replica.stalls, (isComplete, counts, done) =>
-      this.#run(countsCommand(serverId, isComplete, counts), clock.monotonicMs() + UPDATE_MS_MAX, done),
+    this.subscriptions = new Subscriptions(
+      hub,
+      String(serverId),
+      memory,
+      clock,
+      replica.stalls,
+      (isComplete, counts, done) =>
+        this.#run(countsCommand(serverId, isComplete, counts), clock.monotonicMs() + UPDATE_MS_MAX, done),
     );
     const incarnation = `${serverId} ${Math.floor(clock.wallMs())}`;
     let lastId = 0;

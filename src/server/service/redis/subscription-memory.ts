@@ -1,6 +1,8 @@
 /** Decides which subscriptions fit into memory (docs/adr/0070-memory-accounts.md). */
 import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
 import type { MemoryAccount } from '../../../common/memory-account.ts';
+import { releaseOf, supports } from '../../../common/releases.ts';
 import { PATTERN, replicatedBytesOf } from '../../../state/redis/pubsub.ts';
 
 /** What one connection can take of the memory that the others have left. */
@@ -11,7 +13,7 @@ const REPLICATED_SHARE = 1 / 3;
 /** The entries of a subscription in its connection and its server, and two copies of its name. */
 const subscriptionBytesOf = (topic: string): number => 256 + 2 * topic.length;
 
-/** Every message is matched against each distinct pattern. This charge keeps that within the work budget of PUBLISH. */
+/** Every message is matched against each distinct pattern. This charge stands for that time, not for memory, and makes patterns scarcer than channels. */
 const matchingBytesOf = (topic: string): number =>
   topic.startsWith(PATTERN) ? 4_096 + 256 * topic.length : 0;
 
@@ -24,6 +26,8 @@ export interface ReplicatedMemory {
   requestBytesMax(): number;
   /** What the counts of the other servers take. */
   othersBytes(): number;
+  /** The cluster version. */
+  release(): number;
 }
 
 export class SubscriptionMemory {
@@ -33,6 +37,7 @@ export class SubscriptionMemory {
   readonly #heldBy = new WeakMap<object, number>();
   #bytes = 0;
   #replicatedBytes = 0;
+  #patternCount = 0;
 
   constructor(account: MemoryAccount, replicated: ReplicatedMemory) {
     this.#account = account;
@@ -42,6 +47,14 @@ export class SubscriptionMemory {
   /** Why a subscriber cannot add these topics, or null. The `distinct` ones have no subscriber on this server yet. */
   refusal(subscriber: object, topics: readonly string[], distinct: readonly string[]): KvraftError | null {
     if (topics.length === 0) return null;
+    const patternsMax = limits.redisPatternsMaxOfRelease4;
+    if (
+      !supports(this.#replicated.release(), 'freePatternMatching') &&
+      this.#patternCount + patternsIn(distinct) > patternsMax
+    )
+      return tooMany(
+        `a server accepts ${patternsMax} patterns before cluster version ${releaseOf('freePatternMatching')}`,
+      );
     const bytesMax = this.#account.shareOf('subscriptions');
     const left = bytesMax - this.#bytes - sum(topics, subscriptionBytesOf) - sum(distinct, matchingBytesOf);
     if (left < 0) return tooMany(`they would exceed the ${bytesMax} bytes that this server has for them`);
@@ -66,9 +79,13 @@ export class SubscriptionMemory {
     this.#bytes += bytes;
     this.#account.charge(bytes);
     this.#replicatedBytes += step * sum(distinct, replicatedBytesOf);
+    this.#patternCount += step * patternsIn(distinct);
     this.#heldBy.set(subscriber, (this.#heldBy.get(subscriber) ?? 0) + step * heldBytesOf(topics));
   }
 }
+
+const patternsIn = (topics: readonly string[]): number =>
+  sum(topics, (topic) => Number(topic.startsWith(PATTERN)));
 
 const heldBytesOf = (topics: readonly string[]): number =>
   sum(topics, subscriptionBytesOf) + sum(topics, matchingBytesOf);

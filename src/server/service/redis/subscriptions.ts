@@ -13,6 +13,7 @@ import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { Stalls } from '../../../replication/replica/stalls.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
+import { CountsUpdate, type Done } from './counts-update.ts';
 import type { SubscriptionMemory } from './subscription-memory.ts';
 import { TopicIndex } from './topic-index.ts';
 
@@ -25,14 +26,20 @@ const RENEW_EVERY_MS = SUBSCRIPTIONS_TTL_MS / 4;
 /** The approximate size of the counts in one log entry. Applying them takes a few milliseconds. */
 const PART_BYTES_MAX = 256 * 1_024;
 const COUNT_OVERHEAD_BYTES = 64;
-const PUBLISH = /^s?publish$/i;
-const SCRIPT = /^eval(sha)?$/i;
 
 /** The channels that Sentinel clients subscribe to. They need no permission. */
 export const FAILOVER_CHANNELS: readonly string[] = [
   ...['+switch-master', '+sdown', '-sdown', '+odown', '-odown', '+slave', '+sentinel', '+reboot'],
   ...['+slave-reconf-done', '+replica-reconf-done'],
 ];
+
+/** Whether a subscription to the topic receives some of the `FAILOVER_CHANNELS`. */
+export function isFailoverTopic(topic: string): boolean {
+  const name = topic.slice(1);
+  return topic.startsWith(PATTERN)
+    ? FAILOVER_CHANNELS.some((channel) => matchesCheaply(name, channel) === true)
+    : topic.startsWith(CHANNEL) && FAILOVER_CHANNELS.includes(name);
+}
 
 export interface Subscriber {
   readonly principal: Principal;
@@ -53,14 +60,14 @@ export type ProposeCounts = (
 
 export type TimeoutClock = Pick<Stalls, 'timeoutClockMs'>;
 
-type Done = (error: KvraftError | null) => void;
-
 /**
  * The subscriptions of one server's Redis clients. A subscription begins and ends at the log entry that updates this server's
  * replicated counts, so a client receives exactly the messages between those two entries, also on a lagging server.
  */
 export class Subscriptions {
   readonly #hub: WatchHub;
+  /** This server's name in the replicated counts. */
+  readonly #server: string;
   readonly #memory: SubscriptionMemory;
   readonly #clock: Clock;
   readonly #stalls: TimeoutClock;
@@ -73,16 +80,11 @@ export class Subscriptions {
   #count = 0;
   /** The number of `#counts` of each kind. */
   readonly #topicCounts: Record<string, number> = {};
-  /** The topics and callbacks for the next update. */
-  readonly #changed = new Set<string>();
-  #waiting: Done[] = [];
-  /** Whether the next update adds a subscription. */
-  #isAdding = false;
-  /** The callbacks of the update in flight, or null if there is none. */
-  #updating: Done[] | null = null;
-  /** The writes that must enter the log behind the next update, each with the timer for its deadline. */
-  readonly #heldWrites = new Map<Done, Timer>();
-  /** False if the replicated counts may differ in more than the `#changed` topics. */
+  #failoverTopicCount = 0;
+  /** The update in flight, and the one that collects the changes meanwhile. */
+  #current: CountsUpdate | null = null;
+  #next = new CountsUpdate();
+  /** False if the replicated counts may differ in more than the topics of those updates. */
   #isInSync = false;
   #renewal: Timer | null = null;
   /** Messages and completed updates, in log order. */
@@ -93,12 +95,14 @@ export class Subscriptions {
 
   constructor(
     hub: WatchHub,
+    server: string,
     memory: SubscriptionMemory,
     clock: Clock,
     stalls: TimeoutClock,
     propose: ProposeCounts,
   ) {
     this.#hub = hub;
+    this.#server = server;
     this.#memory = memory;
     this.#clock = clock;
     this.#stalls = stalls;
@@ -126,11 +130,8 @@ export class Subscriptions {
     return this.#topicCounts[kind] ?? 0;
   }
 
-  hasSubscribers(channel: string): boolean {
-    return (
-      this.#channels.has(CHANNEL + channel) ||
-      [...this.#patterns.topics()].some((topic) => matchesCheaply(topic.slice(1), channel))
-    );
+  get hasFailoverSubscribers(): boolean {
+    return this.#failoverTopicCount > 0;
   }
 
   /**
@@ -161,31 +162,35 @@ export class Subscriptions {
     });
   }
 
-  /** Whether a write could publish a message ahead of a subscription that has reached this server, but waits for the next update. */
+  /** Whether a write could publish a message ahead of a subscription that has reached this server, but is not fully in the log. */
   wouldOvertake({ commands }: RedisRequest): boolean {
-    if (this.#waiting.length === 0) return false;
-    const has = (pattern: RegExp): boolean => commands.some(([name = '']) => pattern.test(name));
-    // The reply to PUBLISH counts the subscribers, so it also waits for those that leave.
-    return has(PUBLISH) || (this.#isAdding && (this.#hub.machine.pubsub.events !== '' || has(SCRIPT)));
+    const current = this.#current;
+    if (current === null) return false;
+    const hasEvents = this.#hub.machine.pubsub.events !== '';
+    return commands.some((args) => current.holds(args, hasEvents) || this.#next.holds(args, hasEvents));
   }
 
   /** Calls back when a write that `wouldOvertake` can be submitted, or with an error at its deadline. */
   holdWrite(deadlineMs: number, done: Done): void {
+    const update = this.#lastUpdate;
+    if (update === null || update.isProposed) return done(null);
     const leftMs = (): number => deadlineMs - this.#stalls.timeoutClockMs(this.#clock.monotonicMs());
+    const wait = (): void =>
+      void update.heldWrites.set(done, this.#clock.setTimer(Math.max(1, leftMs()), expire));
     const expire = (): void => {
-      if (leftMs() > 0) return this.holdWrite(deadlineMs, done);
-      this.#heldWrites.delete(done);
+      if (leftMs() > 0) return wait();
+      update.heldWrites.delete(done);
       const message = 'an earlier change of subscriptions was not committed within the request timeout';
       done(new KvraftError('TIMEOUT', message, { retryable: true }));
     };
-    this.#heldWrites.set(done, this.#clock.setTimer(Math.max(1, leftMs()), expire));
+    wait();
   }
 
   /** Calls back, possibly at once, when the replicated counts include all changes so far. */
   afterUpdates(done: () => void): void {
-    const callbacks = this.#waiting.length > 0 ? this.#waiting : this.#updating;
-    if (callbacks === null) done();
-    else callbacks.push(done);
+    const update = this.#lastUpdate;
+    if (update === null) done();
+    else update.callbacks.push(done);
   }
 
   /** Delivers a message to the subscribers of this server, after this call. */
@@ -193,6 +198,10 @@ export class Subscriptions {
     if (this.#count === 0 && this.#channels.size + this.#patterns.size === 0) return;
     this.#backlogBytes += bytesOf(message);
     this.#enqueue(message);
+  }
+
+  get #lastUpdate(): CountsUpdate | null {
+    return this.#next.callbacks.length > 0 ? this.#next : this.#current;
   }
 
   #indexOf(topic: string): TopicIndex<Subscriber> {
@@ -206,46 +215,52 @@ export class Subscriptions {
       const before = this.#counts.get(topic) ?? 0;
       if (before + step === 0) this.#counts.delete(topic);
       else this.#counts.set(topic, before + step);
-      this.#changed.add(topic);
       if (before !== 0 && before + step !== 0) continue;
       const kind = topic.charAt(0);
       this.#topicCounts[kind] = this.topicCount(kind) + step;
+      if (isFailoverTopic(topic)) this.#failoverTopicCount += step;
     }
-    this.#waiting.push(done);
-    this.#isAdding ||= step === 1;
+    this.#next.add(topics, step === 1, done);
     this.#update();
   }
 
-  /** One update is in flight at a time. Without changes, it only renews the counts. */
+  /** One update is in flight at a time. Without changes, it only renews the counts, and removes some that have expired. */
   readonly #update = (): void => {
-    if (this.#updating !== null) return;
+    if (this.#current !== null) return;
     this.#renewal?.cancel();
-    const waiting = (this.#updating = this.#waiting);
-    const topics = this.#isInSync ? [...this.#changed] : [...this.#counts.keys()];
-    const isEmpty = this.#counts.size === 0;
-    this.#waiting = [];
-    this.#isAdding = false;
-    this.#changed.clear();
-    this.#proposeFrom(0, topics, (result) => {
-      this.#updating = null;
-      // The state machine forgets a server without subscriptions.
-      this.#isInSync = result === true && !isEmpty;
-      if (result === false) this.#waiting = [...waiting, ...this.#waiting];
-      else for (const done of waiting) this.#enqueue(() => done(result === true ? null : result));
-      if (result === false || this.#waiting.length > 0) this.#update();
-      else if (!isEmpty && (result === true || result.code !== 'STOPPED'))
-        this.#renewal = this.#clock.setTimer(RENEW_EVERY_MS, this.#update);
-    });
-    const held = [...this.#heldWrites];
-    this.#heldWrites.clear();
-    for (const [done, timer] of held) {
-      timer.cancel();
-      done(null);
-    }
+    this.#current = this.#next;
+    this.#next = new CountsUpdate();
+    this.#send(this.#current);
   };
 
+  #send(update: CountsUpdate): void {
+    const topics = this.#isInSync ? [...update.topics] : [...this.#counts.keys()];
+    const isComplete = !this.#isInSync;
+    update.isProposed = false;
+    this.#proposeFrom(0, isComplete, topics, update, (result) => {
+      // The state machine forgets a server without counts.
+      const [anyTopic] = this.#hub.machine.pubsub.topicsOf(this.#server);
+      this.#isInSync = result === true && anyTopic !== undefined;
+      if (result === false) return this.#send(update);
+      if (result === true && isComplete) this.#removeOutdated();
+      this.#current = null;
+      for (const done of update.callbacks) this.#enqueue(() => done(result === true ? null : result));
+      update.releaseWrites();
+      if (this.#next.callbacks.length > 0 || (result === true && this.#hub.machine.pubsub.isSweeping))
+        this.#update();
+      else if (this.#counts.size > 0 && (result === true || result.code !== 'STOPPED'))
+        this.#renewal = this.#clock.setTimer(RENEW_EVERY_MS, this.#update);
+    });
+  }
+
   /** Proposes the counts of the topics from an index on, in as many log entries as they need. */
-  #proposeFrom(from: number, topics: readonly string[], done: Parameters<ProposeCounts>[2]): void {
+  #proposeFrom(
+    from: number,
+    isComplete: boolean,
+    topics: readonly string[],
+    update: CountsUpdate,
+    done: Parameters<ProposeCounts>[2],
+  ): void {
     const counts: (readonly [string, number])[] = [];
     let next = from;
     for (let bytes = 0; next < topics.length && bytes < PART_BYTES_MAX; next++) {
@@ -253,9 +268,19 @@ export class Subscriptions {
       counts.push([topic, this.#counts.get(topic) ?? 0]);
       bytes += COUNT_OVERHEAD_BYTES + topic.length;
     }
-    this.#propose(from === 0 && !this.#isInSync, counts, (result) =>
-      result === true && next < topics.length ? this.#proposeFrom(next, topics, done) : done(result),
+    const isLast = next === topics.length;
+    this.#propose(isComplete, counts, (result) =>
+      result === true && !isLast ? this.#proposeFrom(next, false, topics, update, done) : done(result),
     );
+    if (isLast) update.releaseWrites();
+  }
+
+  /** Adds the replicated counts that have no subscriber to the next update. Call it when this server has applied all of its own. */
+  #removeOutdated(): void {
+    const topics = [...this.#hub.machine.pubsub.topicsOf(this.#server)].filter(
+      (topic) => !this.#counts.has(topic),
+    );
+    if (topics.length > 0) this.#next.add(topics, false, () => undefined);
   }
 
   #enqueue(item: Message | (() => void)): void {

@@ -1,9 +1,18 @@
 /** The publisher's side of publish/subscribe, and the requests with which a server updates `PubSub`. */
+import { supports } from '../../../common/releases.ts';
 import { channelBytesMaxAt } from '../../keys/key-sizes.ts';
 import { fail, type Args } from '../arguments.ts';
 import { logged, NO_KEYS, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { CHANNEL, channelKey, normalizeEvents, SHARD_CHANNEL, type Message, type PubSub } from '../pubsub.ts';
+import {
+  CHANNEL,
+  channelKey,
+  normalizeEvents,
+  SHARD_CHANNEL,
+  whileAllowed,
+  type Message,
+  type PubSub,
+} from '../pubsub.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
 
@@ -29,7 +38,22 @@ function publish(db: Database, kind: Message['kind'], [, channel, payload]: Args
   db.work.hold(OVERHEAD_BYTES.key + payload.length);
   const message = { kind, channel, payload, key: null };
   db.afterCommit.push(() => state.pubsub.onMessage(message));
-  return state.pubsub.receivers(message, stampMs, (steps) => db.work.charge(steps));
+  const count = state.pubsub.subscribers(kind + channel, stampMs);
+  return kind === CHANNEL ? count + patternSubscribers(db, channel) : count;
+}
+
+/**
+ * The patterns of other clients must not make a publisher fail. Once the request has used up its allowance for them, it counts none,
+ * because a partial count would depend on their order in memory. The message is delivered all the same.
+ */
+function patternSubscribers(
+  { context: { state, stampMs, release }, work }: Database,
+  channel: string,
+): number {
+  const count = (charge: (steps: number) => void): number =>
+    state.pubsub.patternSubscribers(channel, stampMs, charge);
+  if (!supports(release, 'freePatternMatching')) return count((steps) => work.charge(steps));
+  return work.canMatch ? (whileAllowed((steps) => work.chargeMatching(steps), count) ?? 0) : 0;
 }
 
 /** The names of the server's own requests. `findCommand` refuses a name with `|`, so no client or script can send them. */
@@ -76,6 +100,8 @@ export function runServerCommand(
     Number.isSafeInteger(count) &&
     count >= 0;
   return (
-    /^\d{1,5}$/.test(first) && counts.every(isValid) && pubsub.update(first, mode === 'all', counts, stampMs)
+    /^\d{1,5}$/.test(first) &&
+    counts.every(isValid) &&
+    pubsub.update(first, mode === 'all', counts, stampMs, release)
   );
 }

@@ -14,7 +14,7 @@ import {
 import { copyText } from '../../../../api/redis/encoding.ts';
 import { encodeReply, type Reply, type RespVersion } from '../../../../api/redis/reply.ts';
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
-import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
+import { FAILOVER_CHANNELS, isFailoverTopic } from '../../../service/redis/subscriptions.ts';
 import { NO_LOGIN, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
 import { isForGuests } from '../sentinel/guests.ts';
 import { unshared } from '../wire/resp-parser.ts';
@@ -90,7 +90,7 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
 }
 
 function subscribeAsGuest(client: RedisClient, kind: TopicKind, names: readonly string[]): ResultOrTask {
-  if (kind === CHANNEL && !names.every((name) => FAILOVER_CHANNELS.includes(name))) return NO_LOGIN;
+  if (!names.every((name) => isFailoverTopic(kind + name))) return NO_LOGIN;
   if (client.isGone) return null;
   const added = topicsOf(kind, names, (name) => client.topics?.[kind].has(name) !== true);
   return (

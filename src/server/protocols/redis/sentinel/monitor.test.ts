@@ -34,7 +34,9 @@ function monitored(mode: PortMode) {
     },
   };
   const subscriptions = {
-    hasSubscribers: () => state.hasSubscribers,
+    get hasFailoverSubscribers() {
+      return state.hasSubscribers;
+    },
     publishLocally: (message: Message) => published.push(message),
   };
   const monitor = new SentinelMonitor(cluster as RedisCluster, clock, subscriptions as never);

@@ -1,6 +1,6 @@
 /** What a server knows as a Sentinel: which servers respond, and which ones its clients take for the master. */
 import type { Clock, Timer } from '../../../../base/clock.ts';
-import { FAILOVER_CHANNELS, type Subscriptions } from '../../../service/redis/subscriptions.ts';
+import type { Subscriptions } from '../../../service/redis/subscriptions.ts';
 import type { PeerProgress, RedisCluster, RedisServer } from '../cluster-view.ts';
 import { mayBeIoredis, SentinelEvent } from './events.ts';
 import { GuestSubscriptions } from './guests.ts';
@@ -113,7 +113,7 @@ export class SentinelMonitor {
   }
 
   #hasSubscribers(): boolean {
-    return !this.guests.isEmpty || FAILOVER_CHANNELS.some((name) => this.#subscriptions.hasSubscribers(name));
+    return !this.guests.isEmpty || this.#subscriptions.hasFailoverSubscribers;
   }
 
   #startRound(nowMs: number): void {
