@@ -128,7 +128,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first.',
   },
   'Server commands in scripts': {
-    text: 'A script can call only the data commands, PUBLISH, PUBSUB, PING, ECHO, SELECT, TIME and INFO. There, INFO has only a few fields that all servers share, such as `role` and `maxmemory`, and no `run_id` or statistics.',
+    text: 'A script can call only the data commands, PUBLISH, PUBSUB, PING, ECHO, SELECT, TIME and INFO. There, INFO has only a few fields that all servers share, such as `role` and `maxmemory`, and no `run_id` or statistics. Its `redis_version` is always 7.2.0, whatever `redisVersion` says.',
   },
   'Waiting consumers': {
     text: 'While XREADGROUP finds nothing and blocks, the idle time of its consumer can be up to 5 seconds too high.',
