@@ -130,10 +130,15 @@ function divided(numerator: bigint, denominator: bigint, exponent: number): bigi
 
 const magnitude = (value: bigint): bigint => (value < 0n ? -value : value);
 
+const MEMORY_UNITS: Readonly<Record<string, number>> = {
+  ...{ k: 1e3, m: 1e6, g: 1e9 },
+  ...{ kb: 1 << 10, mb: 1 << 20, gb: 1 << 30 },
+};
+
 /** Parses a size as Redis's configuration does, where `1k` is 1,000 bytes and `1kb` is 1,024. Returns null if it is invalid. */
 export function parseMemory(text: string): number | null {
-  const [, digits, unit = '', binary] = /^(\d+)([kmg]?)(b?)$/.exec(text.toLowerCase()) ?? [];
+  const [, digits, unit = ''] = /^(\d+)([kmg]?b?)$/.exec(text.toLowerCase()) ?? [];
   if (digits === undefined) return null;
-  const bytes = Number(digits) * (binary === '' ? 1_000 : 1_024) ** ['', 'k', 'm', 'g'].indexOf(unit);
+  const bytes = Number(digits) * (MEMORY_UNITS[unit] ?? 1);
   return Math.min(bytes, Number.MAX_SAFE_INTEGER - 1);
 }

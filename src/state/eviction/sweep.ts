@@ -117,7 +117,7 @@ export class Sweep {
     if (policy.endsWith('random')) return hashText(version + key);
     const { age, count } = uses.of(key, recordVersion(record));
     // Dividing the age lets a key that was once popular go in the end.
-    return policy.endsWith('lfu') ? (age + 1) / count ** 2 : age;
+    return policy.endsWith('lfu') ? (age + 1) / (count * count) : age;
   }
 
   /** Continues the round, and then runs up to two more: one to renew the samples, and one to use them. */
