@@ -23,6 +23,9 @@ const entries = Object.values(manifest.exports).flatMap((entry) =>
   typeof entry === 'string' ? [] : [entry],
 );
 
+/** The proxy agents import this only with their option `negotiate`, which kvraft does not set. */
+const NEVER_LOADED = 'kerberos';
+
 test('the package contains every module that an entry point loads, and no tests', () => {
   const output = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
     cwd: root,
@@ -39,7 +42,8 @@ test('the package contains every module that an entry point loads, and no tests'
       const dependency = scope.startsWith('@') ? `${scope}/${rest}` : scope;
       // An adapter is only loaded where its library is installed.
       const isPartner = dependency in manifest.peerDependencies && entry.endsWith(`/${dependency}.js`);
-      const isKnown = name.startsWith('node:') || dependency in manifest.dependencies || isPartner;
+      const isKnown =
+        name.startsWith('node:') || dependency in manifest.dependencies || isPartner || name === NEVER_LOADED;
       assert.ok(isKnown, `${entry} needs ${name}, which is not installed with it`);
       assert.ok(!builtinModules.includes(name), `the built-in module ${name} is imported without node:`);
     }
@@ -108,7 +112,7 @@ test('the client package is self-contained, and includes the client and all adap
   for (const file of files) {
     for (const name of graphOf(join(folder, file)).names) {
       const isPartner = name in client.peerDependencies && file.endsWith(`/${name}.js`);
-      assert.ok(isBuiltin(name) || isPartner, `${file} needs ${name}`);
+      assert.ok(isBuiltin(name) || isPartner || name === NEVER_LOADED, `${file} needs ${name}`);
     }
   }
   const { stdout, stderr } = spawnSync(process.execPath, [join(folder, 'bin', 'kvraft.js'), '--help'], {
