@@ -11,7 +11,7 @@ export const RELEASE = 5;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 9;
+export const DRAFT: number = 10;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -168,6 +168,8 @@ const FEATURES = {
   chunkedCounts: 5,
   /** Matching a message against the subscribed patterns does not count towards the publisher's work budget. */
   freePatternMatching: 5,
+  /** A heartbeat can ask for a read lease, during which its receiver does not vote. */
+  leaseReads: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

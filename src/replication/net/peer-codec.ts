@@ -110,7 +110,7 @@ const codecs: Codecs = {
     type: 5,
     fields: (m) => [
       ...[...envelope(m), m.leaderCommit, m.readRound],
-      ...(m.isSilent === undefined ? [] : [m.isSilent]),
+      ...(m.isLease === true ? [m.isSilent ?? false, true] : m.isSilent === undefined ? [] : [m.isSilent]),
     ],
     parse: (f) => ({
       type: 'Heartbeat',
@@ -118,6 +118,7 @@ const codecs: Codecs = {
       leaderCommit: f.uint(),
       readRound: f.uint(),
       ...(f.hasMore && { isSilent: f.bool() }),
+      ...(f.hasMore && f.bool() && { isLease: true }),
     }),
   },
   HeartbeatResponse: {

@@ -146,7 +146,12 @@ export abstract class CoreNode<M = unknown> {
    */
   abstract readIndex(
     context: number,
-    asker: { readonly from: MemberId; readonly minIndex: number; readonly stampMs: number },
+    asker: {
+      readonly from: MemberId;
+      readonly minIndex: number;
+      readonly stampMs: number;
+      readonly leaseNowMs?: number | undefined;
+    },
   ): boolean;
   /** Reports that the leader's process is known to have exited. */
   abstract forgetLeader(): void;

@@ -119,7 +119,7 @@ function body(message: Message): string {
         ? `Appended ${message.index}`
         : `Rejected ${message.index} hint ${message.hintIndex}/${message.hintTerm}`;
     case 'Heartbeat':
-      return `Heartbeat commit ${message.leaderCommit}${round(message.readRound)}${message.isSilent === true ? ' silent' : ''}`;
+      return `Heartbeat commit ${message.leaderCommit}${round(message.readRound)}${message.isLease === true ? ' for a lease' : ''}${message.isSilent === true ? ' silent' : ''}`;
     case 'HeartbeatResponse':
       return `HeartbeatAck${round(message.readRound)}`;
     case 'InstallSnapshot':

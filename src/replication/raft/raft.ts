@@ -4,6 +4,7 @@ import { decodeConfEntry, encodeConfEntry } from './confchange/encoding.ts';
 import { ConfHistory } from './conf-history.ts';
 import type { RaftConfig } from './config.ts';
 import { CoreState } from './core-state.ts';
+import { ReadLease } from './read-lease.ts';
 import { AskedReads, ReadOnly } from './read-only.ts';
 import type { Progress } from './tracker/progress.ts';
 import { Tracker } from './tracker/tracker.ts';
@@ -37,6 +38,7 @@ export class Raft extends CoreState<Message> {
   readonly confs: ConfHistory;
   readonly tracker: Tracker;
   readonly readOnly = new ReadOnly();
+  readonly lease = new ReadLease();
 
   role: Role = 'follower';
   leaderId: MemberId = NO_MEMBER;
@@ -225,6 +227,7 @@ export class Raft extends CoreState<Message> {
     this.heartbeatElapsed = 0;
     this.appendsDue = false;
     this.readOnly.reset();
+    this.lease.reset();
     this.askedReads.clear();
     this.resetElectionTimer();
   }

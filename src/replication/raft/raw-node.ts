@@ -176,17 +176,17 @@ export class RawNode extends CoreNode<Message> {
 
   /**
    * Requests a read index for the member `from` (default: this member). On the leader, the index is at least
-   * `minIndex` and is confirmed by a quorum. Returns false if no leader is known or too many reads are
+   * `minIndex` and is confirmed by a quorum, or by a lease if the monotonic time `leaseNowMs` is given. Returns false if no leader is known or too many reads are
    * pending.
    */
   readIndex(
     context: number,
-    options: { from?: MemberId; minIndex?: number; stampMs?: number } = {},
+    options: { from?: MemberId; minIndex?: number; stampMs?: number; leaseNowMs?: number | undefined } = {},
   ): boolean {
     const raft = this.#raft;
     if (raft.role === 'leader') {
       const { from = raft.id, minIndex = 0, stampMs = raft.log.lastStampMs } = options;
-      return takeRead(raft, { context, from, minIndex, stampMs, index: 0 });
+      return takeRead(raft, { context, from, minIndex, stampMs, index: 0 }, options.leaseNowMs);
     }
     if (raft.leaderId === NO_MEMBER) return false;
     raft.askedReads.add(context);

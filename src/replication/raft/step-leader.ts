@@ -1,6 +1,7 @@
 import { jointVoteResult } from './quorum.ts';
 import type { Raft } from './raft.ts';
 import { accepted, heard, refused, sendCommitTo } from './replication.ts';
+import { READ_LEASE_MS } from './read-lease.ts';
 import type { PendingRead } from './read-only.ts';
 import type { Progress } from './tracker/progress.ts';
 import { NO_MEMBER, type AppendEntriesResponse, type MemberId, type Message } from './types.ts';
@@ -34,18 +35,27 @@ function handleAppendEntriesResponse(
   }
 }
 
-/** Answers or queues a read index request. Returns false if too many reads are pending. */
-export function takeRead(raft: Raft, read: PendingRead): boolean {
-  const { conf, id, readOnly, commitIsKnown, commitIndex } = raft;
+/** A read that nobody waits for. Its round renews the lease. */
+const RENEWAL = { context: 0, from: NO_MEMBER, minIndex: 0, stampMs: 0, index: 0 } as const;
+
+/** Answers or queues a read index request. Returns false if too many reads are pending. Without `nowMs`, it uses no lease. */
+export function takeRead(raft: Raft, read: PendingRead, nowMs?: number): boolean {
+  const { conf, id, readOnly, lease, commitIsKnown, commitIndex } = raft;
   const { from, minIndex } = read;
   // A follower sends this request after the read arrived, to the member that it considers the leader. That
   // confirms leadership as well as a heartbeat response does.
   const vouches = (voter: MemberId): boolean => voter === id || voter === from;
-  if (from !== id && commitIsKnown && minIndex <= commitIndex && jointVoteResult(conf, vouches) === 'won') {
+  const isCommitted = commitIsKnown && minIndex <= commitIndex;
+  if (from !== id && isCommitted && jointVoteResult(conf, vouches) === 'won') {
     answerRead(raft, { ...read, index: commitIndex });
     return true;
   }
-  return readOnly.add(read, commitIsKnown, commitIndex);
+  lease.askedMs = nowMs ?? null;
+  const leftMs = nowMs === undefined || !isCommitted ? 0 : lease.leftMs(nowMs, conf);
+  if (leftMs <= 0) return readOnly.add(read, commitIsKnown, commitIndex);
+  answerRead(raft, { ...read, index: commitIndex });
+  if (leftMs < READ_LEASE_MS / 2 && readOnly.count === 0) readOnly.add({ ...RENEWAL }, true, commitIndex);
+  return true;
 }
 
 /**
@@ -59,6 +69,8 @@ export function startReadRound(raft: Raft): void {
   const isQuick = (voter: MemberId): boolean => voter === id || readOnly.wasConfirmedBy(voter);
   const suffice = jointVoteResult(conf, isQuick) === 'won';
   readOnly.startRound(id);
+  // The target of a transfer cannot campaign while leases are renewed.
+  if (raft.transferee === NO_MEMBER && raft.confs.activeIndex <= raft.commitIndex) raft.lease.request(conf);
   sendHeartbeats(raft, suffice ? [...tracker.peers].filter(({ member }) => isQuick(member)) : tracker.peers);
   confirmReads(raft);
 }
@@ -79,6 +91,7 @@ function sendHeartbeats(raft: Raft, to: Iterable<Progress>, isClusterIdle = fals
       leaderCommit,
       readRound: raft.readOnly.round,
       ...(isClusterIdle && progress.recentActive && { isSilent: true }),
+      ...(raft.lease.isRequested && { isLease: true }),
     });
   }
 }
@@ -108,7 +121,8 @@ export function beat(raft: Raft): void {
 function confirmReads(raft: Raft): void {
   const { readOnly } = raft;
   if (jointVoteResult(raft.conf, (voter) => readOnly.acknowledgedBy(voter)) !== 'won') return;
-  for (const read of readOnly.endRound()) answerRead(raft, read);
+  raft.lease.grant();
+  for (const read of readOnly.endRound()) if (read.from !== NO_MEMBER) answerRead(raft, read);
 }
 
 function answerRead(raft: Raft, { context, from, index, stampMs }: PendingRead): void {

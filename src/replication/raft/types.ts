@@ -132,6 +132,8 @@ export interface Heartbeat extends Envelope {
   readonly readRound: number;
   /** The leader has heard from the follower recently and needs no response. Since release 2. */
   readonly isSilent?: boolean;
+  /** The response grants a read lease (`read-lease.ts`). Such a heartbeat is never silent. Since release 5. */
+  readonly isLease?: true;
 }
 
 export interface HeartbeatResponse extends Envelope {

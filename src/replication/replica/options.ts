@@ -20,6 +20,8 @@ export interface ReplicaOptions {
   readonly restTicks?: number;
   /** A leader hands over if its disk, a long entry or its replication has made no progress for longer than this. */
   readonly diskStallMsMax: number;
+  /** Whether this server, as a Raft leader, confirms reads by a lease (`raft/read-lease.ts`). */
+  readonly leaseReads?: boolean;
   /** The size limit of the log that is kept on disk for a follower that is down. One that is catching up gets more. */
   readonly logBytesMax: number;
   /** True if `logBytesMax` is a default, which a small disk lowers. */

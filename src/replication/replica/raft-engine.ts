@@ -1,3 +1,4 @@
+import { supports } from '../../common/releases.ts';
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import type { RawNode } from '../raft/raw-node.ts';
 import { serverOf, type ConfState, type Entry, type MemberId } from '../raft/types.ts';
@@ -13,6 +14,7 @@ import { Moving } from './members/moving.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { Replica } from './replica.ts';
 import { mustWaitForStore } from './unapplied.ts';
+import { VoteHold } from './vote-hold.ts';
 import type { Voters } from './voters.ts';
 
 export interface RaftParts extends EngineParts {
@@ -39,6 +41,7 @@ export class RaftEngine implements ReplicaEngine {
   readonly #moving: Moving;
   readonly #recorder: AddressRecorder;
   readonly #succession: Succession;
+  readonly #voteHold: VoteHold;
   /** Called when a later incarnation of this server has taken over. */
   onReplaced: () => void = () => undefined;
   #wasReplaced = false;
@@ -60,6 +63,10 @@ export class RaftEngine implements ReplicaEngine {
       isThere: (member) => this.#moving.isThere(member),
     });
     this.#succession = new Succession(parts, loop.fitness);
+    this.#voteHold = new VoteHold(parts.clock, (message) => {
+      loop.schedule();
+      this.onMessage(message.from, message);
+    });
   }
 
   get clusterId(): string {
@@ -86,7 +93,12 @@ export class RaftEngine implements ReplicaEngine {
 
   start(): void {
     const { node } = this;
+    if (supports(this.#parts.identity.needs.release, 'leaseReads')) this.#voteHold.begin();
     if (node.confState().voters.length === 1 && this.#founding.mayElect(node.lastIndex)) node.campaign();
+  }
+
+  stop(): void {
+    this.#voteHold.stop();
   }
 
   pass(ticks: number): void {
@@ -201,7 +213,12 @@ export class RaftEngine implements ReplicaEngine {
 
   onMessage(from: MemberId, message: PeerMessage): void {
     const { node } = this;
+    if (isRaftMessage(message) && this.#voteHold.delays(message)) return;
     switch (message.type) {
+      case 'Heartbeat':
+        if (message.isLease === true && message.term >= node.term) this.#voteHold.begin();
+        node.step(message);
+        break;
       case 'Join':
         this.#join(from);
         break;

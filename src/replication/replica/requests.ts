@@ -281,14 +281,16 @@ export class Requests<Result> implements ProposalObserver<Result> {
 
   /** Asks the core for the index that the reads of `from` must include. Returns false if there is no leader to ask. */
   readIndex(context: number, from: MemberId): boolean {
-    const { node } = this.#parts;
+    const { node, clock, options } = this.#parts;
     if (this.clockKeeper.isHolding) {
       if (this.#heldReads.length < HELD_READS_MAX) this.#heldReads.push([context, from]);
       return true;
     }
     const minIndex = Math.max(this.#deadlines.take(), this.clockKeeper.downtimeIndex);
     if (from !== node.id) this.#router.awaits(from, Math.max(minIndex, node.commitIndex));
-    return node.readIndex(context, { from, minIndex, stampMs: this.#hooks.logTime.nowMs() });
+    const hasLeases = options.leaseReads === true && supports(this.#hooks.release(), 'leaseReads');
+    const leaseNowMs = hasLeases ? clock.monotonicMs() : undefined;
+    return node.readIndex(context, { from, minIndex, stampMs: this.#hooks.logTime.nowMs(), leaseNowMs });
   }
 
   /** Fails all pending requests and rejects new ones, until it is called with null. */

@@ -288,6 +288,7 @@ function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptio
     heartbeatIntervalMs,
     electionTimeoutMs,
     diskStallMsMax: top.milliseconds('diskStallMsMax', 100, 600_000, defaults.diskStallMsMax),
+    leaseReads: top.flag('leaseReads', false),
     logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, scaled(memory, limits.logBytesMax)),
     logFitsDisk: !top.isSet('logBytesMax'),
     dirtyBytesMax: top.integer(

@@ -68,6 +68,8 @@ export interface ConfigInput {
   readonly heartbeatIntervalMs?: number;
   readonly electionTimeoutMs?: number;
   readonly diskStallMsMax?: number;
+  /** Makes reads faster, but their linearizability then depends on the servers' clocks. Default: false. */
+  readonly leaseReads?: boolean;
   /** The memory for which a server sizes its buffers and caches. Default: the limit of its container, or the machine's memory. */
   readonly memoryBytesMax?: number;
   readonly logBytesMax?: number;

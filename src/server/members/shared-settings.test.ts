@@ -39,6 +39,7 @@ const shared: Required<
   heartbeatIntervalMs: 60,
   electionTimeoutMs: 700,
   diskStallMsMax: 3_000,
+  leaseReads: true,
   logBytesMax: 2_000_000,
   unflushedBytesMax: 3_000_000,
   historyMsMax: 900_000,

@@ -58,6 +58,7 @@ const settings: Settings = {
   heartbeatIntervalMs: ({ replica }) => replica.heartbeatIntervalMs,
   electionTimeoutMs: ({ replica }) => replica.electionTimeoutMs,
   diskStallMsMax: ({ replica }) => replica.diskStallMsMax,
+  leaseReads: ({ replica }) => unless(false, replica.leaseReads === true),
   // These defaults are left out, because they depend on the machine.
   logBytesMax: ({ replica, memory }) => unless(scaled(memory, limits.logBytesMax), replica.logBytesMax),
   unflushedBytesMax: ({ replica, memory }) =>

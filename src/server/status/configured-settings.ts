@@ -18,6 +18,7 @@ export function configuredSettings(config: ClusterConfig, chosen: ChosenSettings
     heartbeatIntervalMs: replica.heartbeatIntervalMs,
     electionTimeoutMs: replica.electionTimeoutMs,
     diskStallMsMax: replica.diskStallMsMax,
+    leaseReads: replica.leaseReads === true,
     finishUpgrade: replica.finishUpgradeMs === Infinity ? 'manual' : 'automatic',
     scrubIntervalMs: config.scrubIntervalMs,
     publicMetrics: config.publicMetrics,

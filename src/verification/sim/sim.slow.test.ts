@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ReadLease } from '../../replication/raft/read-lease.ts';
 import { ValueFile } from '../../state/values/value-file.ts';
 import { faultKinds, type WorldOptions } from './world-options.ts';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
+import { LEASE_CLOCK_DRIFT } from './scenarios/read-lease-scenarios.ts';
+import { SMALL_LOG } from './scenarios/stage.ts';
 import { Scheduler } from './scheduler.ts';
 import { runWorld } from './world.ts';
 import { byTier } from '#test/support/full.js';
@@ -54,6 +57,20 @@ test('value files are collected safely during crashes, power failures and snapsh
   suffer({ crash: 2, 'power-loss': 2, partition: 1, 'full-disk': 0.5 }, world, () => {
     assert.ok(scans.mock.callCount() > 20, `only ${scans.mock.callCount()} files were collected`);
   });
+});
+
+test('lease reads are linearizable with pauses and the largest clock drift that they tolerate', (context) => {
+  const leases = context.mock.method(ReadLease.prototype, 'leftMs');
+  const rates = { pause: 3, transfer: 3, reconfigure: 2, crash: 1, 'isolate-leader': 2, 'cut-one-way': 1 };
+  const replica = { ...SMALL_LOG, electionTimeoutMs: 80, leaseReads: true };
+  const world = { replica, clockDrift: LEASE_CLOCK_DRIFT, mixesReleases: false, clients: 6, thinkMsMax: 4 };
+  for (const servers of [3, 5])
+    suffer(rates, { ...world, servers }, () => {
+      assert.ok(
+        leases.mock.calls.filter(({ result = 0 }) => result > 0).length > 100,
+        'few reads used a lease',
+      );
+    });
 });
 
 test('membership changes and leadership transfers are safe during crashes and partitions', () => {

@@ -198,7 +198,7 @@ export function drawWorld(seed: number): WorldOptions {
   return {
     ...world,
     ...drawRedis(seed),
-    replica: { ...world.replica, sliceBytes },
+    replica: { ...world.replica, sliceBytes, leaseReads: prng.chance(0.3) },
     etcdClients,
     sessionsMax: isCrowded ? servers + newcomers + world.typedClients : limits.sessionsMax,
     changeLogBytesMax,

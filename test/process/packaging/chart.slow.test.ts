@@ -161,6 +161,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
         httpHosts: ['kv.example'],
         publicMetrics: true,
         publicSentinel: true,
+        leaseReads: true,
         etcdCompacts: false,
         redisAnnounce: ['kv-{id}.example.com'],
         sentinelAnnounce: ['0=example.com:26379'],

@@ -15,6 +15,7 @@ import { memberScenarios } from './member-scenarios.ts';
 import { moveScenarios } from './move-scenarios.ts';
 import { partitionScenarios } from './partition-scenarios.ts';
 import { persistScenarios } from './persist-scenarios.ts';
+import { readLeaseScenarios } from './read-lease-scenarios.ts';
 import { redisScenarios } from './redis-scenarios.ts';
 import type { Scenario } from './scenario.ts';
 
@@ -38,6 +39,7 @@ export const scenarios: readonly Scenario[] = [
   ...replicaRegressions,
   ...redisScenarios,
   ...clockScenarios,
+  ...readLeaseScenarios,
 ];
 
 export { runScenario, type Scenario, type ScenarioResult } from './scenario.ts';

@@ -97,12 +97,17 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
     syncMs,
     isWatched: fc.boolean(),
   }),
-  Heartbeat: of<Of<'Heartbeat'>>('Heartbeat', {
-    ...envelope,
-    leaderCommit: uint,
-    readRound: uint,
-    isSilent: bool,
-  }),
+  Heartbeat: fc
+    .tuple(
+      of<Omit<Of<'Heartbeat'>, 'isLease'>>('Heartbeat', {
+        ...envelope,
+        leaderCommit: uint,
+        readRound: uint,
+        isSilent: bool,
+      }),
+      fc.boolean(),
+    )
+    .map(([message, isLease]) => (isLease ? { ...message, isLease } : message)),
   HeartbeatResponse: of<Of<'HeartbeatResponse'>>('HeartbeatResponse', { ...envelope, readRound: uint }),
   InstallSnapshot: of<Of<'InstallSnapshot'>>('InstallSnapshot', {
     ...envelope,

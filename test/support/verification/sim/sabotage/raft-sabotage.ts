@@ -3,12 +3,16 @@ import { Link } from '#dist/client/link.js';
 import { WriteBatch } from '#dist/client/write-call.js';
 import { decodeCommand, encodeCommand } from '#dist/state/commands.js';
 import { Sessions } from '#dist/state/sessions/sessions.js';
+import { NO_CONF } from '#dist/replication/raft/config.js';
 import { CoreState } from '#dist/replication/raft/core-state.js';
 import { RawNode } from '#dist/replication/raft/raw-node.js';
 import { Raft } from '#dist/replication/raft/raft.js';
+import { READ_LEASE_MS, ReadLease } from '#dist/replication/raft/read-lease.js';
 import { AskedReads, ReadOnly } from '#dist/replication/raft/read-only.js';
 import type { MemberId } from '#dist/replication/raft/types.js';
 import { Proposals } from '#dist/replication/replica/proposals.js';
+import { RaftEngine } from '#dist/replication/replica/raft-engine.js';
+import { VoteHold } from '#dist/replication/replica/vote-hold.js';
 import { Reads } from '#dist/replication/replica/reads.js';
 import { scenarios, type Scenario } from '#dist/verification/sim/scenarios/index.js';
 import { all, onStart, patch, patchGetter } from './patch.ts';
@@ -64,6 +68,54 @@ export const raftSabotages: readonly Sabotage[] = [
     seedsMax: 1,
     scenario: scenarioOf('IsolatedLeader'),
     apply: () => patch(ReadOnly.prototype, 'acknowledgedBy', () => () => true),
+  },
+  ...['ReadLeaseTransfer', 'ReadLeaseFalseAlarm'].map((name) => ({
+    name: `vote during a read lease, in ${name}`,
+    seedsMax: 3,
+    scenario: scenarioOf(name),
+    apply: () => patch(VoteHold.prototype, 'delays', () => () => false),
+  })),
+  {
+    name: 'forget a granted read lease in a restart',
+    seedsMax: 3,
+    scenario: scenarioOf('ReadLeaseRestartedVoters'),
+    apply: () =>
+      patch(RaftEngine.prototype, 'start', (start) => {
+        return function (this: RaftEngine) {
+          const undo = patch(VoteHold.prototype, 'begin', () => () => undefined);
+          start.call(this);
+          undo();
+        };
+      }),
+  },
+  {
+    name: 'let a read lease outlast a pause',
+    seedsMax: 3,
+    scenario: scenarioOf('ReadLeasePausedLeader'),
+    apply: () =>
+      patch(ReadLease.prototype, 'leftMs', (leftMs) => {
+        return function (this: ReadLease, nowMs, conf) {
+          return leftMs.call(this, nowMs - READ_LEASE_MS, conf);
+        };
+      }),
+  },
+  {
+    name: 'keep a read lease through a membership change',
+    seedsMax: 3,
+    scenario: scenarioOf('ReadLeaseSoleVoter'),
+    apply: () =>
+      all(
+        patch(ReadLease.prototype, 'request', (request) => {
+          return function (this: ReadLease) {
+            request.call(this, NO_CONF);
+          };
+        }),
+        patch(ReadLease.prototype, 'leftMs', (leftMs) => {
+          return function (this: ReadLease, nowMs) {
+            return leftMs.call(this, nowMs, NO_CONF);
+          };
+        }),
+      ),
   },
   {
     name: 'begin a term without a no-op entry',
