@@ -7,7 +7,7 @@ import { NO_CONF } from '#dist/replication/raft/config.js';
 import { CoreState } from '#dist/replication/raft/core-state.js';
 import { RawNode } from '#dist/replication/raft/raw-node.js';
 import { Raft } from '#dist/replication/raft/raft.js';
-import { READ_LEASE_MS, ReadLease } from '#dist/replication/raft/read-lease.js';
+import { ReadLease } from '#dist/replication/raft/read-lease.js';
 import { AskedReads, ReadOnly } from '#dist/replication/raft/read-only.js';
 import type { MemberId } from '#dist/replication/raft/types.js';
 import { Proposals } from '#dist/replication/replica/proposals.js';
@@ -95,7 +95,7 @@ export const raftSabotages: readonly Sabotage[] = [
     apply: () =>
       patch(ReadLease.prototype, 'leftMs', (leftMs) => {
         return function (this: ReadLease, nowMs, conf) {
-          return leftMs.call(this, nowMs - READ_LEASE_MS, conf);
+          return leftMs.call(this, nowMs - 1_000, conf);
         };
       }),
   },
