@@ -1,7 +1,6 @@
-import { supports } from '../../common/releases.ts';
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../net/transport.ts';
 import type { RawNode } from '../raft/raw-node.ts';
-import { serverOf, type ConfState, type Entry, type MemberId } from '../raft/types.ts';
+import { NO_MEMBER, serverOf, type ConfState, type Entry, type MemberId } from '../raft/types.ts';
 import { handOver, Succession } from './fitness/succession.ts';
 import { encodeRecord, type BindRecord, type FoundRecord, type MembersRecord } from './envelope.ts';
 import type { AddressBook } from './members/address-book.ts';
@@ -93,7 +92,7 @@ export class RaftEngine implements ReplicaEngine {
 
   start(): void {
     const { node } = this;
-    if (supports(this.#parts.identity.needs.release, 'leaseReads')) this.#voteHold.begin();
+    if (node.term > 0) this.#voteHold.begin();
     if (node.confState().voters.length === 1 && this.#founding.mayElect(node.lastIndex)) node.campaign();
   }
 
@@ -103,6 +102,8 @@ export class RaftEngine implements ReplicaEngine {
 
   pass(ticks: number): void {
     const { node } = this;
+    // Candidates campaign one after another. Waiting for the same hold would make them split the vote.
+    if (node.leaderId === NO_MEMBER && this.#voteHold.isActive) return;
     for (let tick = 0; tick < ticks; tick++)
       node.tick(this.#succession.mayCampaign && this.#founding.mayElect(node.lastIndex));
   }

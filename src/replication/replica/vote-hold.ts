@@ -17,7 +17,7 @@ export class VoteHold {
   readonly #deliver: (message: Message) => void;
   #untilMs = -Infinity;
   /** The latest message of each sender and type. */
-  readonly #held = new Map<string, Message>();
+  readonly #held = new Map<string, { readonly message: Message; readonly sinceMs: number }>();
   #timer: Timer | null = null;
 
   constructor(clock: Clock, deliver: (message: Message) => void) {
@@ -30,10 +30,14 @@ export class VoteHold {
     this.#untilMs = this.#clock.monotonicMs() + VOTE_HOLD_MS;
   }
 
-  /** Returns true if the message will be delivered later. */
+  get isActive(): boolean {
+    return this.#clock.monotonicMs() < this.#untilMs;
+  }
+
+  /** Returns true if the message is held back. */
   delays(message: Message): boolean {
-    if (!leadsToVote(message) || this.#clock.monotonicMs() >= this.#untilMs) return false;
-    this.#held.set(`${message.type} ${message.from}`, message);
+    if (!leadsToVote(message) || !this.isActive) return false;
+    this.#held.set(`${message.type} ${message.from}`, { message, sinceMs: this.#clock.monotonicMs() });
     if (this.#timer === null) this.#release();
     return true;
   }
@@ -43,11 +47,14 @@ export class VoteHold {
   }
 
   readonly #release = (): void => {
-    const leftMs = this.#untilMs - this.#clock.monotonicMs();
+    const nowMs = this.#clock.monotonicMs();
+    const leftMs = this.#untilMs - nowMs;
     this.#timer = leftMs > 0 ? this.#clock.setTimer(Math.ceil(leftMs), this.#release) : null;
     if (leftMs > 0) return;
     const messages = [...this.#held.values()];
     this.#held.clear();
-    for (const message of messages) this.#deliver(message);
+    // If leases were renewed for so long, the leader is healthy, and an old request would depose it.
+    for (const { message, sinceMs } of messages)
+      if (nowMs - sinceMs < 3 * VOTE_HOLD_MS) this.#deliver(message);
   };
 }

@@ -6,6 +6,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { isEndpoints } from '../../replication/net/server-address.ts';
 import { flag, list, made, oneOf, optional, text, whole, type Shape } from '../protocols/http/http-shapes.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
+import { VOTE_HOLD_MS } from '../../replication/raft/read-lease.ts';
 import { RaftEngine } from '../../replication/replica/raft-engine.ts';
 import type { Diagnostics } from '../cluster/diagnostics.ts';
 import { kindsOfHolding } from '../cluster/holders.ts';
@@ -140,12 +141,15 @@ export const adminRequests = {
   ...keyRequests,
   /**
    * Whether a quorum is available. This uses a read barrier, because a leader does not notice at once that it
-   * has lost its followers.
+   * has lost its followers. It first outwaits any read lease, which the asking server may have granted before it stopped.
    */
   serving: peer({
     needs: 'secret',
     shape: none,
-    handle: (member) => passesBarrier(member, ELECTION_MS_MAX),
+    async handle(member) {
+      await new Promise<void>((resolve) => member.clock.setTimer(VOTE_HOLD_MS, resolve));
+      return passesBarrier(member, ELECTION_MS_MAX - VOTE_HOLD_MS);
+    },
   }),
   /** Sent to all members: the leader raises the cluster version without the usual delay. */
   'finish-upgrade': peer<object, FinishResponse>({

@@ -177,6 +177,17 @@ test('excessively nested JSON is rejected', () => {
   assert.match(fault('['.repeat(1_000_000)), /the JSON is nested too deeply/);
 });
 
+test('lease reads are off by default, and need an election timeout that outlasts a lease', () => {
+  const parse = (text: string): ClusterConfig =>
+    parseConfig(`{${text}, ${withServers(server(0, 1, 2)).slice(1)}`, 'config.json');
+  const short = '"heartbeatIntervalMs": 20, "electionTimeoutMs": 100';
+  assert.deepEqual(
+    [short, '"leaseReads": true'].map((text) => parse(text).replica.leaseReads),
+    [false, true],
+  );
+  assert.throws(() => parse(`${short}, "leaseReads": true`), /must be at least 180 with leaseReads/);
+});
+
 test('a duration is a number of milliseconds or a string with a unit', () => {
   const parse = (text: string): ClusterConfig =>
     parseConfig(`{${text}, ${withServers(server(0, 1, 2)).slice(1)}`, 'config.json');

@@ -6,6 +6,7 @@ import { limits } from '../../common/limits.ts';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
 import { FILE_SETTINGS, type ChosenSettings, type FileSettingName } from '../../api/settings.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
+import { VOTE_HOLD_MS } from '../../replication/raft/read-lease.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
 import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { parseAnnouncements, type Announcement } from './announce.ts';
@@ -282,13 +283,20 @@ function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptio
       `must be at least four times heartbeatIntervalMs, got ${electionTimeoutMs}`,
     );
   }
+  const leaseReads = top.flag('leaseReads', false);
+  // A leadership transfer has one election timeout, and must outlast a lease.
+  if (leaseReads && electionTimeoutMs < 2 * VOTE_HOLD_MS)
+    throw top.fault(
+      'electionTimeoutMs',
+      `must be at least ${2 * VOTE_HOLD_MS} with leaseReads, got ${electionTimeoutMs}`,
+    );
   return {
     ...defaults,
     tickMs: Math.min(defaults.tickMs, heartbeatIntervalMs),
     heartbeatIntervalMs,
     electionTimeoutMs,
     diskStallMsMax: top.milliseconds('diskStallMsMax', 100, 600_000, defaults.diskStallMsMax),
-    leaseReads: top.flag('leaseReads', false),
+    leaseReads,
     logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, scaled(memory, limits.logBytesMax)),
     logFitsDisk: !top.isSet('logBytesMax'),
     dirtyBytesMax: top.integer(

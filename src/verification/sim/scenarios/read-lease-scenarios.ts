@@ -73,6 +73,20 @@ const falseAlarm =
     supersede(stage, old);
   };
 
+/** Without the staggered timers of a fast failover, both followers would campaign when the lease ends. */
+function crashedLeader(stage: Stage): void {
+  for (let round = 0; round < 5; round++) {
+    const old = leaseHolder(stage);
+    const [term, sinceMs] = [old.open?.replica.term ?? 0, stage.scheduler.nowMs];
+    old.crash();
+    for (const server of stage.others(old)) suspect(server, old);
+    const next = stage.leader(stage.others(old));
+    stage.expect(next.open?.replica.term === term + 1, 'the first election succeeds');
+    stage.expect(stage.scheduler.nowMs - sinceMs < 100 + 50, 'a lease delays a failover by at most 100 ms');
+    old.start();
+  }
+}
+
 function restartedVoters(stage: Stage): void {
   const old = leaseHolder(stage);
   const others = stage.others(old);
@@ -117,6 +131,12 @@ export const readLeaseScenarios: readonly Scenario[] = [
     about: 'followers that believe the leader has exited wait for its read lease',
     options,
     play: falseAlarm(false),
+  },
+  {
+    name: 'ReadLeaseFailover',
+    about: 'a read lease delays a fast failover only briefly',
+    options,
+    play: crashedLeader,
   },
   {
     name: 'ReadLeasePausedLeader',

@@ -73,8 +73,19 @@ export const raftSabotages: readonly Sabotage[] = [
     name: `vote during a read lease, in ${name}`,
     seedsMax: 3,
     scenario: scenarioOf(name),
-    apply: () => patch(VoteHold.prototype, 'delays', () => () => false),
+    apply: () => patchGetter(VoteHold.prototype, 'isActive', () => () => false),
   })),
+  {
+    name: 'let the election timers run during a read lease',
+    seedsMax: 3,
+    scenario: scenarioOf('ReadLeaseFailover'),
+    apply: () =>
+      patch(RaftEngine.prototype, 'pass', () => {
+        return function (this: RaftEngine, ticks) {
+          for (let tick = 0; tick < ticks; tick++) this.node.tick();
+        };
+      }),
+  },
   {
     name: 'forget a granted read lease in a restart',
     seedsMax: 3,
