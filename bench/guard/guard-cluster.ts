@@ -15,6 +15,7 @@ import type { SimProcess } from '#dist/verification/sim/process.js';
 import { Scheduler } from '#dist/verification/sim/scheduler.js';
 import { SimServer, type ServerEvents } from '#dist/verification/sim/sim-server.js';
 import { peerWireFormat } from '#dist/verification/sim/wire-format.js';
+import { redisPortOf } from '#dist/verification/sim/redis/redis-port.js';
 import type { Vfs } from '#dist/replication/wal/vfs.js';
 import { textDialects } from '#dist/server/protocols/text/wire/text-dialects.js';
 import { textRequestLimits } from '#dist/server/protocols/text/wire/text-requests.js';
@@ -172,14 +173,29 @@ export class GuardCluster {
     request: (number: number) => Buffer,
     repliesIn: (bytes: Uint8Array) => number,
   ): void {
-    const client = new GuardClient(depth, request, repliesIn, (delayMs, callback) =>
-      this.#process.after(delayMs, callback),
-    );
+    const client = new GuardClient(depth, request, repliesIn, this.#later);
     const connection = new TextConnection(this.#clientSetup, client);
     this.#clientSetup.admission.join(connection);
     client.start(connection);
     this.#clients.push(client);
   }
+
+  /** Adds a Redis client that sends one inline command at a time. Its service cannot be sabotaged. */
+  addRedisClient(command: (number: number) => string): void {
+    const client = new GuardClient(
+      1,
+      (number) => Buffer.from(`${command(number)}\r\n`),
+      () => 1,
+      this.#later,
+    );
+    const accepted = redisPortOf(this.#leader, this.#clientSetup.settings.requestTimeoutMs).accept(client);
+    if (accepted === null) throw new Error('the leader has refused a Redis client');
+    client.start(accepted.connection);
+    this.#clients.push(client);
+  }
+
+  readonly #later = (delayMs: number, callback: () => void): unknown =>
+    this.#process.after(delayMs, callback);
 
   /** Adds a watch on keys that never change. */
   addWatch(prefix: string): void {

@@ -3,7 +3,8 @@ import { GuardCluster, type Counts, type Sabotage } from './guard-cluster.ts';
 
 /** A fixed pattern of requests. */
 export interface Pattern {
-  readonly work: 'write' | 'read';
+  /** A list is a cycle of Redis commands, and needs a depth of 1. */
+  readonly work: 'write' | 'read' | readonly string[];
   readonly connections: number;
   readonly depth: number;
   /** The number of idle watches, each on its own prefix. */
@@ -40,7 +41,8 @@ export function startPattern(
     const get = (number: number): Buffer => Buffer.from(`get ${key(number)}\r\n`);
     // A reply has one line for a write and two for a read.
     if (work === 'write') cluster.addClient(depth, set, lineFeeds);
-    else cluster.addClient(depth, get, (bytes) => lineFeeds(bytes) / 2);
+    else if (work === 'read') cluster.addClient(depth, get, (bytes) => lineFeeds(bytes) / 2);
+    else cluster.addRedisClient((number) => work[number % work.length] ?? '');
   }
   // Warm up until sessions are open, windows are full and the first heartbeats are done.
   cluster.runFor(connections * depth * 4);

@@ -64,6 +64,25 @@ const pipelinedReads: Guard = {
   bounds: { ...noWork, messages: 0.0026, messageBytes: 0.000062, replyWrites: 1 / 16 },
 };
 
+const emptyPolls: Guard = {
+  name: 'Redis polls that find nothing',
+  pattern: {
+    work: ['LPOP q', 'LMOVE q to LEFT LEFT', 'ZPOPMIN z', 'SPOP s', 'BRPOP q r 0.001'],
+    connections: 1,
+    depth: 1,
+  },
+  requests: 1_000,
+  // The one sync is for the marker that records the initial keys as durable.
+  bounds: { entries: 0, leaderSyncs: 0.001, followerSyncs: 0.002, messages: 2.1, replyWrites: 1 },
+};
+const fullPolls: Guard = {
+  name: 'Redis pushes, and polls that find data,',
+  pattern: { work: ['RPUSH q a b', 'LPOP q', 'BRPOP r q 0'], connections: 1, depth: 1 },
+  requests: 201,
+  // A read barrier would add two messages to those of a write.
+  bounds: { entries: 1, leaderSyncs: 1.02, messages: 4.1, replyWrites: 1 },
+};
+
 /** The kinds of work that exceed their bounds. */
 function exceeded({ pattern, requests, bounds }: Guard, sabotage?: Sabotage): string[] {
   const work = workOf(pattern, requests, sabotage);
@@ -74,7 +93,7 @@ function exceeded({ pattern, requests, bounds }: Guard, sabotage?: Sabotage): st
 
 const guards = [
   ...[writesOfOne, writesOfMany, writesBesideWatches, pipelinedWrites],
-  ...[reads, pipelinedReads],
+  ...[reads, pipelinedReads, emptyPolls, fullPolls],
 ];
 for (const guard of guards) {
   test(`${guard.name} stay within their work bounds`, () => {

@@ -84,6 +84,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly redis: Pick<
     RedisExecutor,
     | 'read'
+    | 'has'
     | 'peek'
     | 'scriptOf'
     | 'cursors'

@@ -10,7 +10,7 @@ import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '..
 import { timeBase, viewBytes, type RecordView } from '../../state/keys/records.ts';
 import type { Permissions } from '../../state/access/permissions.ts';
 import type { DatabaseExpiries } from '../../state/redis/expiry-totals.ts';
-import { usesScripts } from '../../state/redis/table.ts';
+import { polledKeys, usesScripts } from '../../state/redis/table.ts';
 import { describeRedis, keysReadBy } from '../../state/describe.ts';
 import { onlyKeyOf } from '../../api/transaction.ts';
 import type { Activity } from './activity/activity.ts';
@@ -96,7 +96,7 @@ export class ReadView {
     return record && { expiresAtMs: record.expiresAtMs, marks: record.marks ?? 0 };
   }
 
-  /** Runs a Redis request whose commands are all read-only. */
+  /** Runs a Redis request whose commands are all read-only, or a poll for which `Polls.findsNothing` is true in this turn. */
   redis(request: RedisRequest): RedisAnswer {
     return this.#source.runLong(() => this.#redis(request, false), hasManyArguments(request));
   }
@@ -253,7 +253,11 @@ export class ReadView {
     const { machine, policy, gate, originOf, clock, activity } = this.#source;
     const principal = this.#principal;
     if (this.#admitted?.delete(request) !== true && !policy.isIdle(principal))
-      this.#admit({ type: 'redis', request });
+      this.#admit(
+        polledKeys(request) === null
+          ? { type: 'redis', request }
+          : { type: 'write', ops: [{ op: 'redis', request }] },
+      );
     // Rate quotas need to learn which keys a script uses.
     if (!machine.quotas.isEmpty && usesScripts(request)) machine.redis.reportAccesses();
     const { enforcedPermissions } = principal;

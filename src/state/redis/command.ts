@@ -42,6 +42,8 @@ export interface Command {
   readonly isBlocking: boolean;
   /** If present, this decides instead of `access` whether the command goes through the log. */
   readonly mayWrite: ((args: readonly string[]) => boolean) | undefined;
+  /** Present for a poll: a write that changes nothing if these keys, from which it takes its elements, do not exist. */
+  readonly sources: KeySpec | undefined;
   /** The state machine does not know the command until the cluster version has this feature. */
   readonly feature: Feature;
   // These follow from the name. They are stored, because a script runs many short commands.
@@ -63,6 +65,7 @@ const rowWith =
     run,
     isBlocking,
     mayWrite: undefined,
+    sources: undefined,
     feature: 'redis',
     quotaRule: quotaRuleOf(name),
     countsLookups: access === 'read' || name.startsWith('get'),
@@ -74,6 +77,9 @@ export const write = rowWith('write');
 export const logged = rowWith('logged');
 export const blockingRead = rowWith('read', true);
 export const blockingWrite = rowWith('write', true);
+
+/** Marks a write as a poll (`Command.sources`). */
+export const poll = (row: Command, sources = row.keys): Command => ({ ...row, sources });
 
 /** Marks commands that a later release has added. All subcommands of a container must have the same feature. */
 export const since = (feature: Feature, rows: readonly Command[]): readonly Command[] =>

@@ -224,8 +224,8 @@ export class RedisExecutor {
     !this.#parts.txn.alarms.isCorrupt && this.#parts.liveImport.allowsWrites(db);
 
   /**
-   * Answers a request whose commands are all read-only, at a log time that a read barrier has confirmed. With `stopsIfLong`, a
-   * long request is abandoned early, and its reply must be discarded.
+   * Answers a request whose commands are all read-only, or a poll whose keys do not exist, at a log time that a read barrier has
+   * confirmed. With `stopsIfLong`, a long request is abandoned early, and its reply must be discarded.
    */
   read(
     request: RedisRequest,
@@ -308,6 +308,14 @@ export class RedisExecutor {
     const start = state.expiries.uncountedFrom;
     if (start !== null) state.countExpiries(keys.storedIn({ start, end: rangeOf(REDIS_PREFIX).end }), limit);
     return state.expiries.uncountedFrom === null;
+  }
+
+  /** Whether a key of the store exists. Unlike a read, this does not count as a use of the key. */
+  has(key: string): boolean {
+    const { keys } = this.#parts;
+    // The record is not kept, so the storage can still overwrite it in place.
+    const record = keys.stored(key, true);
+    return record !== undefined && keys.isVisible(record, key);
   }
 
   /** Describes the collection at a key of the store, for waking blocked clients. Null if there is none. */

@@ -126,6 +126,12 @@ const SCRIPT_COMMANDS = new Set<unknown>(
   commandGroups['scripting']?.filter(({ access }) => access === 'logged'),
 );
 
+/** The keys of the store that a single poll takes from (`Command.sources`), or null for any other request. */
+export function polledKeys({ database, commands: [args = []], watched }: RedisRequest): string[] | null {
+  const keys = watched === undefined ? rowOf(args)?.sources : undefined;
+  return keys === undefined ? null : keysOf({ keys }, args).map((key) => databasePrefix(database) + key);
+}
+
 /** The name of the first command of a request that the user's roles deny, or null. */
 export function firstDenied({ commands }: RedisRequest, permissions: Permissions): string | null {
   if (permissions.deniedCommands === null) return null;

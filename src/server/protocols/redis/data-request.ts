@@ -1,5 +1,5 @@
 import type { Timer } from '../../../base/clock.ts';
-import type { RedisRequest } from '../../../api/redis/request.ts';
+import { databasePrefix, type RedisRequest } from '../../../api/redis/request.ts';
 import type { TrackedRequest } from '../../service/redis/tracker.ts';
 import type { Waiter } from '../../service/redis/waiters.ts';
 import type { ResultOrTask } from './redis-client.ts';
@@ -21,6 +21,8 @@ export class DataRequest {
   /** True if its commands are all read-only. */
   readonly isRead: boolean;
   mayBlock = false;
+  /** True for a write that a read barrier can answer if it finds nothing (`Polls`). */
+  isPoll = false;
   /** How the command ends if its attempt in flight finds nothing, because its wait has ended in the meantime. */
   unblockedBy: 'timeout' | 'error' | null = null;
   /** True if the client may cache what the request reads. */
@@ -53,7 +55,7 @@ export class DataRequest {
   }
 
   /**
-   * True unless a read barrier can answer the request. The log also decides where the `$` of a waiting XREAD is, because an XADD
+   * True unless a read barrier can always answer the request. The log also decides where the `$` of a waiting XREAD is, because an XADD
    * that arrives later could overtake a barrier, and the reader would then miss its entry.
    */
   get needsLog(): boolean {
@@ -61,12 +63,17 @@ export class DataRequest {
   }
 
   /** What a blocking command waits for. */
-  get waitsFor(): Pick<Waiter, 'type' | 'needsKey' | 'group'> {
-    const name = this.request.commands[0]?.[0]?.toLowerCase() ?? '';
+  get waitsFor(): Pick<Waiter, 'type' | 'needsKey' | 'group' | 'destination'> {
+    const {
+      database,
+      commands: [args = []],
+    } = this.request;
+    const name = args[0]?.toLowerCase() ?? '';
     const type = name.startsWith('x') ? 'stream' : name.startsWith('bz') ? 'zset' : 'list';
+    if (name === 'blmove' || name === 'brpoplpush')
+      return { type, needsKey: false, destination: databasePrefix(database) + (args[2] as string) };
     if (name !== 'xreadgroup') return { type, needsKey: false };
-    const { database, commands } = this.request;
-    return { type, needsKey: true, group: { database, name: groupOf(commands[0] ?? []) } };
+    return { type, needsKey: true, group: { database, name: groupOf(args) } };
   }
 }
 

@@ -219,6 +219,7 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
   step.mayBlock = command.isBlocking;
+  step.isPoll = command.sources !== undefined;
   if (hasCursors(command.name, args)) resolveCursors(client, step);
   if (command.name !== 'scan') return step;
   step.finish = (reply) => (done) => replyWithCursors(client, shortenCursor(client, args, reply), done);

@@ -61,9 +61,9 @@ const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quo
 
 /**
  * One Redis connection. Commands become steps, which complete strictly in order, and each step gives exactly one reply.
- * Consecutive data commands form a group: one write if any of them writes, and otherwise one read barrier. A port command
- * or a blocking command waits for the group before it, and nothing after it is parsed until it has completed. Changes of
- * subscriptions are the exception: the group stays open while they are in flight.
+ * Consecutive data commands form a group: one write if any of them writes, and otherwise one read barrier. A poll that
+ * finds nothing does not write. A port command or a blocking command waits for the group before it, and nothing after it is
+ * parsed until it has completed. Changes of subscriptions are the exception: the group stays open while they are in flight.
  */
 export class RedisConnection implements ClientConnection, ListedClient, Subscriber, Monitor {
   readonly principal: Principal;
@@ -544,14 +544,14 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
       }
       if (tracker !== null) this.#track(step, tracker);
       ops.push({ op: 'redis', request: step.request });
-      writes ||= step.needsLog;
+      writes ||= this.#needsLog(step);
       isHeld ||= subscriptions.wouldOvertake(step.request);
     }
     if (ops.length === 0) return this.#end();
     const deadlineMs = clock.monotonicMs() + settings.requestTimeoutMs;
     this.#isBusy = true;
     this.#submittedAt = service.store.version;
-    if (!writes) service.read(this.principal, deadlineMs, this.#onBarrier, false, this.#plannedReads);
+    if (!writes) this.#awaitBarrier(deadlineMs);
     else if (isHeld)
       subscriptions.holdWrite(deadlineMs, (failure) =>
         this.principal.guard.run(() =>
@@ -559,6 +559,29 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
         ),
       );
     else this.#write(ops, deadlineMs);
+  }
+
+  /** For a poll, the answer holds only for the current local state. */
+  #needsLog(step: DataRequest): boolean {
+    return step.needsLog && !(step.isPoll && this.#setup.service.redis.polls.findsNothing(step.request));
+  }
+
+  /** A blocking poll, which ends its group, gives up the barrier if a later write names one of its keys. */
+  #awaitBarrier(deadlineMs: number): void {
+    const { service } = this.#setup;
+    const { principal } = this;
+    const step = this.#steps[this.#steps.length - 1];
+    if (!(step instanceof DataRequest && step.isPoll && step.mayBlock))
+      return service.read(principal, deadlineMs, this.#onBarrier, false, this.#plannedReads);
+    const remove = service.redis.polls.addBlocking(step.request, this.#startMs, () => {
+      step.isPoll = false;
+      if (!this.#hasEnded) principal.guard.run(() => this.#submit());
+    });
+    const done = (outcome: ReadOutcome): void => {
+      remove();
+      if (step.isPoll) this.#read(outcome);
+    };
+    service.read(principal, deadlineMs, done, false, this.#plannedReads);
   }
 
   /** Returns true if the group has to wait for `DataRequest.prepare`, which only its last step can have. */
@@ -573,7 +596,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   #write(ops: readonly WriteOp[], deadlineMs: number): void {
     const { service } = this.#setup;
-    const { waiters } = service.redis;
+    const { waiters, polls } = service.redis;
+    polls.logBefore(ops, this.#wait?.arrivedMs ?? this.#startMs);
     service.write(ops, deadlineMs, this.#onWritten, this.principal);
     this.#isFollowed = waiters.count > 0 && waiters.wakeAfter(ops);
   }
@@ -609,7 +633,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   readonly #onBarrier = (outcome: ReadOutcome): void => this.#read(outcome);
 
-  /** Answers reads while there is time and capacity. The remaining ones take another barrier. */
+  /** Answers reads while there is time and capacity. The remaining ones are submitted again, as is a poll that has found a key. */
   #read(outcome: ReadOutcome): void {
     const { clock, admission } = this.#setup;
     const endMs = this.#steps.length - this.#next > 1 ? clock.monotonicMs() + TURN_MS_MAX : Infinity;
@@ -617,9 +641,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     // The other clients behind the same barrier may have taken the capacity.
     while (this.#hasDataStep() && (admission.hasCapacityFor(0) || this.#flow.isGone)) {
       const step = this.#steps[this.#next] as DataRequest;
-      const answer = this.#flow.isGone
-        ? ''
-        : readWith(outcome, (view) => this.#reads.run(view, step.request));
+      if (outcome.ok && this.#needsLog(step)) break;
+      const answer =
+        this.#flow.isGone && step.isRead
+          ? ''
+          : readWith(outcome, (view) => this.#reads.run(view, step.request));
       if (answer === null) return this.#yield(() => this.#read(outcome));
       if (answer === '') this.#answer(answer);
       else if (answer instanceof KvraftError) this.#fail(answer);
@@ -676,7 +702,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#untrack(step);
     if (this.#hasInputEnded) return this.#end();
     const wait: Wait = this.#wait ?? {
-      ...{ ...step.waitsFor, keys, principal, isRetrying: false, isEarly: false },
+      ...{ ...step.waitsFor, keys, principal, arrivedMs: this.#startMs, isRetrying: false, isEarly: false },
       timer:
         timeoutMs === 0
           ? null
@@ -690,6 +716,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     };
     this.#wait = wait;
     wait.isRetrying = false;
+    // An early attempt must follow the write that it expects into the log.
+    step.isPoll = false;
     if (retry !== undefined) step.request = { ...step.request, commands: [retry] };
     const refusal = service.redis.waiters.wait(wait, this.#submittedAt);
     if (refusal !== null) return this.#fail(refusal);

@@ -8,6 +8,7 @@ import { AclLog } from './acl-log.ts';
 import { RedisClients } from './clients.ts';
 import { ScanCursors } from './cursors.ts';
 import type { ProbedReplica } from './lag-probe.ts';
+import { Polls } from './polls.ts';
 import { ReadOnlyScripts } from './read-only-scripts.ts';
 import { RedisStatistics } from './statistics.ts';
 import { SubscriptionMemory } from './subscription-memory.ts';
@@ -30,6 +31,7 @@ export class RedisService {
   readonly statistics: RedisStatistics;
   readonly aclLog = new AclLog();
   readonly waiters: Waiters;
+  readonly polls: Polls;
   readonly subscriptions: Subscriptions;
   readonly tracking: Tracking;
   readonly cursors: ScanCursors;
@@ -39,7 +41,11 @@ export class RedisService {
 
   constructor(
     hub: WatchHub,
-    replica: ProbedReplica & { readonly stalls: TimeoutClock; readonly logTimeMs: number },
+    replica: ProbedReplica & {
+      readonly stalls: TimeoutClock;
+      readonly logTimeMs: number;
+      readonly damage?: { readonly refusal: KvraftError | null };
+    },
     clock: Clock,
     serverId: number,
     write: WriteAlone,
@@ -48,6 +54,7 @@ export class RedisService {
     this.#machine = hub.machine;
     this.statistics = new RedisStatistics(hub.machine.redis.keyStatistics);
     this.waiters = new Waiters(hub);
+    this.polls = new Polls(hub.machine, this.waiters, () => (replica.damage?.refusal ?? null) !== null);
     const memory = new SubscriptionMemory(hub.memory, {
       requestBytesMax: () => hub.machine.settings.redisRequestMemoryBytesMax,
       othersBytes: () => hub.machine.pubsub.bytesExcept(String(serverId), replica.logTimeMs),

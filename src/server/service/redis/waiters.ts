@@ -15,7 +15,11 @@ export interface Waiter {
   readonly principal: Principal;
   /** Keys of the store. */
   readonly keys: readonly string[];
+  /** When the command arrived, on the monotonic clock. */
+  readonly arrivedMs: number;
   readonly type: CollectionType;
+  /** The key of the store to which the command moves its element, if any. */
+  readonly destination?: string | undefined;
   /** True if the command fails when its key is deleted, instead of waiting for a new one. */
   readonly needsKey: boolean;
   /** The group of a consumer. Each entry of a stream goes to only one consumer of a group. */
@@ -36,6 +40,8 @@ export class Waiters {
   readonly #queues = new Map<string, KeyQueue>();
   /** For each waiter, a version of the store from before its last attempt; null while an attempt is in flight. */
   readonly #triedAt = new Map<Waiter, number | null>();
+  /** The waiters with a destination whose attempt is in flight. */
+  readonly #moving = new Set<Waiter>();
 
   constructor(hub: WatchHub) {
     this.#hub = hub;
@@ -58,6 +64,12 @@ export class Waiters {
     return keys.size;
   }
 
+  /** True if a woken waiter may be about to move an element to this key. */
+  isMovingTo(key: string): boolean {
+    for (const { destination } of this.#moving) if (destination === key) return true;
+    return false;
+  }
+
   /**
    * Adds a waiter, or keeps its position if it is already waiting. Its command found nothing at some version after `triedAt`.
    * The waiter is not woken within this call.
@@ -68,10 +80,11 @@ export class Waiters {
       : this.#hub.reserve(waiter.principal, waiter.keys.length);
     if (refusal !== null) return refusal;
     this.#triedAt.set(waiter, triedAt);
+    this.#moving.delete(waiter);
     for (const key of waiter.keys) {
       const queue = this.#queues.get(key) ?? new KeyQueue(this.#hub, key, this.#serve);
       this.#queues.set(key, queue);
-      queue.waiters.add(waiter);
+      queue.add(waiter);
       if (this.#hub.machine.version > triedAt) queue.recheck();
     }
     return null;
@@ -80,6 +93,7 @@ export class Waiters {
   remove(waiter: Waiter): void {
     const triedAt = this.#triedAt.get(waiter);
     if (!this.#triedAt.delete(waiter)) return;
+    this.#moving.delete(waiter);
     for (const key of waiter.keys) {
       const queue = this.#queues.get(key);
       if (queue?.waiters.delete(waiter) !== true) continue;
@@ -132,6 +146,7 @@ export class Waiters {
 
   #retry(waiter: Waiter, isEarly: boolean): void {
     this.#triedAt.set(waiter, null);
+    if (waiter.destination !== undefined) this.#moving.add(waiter);
     waiter.principal.guard.run(() => waiter.retry(isEarly));
   }
 
@@ -164,8 +179,9 @@ export class Waiters {
 class KeyQueue implements Watcher {
   readonly prefixes: readonly [string];
   readonly resumeFrom = Infinity;
-  readonly waiters = new Set<Waiter>();
+  waiters = new Set<Waiter>();
   next = 0;
+  #lastArrivedMs = -Infinity;
   readonly #hub: WatchHub;
   readonly #serve: (key: string, waiters: ReadonlySet<Waiter>) => void;
 
@@ -174,6 +190,14 @@ class KeyQueue implements Watcher {
     this.prefixes = [key];
     this.#serve = serve;
     this.#watchFrom(hub.machine.version + 1);
+  }
+
+  /** A first attempt through the log can end after that of a later command, which has needed only a read barrier. */
+  add(waiter: Waiter): void {
+    if (this.waiters.has(waiter)) return;
+    this.waiters.add(waiter);
+    if (waiter.arrivedMs >= this.#lastArrivedMs) this.#lastArrivedMs = waiter.arrivedMs;
+    else this.waiters = new Set([...this.waiters].sort((a, b) => a.arrivedMs - b.arrivedMs));
   }
 
   covers(key: string): boolean {

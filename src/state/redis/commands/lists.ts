@@ -2,7 +2,7 @@
 import { removeEach } from '../../legacy/redis-collections.ts';
 import { arityError, atLeast, choice, count, fail, indexRange, integer, option } from '../arguments.ts';
 import { signedCount, timeoutMs, type Args } from '../arguments.ts';
-import { blockingWrite, KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { blockingWrite, KEY, poll, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
 import type { Tree } from '../tree.ts';
@@ -22,14 +22,28 @@ export const listCommands: readonly Command[] = [
       KEY,
       (db, [, key, ...values]) => listAt(db, key).count && push(db, key, end, values),
     ),
-    write(`${end}pop`, -2, KEY, (db, args) => popCommand(db, args, end)),
+    poll(write(`${end}pop`, -2, KEY, (db, args) => popCommand(db, args, end))),
     blockingPopCommand(`b${end}pop`, end === 'l' ? 0 : 1, popAt),
   ]),
   ...multiPopCommands('lmpop', ['left', 'right'], popAt),
-  write('lmove', 5, TWO_KEYS, (db, args) => move(db, args, endOf(args[3]), endOf(args[4]))),
-  write('rpoplpush', 3, TWO_KEYS, (db, args) => move(db, args, 'r', 'l')),
-  blockingWrite('blmove', 6, TWO_KEYS, (db, args) => blockingMove(db, args, endOf(args[3]), endOf(args[4]))),
-  blockingWrite('brpoplpush', 4, TWO_KEYS, (db, args) => blockingMove(db, args, 'r', 'l')),
+  poll(
+    write('lmove', 5, TWO_KEYS, (db, args) => move(db, args, endOf(args[3]), endOf(args[4]))),
+    KEY,
+  ),
+  poll(
+    write('rpoplpush', 3, TWO_KEYS, (db, args) => move(db, args, 'r', 'l')),
+    KEY,
+  ),
+  poll(
+    blockingWrite('blmove', 6, TWO_KEYS, (db, args) =>
+      blockingMove(db, args, endOf(args[3]), endOf(args[4])),
+    ),
+    KEY,
+  ),
+  poll(
+    blockingWrite('brpoplpush', 4, TWO_KEYS, (db, args) => blockingMove(db, args, 'r', 'l')),
+    KEY,
+  ),
   read('llen', 2, KEY, (db, [, key]) => listAt(db, key).count),
   read('lindex', 3, KEY, lindex),
   read('lrange', 4, KEY, lrange),

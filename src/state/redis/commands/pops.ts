@@ -1,6 +1,6 @@
 /** The commands that pop from the first of several lists or sorted sets that exists. */
 import { atLeast, choice, syntaxError, timeoutMs, type Args } from '../arguments.ts';
-import { blockingWrite, countedKeys, keysAt, write, type Command } from '../command.ts';
+import { blockingWrite, countedKeys, keysAt, poll, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 
@@ -34,19 +34,25 @@ function queryOf(args: Args, at: number, ends: readonly string[]): Query {
 
 /** LMPOP or ZMPOP, and its blocking form. `ends` are the options that name the start and the end. */
 export const multiPopCommands = (name: string, ends: readonly string[], pop: Pop): Command[] => [
-  write(name, -4, countedKeys(1), (db, args) => popFirst(db, pop, queryOf(args, 1, ends)) ?? NULL_ARRAY),
-  blockingWrite(`b${name}`, -5, countedKeys(2), (db, args) => {
-    const query = queryOf(args, 2, ends);
-    const waitMs = timeoutMs(args[1]);
-    return popFirst(db, pop, query) ?? db.block(query.keys, waitMs);
-  }),
+  poll(
+    write(name, -4, countedKeys(1), (db, args) => popFirst(db, pop, queryOf(args, 1, ends)) ?? NULL_ARRAY),
+  ),
+  poll(
+    blockingWrite(`b${name}`, -5, countedKeys(2), (db, args) => {
+      const query = queryOf(args, 2, ends);
+      const waitMs = timeoutMs(args[1]);
+      return popFirst(db, pop, query) ?? db.block(query.keys, waitMs);
+    }),
+  ),
 ];
 
 /** BLPOP or one of its relatives, which reply with the key and one element in a flat list. */
 export const blockingPopCommand = (name: string, end: number, pop: Pop): Command =>
-  blockingWrite(name, -3, keysAt(1, -2), (db, args) => {
-    const waitMs = timeoutMs(args.at(-1));
-    const keys = args.slice(1, -1);
-    const popped = popFirst(db, pop, { keys, end, count: 1 });
-    return popped === null ? db.block(keys, waitMs) : [popped[0], ...popped[1].flat()];
-  });
+  poll(
+    blockingWrite(name, -3, keysAt(1, -2), (db, args) => {
+      const waitMs = timeoutMs(args.at(-1));
+      const keys = args.slice(1, -1);
+      const popped = popFirst(db, pop, { keys, end, count: 1 });
+      return popped === null ? db.block(keys, waitMs) : [popped[0], ...popped[1].flat()];
+    }),
+  );

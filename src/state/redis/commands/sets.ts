@@ -2,7 +2,17 @@
 import { createHash } from 'node:crypto';
 import { atLeast, choice, count, fail, signedCount, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary } from '../bulk.ts';
-import { ALL_KEYS, countedKeys, KEY, read, STORE_KEYS, TWO_KEYS, write, type Command } from '../command.ts';
+import {
+  ALL_KEYS,
+  countedKeys,
+  KEY,
+  poll,
+  read,
+  STORE_KEYS,
+  TWO_KEYS,
+  write,
+  type Command,
+} from '../command.ts';
 import type { Database } from '../database.ts';
 import { Dictionary, hashRanges, type Entry, type HashRange } from '../dictionary.ts';
 import { parseInt64 } from '../../../api/redis/numbers.ts';
@@ -38,7 +48,7 @@ export const setCommands: readonly Command[] = [
     return set(membersOf(members, members.collect('keys')));
   }),
   write('smove', 4, TWO_KEYS, smove),
-  write('spop', -2, KEY, spop),
+  poll(write('spop', -2, KEY, spop)),
   read('srandmember', -2, KEY, srandmember),
   read('sscan', -3, KEY, (db, args) =>
     scanDictionary(db, args, 'set', (entries, members) => membersOf(members, entries)),

@@ -3,7 +3,7 @@ import { count, fail, float, indexRange, integer, option, syntaxError } from '..
 import { arityError, type Args } from '../arguments.ts';
 import { fillSortedSet } from '../bulk.ts';
 import type { Source } from '../collection.ts';
-import { KEY, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { KEY, poll, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { formatDouble, parseDouble } from '../../../api/redis/numbers.ts';
 import { double, NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
@@ -39,10 +39,10 @@ export const sortedSetCommands: readonly Command[] = [
     return storeSorted(db, args[1], (add) => sorted.scan(from, to, isReverse, add), 'zrangestore');
   }),
   ...(['rank', 'score', 'lex'] as const).map((by) =>
-    write(`zremrangeby${by}`, 4, KEY, (db, args) => removeRange(db, args, by)),
+    poll(write(`zremrangeby${by}`, 4, KEY, (db, args) => removeRange(db, args, by))),
   ),
   ...['min', 'max'].flatMap((name, end) => [
-    write(`zpop${name}`, -2, KEY, (db, args) => zpop(db, args, end)),
+    poll(write(`zpop${name}`, -2, KEY, (db, args) => zpop(db, args, end))),
     blockingPopCommand(`bzpop${name}`, end, popPairs),
   ]),
   ...multiPopCommands('zmpop', ['min', 'max'], popPairs),

@@ -9,7 +9,7 @@ import {
   syntaxError,
   type Args,
 } from '../arguments.ts';
-import { ALL_KEYS, KEY, keysAt, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { ALL_KEYS, KEY, keysAt, poll, read, TWO_KEYS, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import {
   EXPONENT_MAX,
@@ -35,7 +35,7 @@ export const stringCommands: readonly Command[] = [
   write('setex', 4, KEY, (db, args) => set(db, args[1], args[3], expiring(db, args[0], 'ex', args[2]))),
   write('psetex', 4, KEY, (db, args) => set(db, args[1], args[3], expiring(db, args[0], 'px', args[2]))),
   write('getset', 3, KEY, (db, [, key, value]) => set(db, key, value, { ...PLAIN, returnsOld: true })),
-  write('getdel', 2, KEY, getdel),
+  poll(write('getdel', 2, KEY, getdel)),
   write('getex', -2, KEY, getex),
   read('mget', -2, ALL_KEYS, (db, [, ...keys]) => keys.map((key) => collected(db, stringOrNull(db, key)))),
   write('mset', -3, keysAt(1, -1, 2), mset),

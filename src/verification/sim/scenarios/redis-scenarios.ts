@@ -162,6 +162,15 @@ function readsOnDeposedLeader(stage: Stage): void {
   reader.send('smembers members').gets(CLOSED);
 }
 
+/** Issue 19, for a pop whose list is empty on its own server. */
+function pollsOnDeposedLeader(stage: Stage): void {
+  const { leader, follower, other } = roles(stage);
+  const worker = new Connection(stage, leader).send('lpop jobs').gets(null);
+  stage.partition([leader], [follower, other]);
+  new Connection(stage, stage.leader([follower, other])).send('rpush jobs a').gets(1);
+  worker.send('lpop jobs').gets(CLOSED);
+}
+
 /** Issue 21. */
 function waitsThroughElections(stage: Stage): void {
   for (let round = 1; round <= 3; round++) {
@@ -312,6 +321,12 @@ export const redisScenarios: readonly Scenario[] = [
     about: 'an isolated leader closes the connection instead of returning stale data',
     options,
     play: readsOnDeposedLeader,
+  },
+  {
+    name: 'RedisPollsOnDeposedLeader',
+    about: 'an isolated leader closes the connection instead of reporting an empty list',
+    options,
+    play: pollsOnDeposedLeader,
   },
   {
     name: 'RedisWaitsThroughElections',

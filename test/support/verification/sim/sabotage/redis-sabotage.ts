@@ -6,6 +6,7 @@ import { PubSub } from '#dist/state/redis/pubsub.js';
 import { RedisState } from '#dist/state/redis/state.js';
 import { portCommands } from '#dist/server/protocols/redis/dispatch.js';
 import { RedisClient, type PortCommand } from '#dist/server/protocols/redis/redis-client.js';
+import { Polls } from '#dist/server/service/redis/polls.js';
 import { Subscriptions } from '#dist/server/service/redis/subscriptions.js';
 import { Waiters } from '#dist/server/service/redis/waiters.js';
 import { Service } from '#dist/server/service/service.js';
@@ -65,6 +66,25 @@ export const redisSabotages: readonly Sabotage[] = [
     name: 'answer Redis reads on a deposed leader',
     seedsMax: 1,
     scenario: scenario('RedisReadsOnDeposedLeader'),
+    apply: skipBarrier,
+  },
+  {
+    name: 'answer a Redis poll as a read although its key exists behind the read barrier',
+    seedsMax: 10,
+    world,
+    apply: () =>
+      patch(Polls.prototype, 'findsNothing', (findsNothing) => {
+        const guessed = new WeakSet<object>();
+        return function (this: Polls, request) {
+          if (findsNothing.call(this, request)) guessed.add(request);
+          return guessed.has(request);
+        };
+      }),
+  },
+  {
+    name: 'answer a Redis poll on a deposed leader',
+    seedsMax: 1,
+    scenario: scenario('RedisPollsOnDeposedLeader'),
     apply: skipBarrier,
   },
   { name: 'return a Redis error for an unknown outcome', seedsMax: 10, world, apply: replyToUnknownOutcome },
