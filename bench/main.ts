@@ -1,4 +1,4 @@
-// Benchmarks kvraft and other stores alternately on this machine. See docs/performance.md.
+// Benchmarks kvraft and other stores alternately on this machine. See bench/README.md.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -25,6 +25,7 @@ interface Options {
   readonly seconds: number;
   readonly warmUp: number;
   readonly minutes: number;
+  readonly tailSeconds: number;
   readonly historyMib?: number;
   readonly backlogJobs: number;
   readonly storeKeys: number;
@@ -52,7 +53,7 @@ const words = (text: string): string[] => text.split(',').filter((word) => word 
 function readOptions(): Options {
   return new Command('npm run bench --')
     .description(
-      'benchmark kvraft against a bare replicated log, and against etcd, Valkey, NATS and memcached, if they are installed',
+      'benchmark kvraft against a bare replicated log, and against etcd, Valkey, Kvrocks, NATS and memcached, if they are installed',
     )
     .option('--only <rows>', 'comma-separated row IDs or ID prefixes', words, [])
     .option('--systems <names>', 'comma-separated systems to measure', words, [...SYSTEMS])
@@ -60,6 +61,7 @@ function readOptions(): Options {
     .option('--seconds <n>', 'duration of each measurement of writes', positive, 30)
     .option('--warm-up <n>', 'seconds of load before each measurement', positive, 2)
     .option('--minutes <n>', 'duration of the endurance run', positive, 60)
+    .option('--tail-seconds <n>', 'duration of the turn in cloud-tail', positive, 600)
     .option('--history-mib <n>', "limit kvraft's history, so that it fills sooner", positive)
     .option('--backlog-jobs <n>', 'number of jobs in the backlog row', positive, 2_000_000)
     .option('--store-keys <n>', 'number of keys in the large store', positive, 10_000_000)
@@ -120,6 +122,7 @@ async function run(options: Options): Promise<number> {
     measureMs: seconds * 1000,
     warmUpMs: warmUp * 1000,
     enduranceMs: minutes * 60_000,
+    tailMs: options.tailSeconds * 1000,
     backlogJobs,
     storeKeys,
   };

@@ -4,6 +4,7 @@ import type { RowResult } from './report/results.ts';
 import { audit, prepare } from './rows/fill.ts';
 import type { Effort, Row } from './rows/row.ts';
 import type { Round, Sample } from './rows/sample.ts';
+import { startSimulated } from './rows/simulation.ts';
 import { createSystem, createSystems, versionOf, type Systems } from './systems/installed.ts';
 import type { System, SystemSetup } from './systems/system.ts';
 import { contenderOf, type Contender, type Variant } from './systems/variants.ts';
@@ -18,7 +19,7 @@ export interface RunnerOptions {
   readonly onRow: (results: readonly RowResult[]) => void;
 }
 
-/** Runs the rows. Rows with the same number of keys share systems, which take turns. */
+/** Runs the rows. Rows with the same number of keys and conditions share systems, which take turns. */
 export async function runRows(rows: readonly Row[], options: RunnerOptions): Promise<RowResult[]> {
   const results = new Map<Row, RowResult>();
   const inOrder = (): RowResult[] => rows.flatMap((row) => results.get(row) ?? []);
@@ -33,13 +34,12 @@ export async function runRows(rows: readonly Row[], options: RunnerOptions): Pro
     return !reason;
   });
   const sharing = runnable.filter((row) => row.ownSystems === undefined);
-  for (const keys of new Set(sharing.map((row) => row.keys)))
-    await runSharing(
-      sharing.filter((row) => row.keys === keys),
-      keys,
-      options,
-      record,
+  for (const first of sharing) {
+    const group = sharing.filter(
+      ({ keys, conditions }) => keys === first.keys && conditions === first.conditions,
     );
+    if (group[0] === first) await runSharing(group, first, options, record);
+  }
   for (const row of runnable.filter(({ ownSystems }) => ownSystems !== undefined))
     record(
       await runRounds(row, options, (name, variant) =>
@@ -70,7 +70,7 @@ const setupOf = ({ setup }: RunnerOptions, directory: string, variant?: Variant)
 /** Only the system whose turn it is runs. A system is never given idle time for its background work. */
 async function runSharing(
   rows: readonly Row[],
-  keys: number,
+  { keys, conditions }: Pick<Row, 'keys' | 'conditions'>,
   options: RunnerOptions,
   record: (result: RowResult) => void,
 ): Promise<void> {
@@ -85,15 +85,19 @@ async function runSharing(
   };
   try {
     for (const variant of [undefined, ...options.variants]) {
-      const setup = { ...setupOf(options, String(keys), variant), keysMax: keys };
+      const setup = { ...setupOf(options, String(keys), variant), keysMax: keys, conditions };
       const created = await createSystems(wantedOf(variant, rows, options), setup);
       systems.set(variant, created);
       for (const system of created.owners) {
         const contender = contenderOf(system.name, variant);
         owners.set(contender, system);
-        await system.start();
-        if (keys === 0) continue;
-        await prepare(system, keys, effort, (step) => say(`${contender}: ${step}`));
+        if (keys === 0) {
+          await system.start();
+          continue;
+        }
+        const fill = (): Promise<void> =>
+          prepare(system, keys, effort, (step) => say(`${contender}: ${step}`));
+        await (conditions ? startSimulated(system, conditions, fill) : system.start().then(fill));
         await system.pause();
       }
     }

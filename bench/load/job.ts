@@ -9,6 +9,7 @@ export const systemNames = [
   'kvraft-users',
   'kvraft-etcd',
   'kvraft-redis',
+  'kvraft-leases',
   'kvraft-backup',
   'baseline',
   'alone-0',
@@ -18,7 +19,9 @@ export const systemNames = [
   'etcd',
   'nats',
   'valkey',
+  'valkey-async',
   'valkey-alone',
+  'kvrocks',
   'memcached',
 ] as const;
 
@@ -54,6 +57,10 @@ export interface OpenLoopJob extends JobBase {
   readonly kind: 'open';
   /** Requests per second, for all connections combined. */
   readonly rate: number;
+  /** In a `mix`, the probability that a request is a write. The default is one half. */
+  readonly writeShare?: number;
+  /** A request that is sent late by up to this time counts from when it is sent. The default is 0. */
+  readonly graceMs?: number;
   /** Width of the intervals of the time series. */
   readonly intervalMs: number;
   /** A process to kill with SIGKILL, `afterMs` into the measurement. */
@@ -99,7 +106,9 @@ export interface LoadResult {
   readonly replies: number;
   readonly repliesPerSecond: number;
   readonly latency: LatencySummary;
-  /** Open loop only: how late the generator sent requests. This delay is included in the latency. */
+  readonly writeLatency: LatencySummary;
+  readonly readLatency: LatencySummary;
+  /** Open loop only: how late the generator sent requests. The latency includes what exceeds `graceMs`. */
   readonly sendDelay: LatencySummary | null;
   /** Failed requests. They are tolerated only in jobs that kill a process. */
   readonly failed: number;

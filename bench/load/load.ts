@@ -101,7 +101,7 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
     this.#inFlight[key] = 0;
     if (valueStart < 0) this.#ledger.acked(key, connection.numbers[slot] ?? 0);
     else if (this.job.kind === 'sweep') this.#check(key, readStamp(bytes, valueStart, key));
-    this.meter.replied(connection.receivedMs, connection.sinceMs[slot] ?? 0);
+    this.meter.replied(connection.receivedMs, connection.sinceMs[slot] ?? 0, connection.isWrite);
   }
 
   missed(connection: LoadConnection, slot: number): void {
@@ -109,7 +109,7 @@ export abstract class Load<Job extends LoadJob> implements ConnectionHandler {
     this.#inFlight[key] = 0;
     this.meter.missing++;
     if (this.job.kind === 'sweep') this.#check(key, null);
-    this.meter.replied(connection.receivedMs, connection.sinceMs[slot] ?? 0);
+    this.meter.replied(connection.receivedMs, connection.sinceMs[slot] ?? 0, connection.isWrite);
   }
 
   failed(connection: LoadConnection, slot: number, text: string): void {

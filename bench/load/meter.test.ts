@@ -4,12 +4,12 @@ import { Meter } from './meter.ts';
 
 test('only replies that arrive while the meter runs are counted', () => {
   const meter = new Meter([], 0);
-  meter.replied(5, 4);
+  meter.replied(5, 4, true);
   meter.start(10);
-  meter.replied(12, 9);
-  meter.replied(13, 12);
+  meter.replied(12, 9, true);
+  meter.replied(13, 12, true);
   meter.stop(20);
-  meter.replied(21, 20);
+  meter.replied(21, 20, true);
   const { replies, repliesPerSecond, latency, intervals, kill } = meter.result();
   assert.deepEqual(
     { replies, repliesPerSecond, maxMs: latency.maxMs },
@@ -27,7 +27,7 @@ test('a time series includes intervals without replies', () => {
     [109, 107],
     [145, 105],
   ] as const) {
-    meter.replied(now, since);
+    meter.replied(now, since, true);
   }
   meter.stop(160);
   const { intervals } = meter.result();
@@ -48,9 +48,9 @@ test('after a kill, only a reply to a later request ends the outage', () => {
   const meter = new Meter([], 0);
   meter.start(0);
   meter.killed(50);
-  meter.replied(51, 49);
-  meter.replied(250, 60);
-  meter.replied(251, 61);
+  meter.replied(51, 49, true);
+  meter.replied(250, 60, true);
+  meter.replied(251, 61, true);
   meter.stop(300);
   assert.deepEqual(meter.result().kill, { atMs: 50, toNextMs: 200 });
 });
@@ -59,7 +59,7 @@ test('a kill without a later acknowledgement is reported as null', () => {
   const meter = new Meter([], 0);
   meter.start(0);
   meter.killed(50);
-  meter.replied(51, 49);
+  meter.replied(51, 49, true);
   meter.stop(300);
   assert.deepEqual(meter.result().kill, { atMs: 50, toNextMs: null });
 });

@@ -8,6 +8,8 @@ export class Meter {
   readonly #pids: readonly number[];
   readonly #folder: string | undefined;
   readonly #latency = new Histogram();
+  readonly #writeLatency = new Histogram();
+  readonly #readLatency = new Histogram();
   readonly #sendDelay = new Histogram();
   readonly #intervalMs: number;
   readonly #interval = new Histogram();
@@ -77,9 +79,10 @@ export class Meter {
     if (this.#running) this.#sendDelay.record(delayMs);
   }
 
-  replied(nowMs: number, sinceMs: number): void {
+  replied(nowMs: number, sinceMs: number, isWrite: boolean): void {
     if (!this.#running) return;
     this.#latency.record(nowMs - sinceMs);
+    (isWrite ? this.#writeLatency : this.#readLatency).record(nowMs - sinceMs);
     if (this.#intervalMs > 0) {
       this.#closeIntervals(nowMs);
       this.#interval.record(nowMs - sinceMs);
@@ -107,6 +110,8 @@ export class Meter {
       replies: latency.count,
       repliesPerSecond: latency.count / (this.#elapsedMs / 1000),
       latency,
+      writeLatency: this.#writeLatency.summary(),
+      readLatency: this.#readLatency.summary(),
       sendDelay: this.#sendDelay.count > 0 ? this.#sendDelay.summary() : null,
       failed: this.failed,
       missing: this.missing,

@@ -11,7 +11,8 @@ export class OpenLoop extends Load<OpenLoopJob> {
   #schedule = new Schedule(0, 1);
   #ticks: NodeJS.Timeout | undefined;
   readonly #timers: NodeJS.Timeout[] = [];
-  #turn = 0;
+  /** The next connection to try, for reads and for writes. */
+  readonly #turns = { read: 0, write: 0 };
 
   protected override begin(): void {
     const { warmUpMs, measureMs, kill, rate } = this.job;
@@ -50,17 +51,20 @@ export class OpenLoop extends Load<OpenLoopJob> {
       if (connection === null) break;
       const dueMs = this.#schedule.take();
       this.meter.sent(nowMs - dueMs);
-      this.send(connection, this.drawKey(), dueMs);
+      this.send(connection, this.drawKey(), Math.min(nowMs, dueMs + (this.job.graceMs ?? 0)));
       filled.add(connection);
     }
     for (const connection of filled) connection.send();
   }
 
   #nextFree(): LoadConnection | null {
+    const { work, writeShare = 0.5 } = this.job;
+    const isWrite = work === 'mix' ? this.prng.chance(writeShare) : work === 'write';
+    const kind = isWrite ? 'write' : 'read';
     for (let tries = this.connections.length; tries > 0; tries--) {
-      const connection = this.connections[this.#turn];
-      this.#turn = (this.#turn + 1) % this.connections.length;
-      if (connection?.isOpen === true && connection.freeSlots > 0) return connection;
+      const connection = this.connections[this.#turns[kind]];
+      this.#turns[kind] = (this.#turns[kind] + 1) % this.connections.length;
+      if (connection?.isWrite === isWrite && connection.isOpen && connection.freeSlots > 0) return connection;
     }
     return null;
   }

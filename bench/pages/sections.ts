@@ -145,7 +145,7 @@ const paragraphs = (...texts: string[]): string => texts.join('\n\n').replaceAll
 export const resultsSection = (record: RunRecord): string =>
   paragraphs(
     conditions(record),
-    `The [same client](#redis-and-etcd-clients) drives both stores. The ratio is kvraft's rate divided by the other
+    `The [same client](../bench/README.md#redis-and-etcd-clients) drives both stores. The ratio is kvraft's rate divided by the other
       store's, so kvraft is slower where it is below 1. The CPU columns give the time per operation of the leader and,
       after the semicolon, of a follower.`,
     '### Redis clients',

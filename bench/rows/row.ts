@@ -1,5 +1,5 @@
 import type { SystemName } from '../load/job.ts';
-import type { System, SystemSetup } from '../systems/system.ts';
+import type { Conditions, System, SystemSetup } from '../systems/system.ts';
 import type { Goal, Metric, Sample } from './sample.ts';
 
 /** The durations, sizes and the number of rounds, from the command line. */
@@ -9,6 +9,8 @@ export interface Effort {
   readonly warmUpMs: number;
   /** The duration of the endurance run. */
   readonly enduranceMs: number;
+  /** The duration of the turn in `cloud-tail`. */
+  readonly tailMs: number;
   /** The number of jobs in the backlog row, and of keys in the large store. */
   readonly backlogJobs: number;
   readonly storeKeys: number;
@@ -19,8 +21,10 @@ export interface Row {
   readonly id: string;
   readonly title: string;
   readonly systems: readonly SystemName[];
-  /** The number of keys in the systems. Rows with the same number share their systems. */
+  /** The number of keys in the systems. Rows with the same number and conditions share their systems. */
   readonly keys: number;
+  /** Simulated hardware for the shared systems. */
+  readonly conditions?: Conditions;
   readonly metrics: readonly Metric[];
   readonly goals: readonly Goal[];
   /** `curves` (for plots) and `long` rows run only on request. */

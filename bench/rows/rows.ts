@@ -1,5 +1,6 @@
 import { memoryRow, restartRow } from './big-rows.ts';
 import { callRows } from './call-rows.ts';
+import { cloudRows } from './cloud-rows.ts';
 import { coldReadsRow } from './cold-reads-row.ts';
 import { curveRows } from './curve-rows.ts';
 import { enduranceRow } from './endurance-row.ts';
@@ -32,6 +33,7 @@ export const allRows: readonly Row[] = [
   ...threadRows,
   ...callRows,
   ...clientRows,
+  ...cloudRows,
   killRow,
   ...faultRows,
   restRow,

@@ -2,6 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SystemName } from '../load/job.ts';
+import { networkOf, type Network } from './network.ts';
 import { freePorts, isListening } from './ports.ts';
 import { programPath, valkeyTool } from './programs.ts';
 import { outputOf, ServerProcess } from './server-process.ts';
@@ -12,28 +13,42 @@ interface Recipe {
   readonly name: SystemName;
   readonly command: string;
   readonly servers: number;
-  /** `ports` has one free port for each server; clients use the first. `folder` belongs to the server. */
-  readonly args: (id: number, ports: readonly string[], folder: string) => string[];
+  /**
+   * `ports` has one free port for each server; clients use the first, and followers reach it at `leaderPort`.
+   * `folder` belongs to the server.
+   */
+  readonly args: (id: number, ports: readonly string[], folder: string, leaderPort: string) => string[];
   /** Whether the leader, which already listens, can acknowledge writes. */
   readonly isReady?: (port: number) => boolean;
 }
 
 /** Valkey syncs every write before acknowledging it, and takes no snapshots. */
-const valkeyArgs: Recipe['args'] = (id, ports, folder) => [
+const valkeyArgs: Recipe['args'] = (id, ports, folder, leaderPort) => [
   ...['--port', ports[id] ?? '', '--bind', '127.0.0.1', '--dir', folder],
   ...['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''],
   // The replication link must survive while the servers are suspended between turns.
   ...['--repl-timeout', '86400', '--repl-diskless-sync-delay', '0'],
-  ...(id === 0 ? [] : ['--replicaof', '127.0.0.1', ports[0] ?? '']),
+  ...(id === 0 ? [] : ['--replicaof', '127.0.0.1', leaderPort]),
 ];
+
+const replicationInfo = (port: number): string =>
+  outputOf(valkeyTool('valkey-cli'), '-h', '127.0.0.1', '-p', String(port), 'INFO', 'replication') ?? '';
 
 /** A primary with two asynchronous replicas. Only our own load generator follows each write with `WAITAOF 1 1`. */
 const valkey: Recipe = {
   ...{ name: 'valkey', command: programPath('valkey-server'), servers: 3, args: valkeyArgs },
-  isReady: (port) =>
-    outputOf(valkeyTool('valkey-cli'), '-h', '127.0.0.1', '-p', String(port), 'INFO', 'replication')?.match(
-      /state=online/g,
-    )?.length === 2,
+  isReady: (port) => replicationInfo(port).match(/state=online/g)?.length === 2,
+};
+
+/** A primary with two asynchronous replicas, which syncs every write before acknowledging it. */
+const kvrocks: Recipe = {
+  ...{ name: 'kvrocks', command: programPath('kvrocks'), servers: 3 },
+  args: (id, ports, folder, leaderPort) => [
+    ...['--port', ports[id] ?? '', '--bind', '127.0.0.1', '--dir', folder, '--log-dir', 'stdout'],
+    ...['--rocksdb.write_options.sync', 'yes'],
+    ...(id === 0 ? [] : ['--slaveof', `127.0.0.1 ${leaderPort}`]),
+  ],
+  isReady: (port) => replicationInfo(port).includes('connected_slaves:2'),
 };
 
 const valkeyAlone: Recipe = {
@@ -66,15 +81,15 @@ class FixedLeader extends System {
   readonly ports: readonly number[];
   readonly #recipe: Recipe;
 
-  constructor(recipe: Recipe, setup: SystemSetup, ports: readonly number[]) {
-    super(setup);
+  constructor(recipe: Recipe, setup: SystemSetup, ports: readonly number[], network: Network) {
+    super(setup, network.relays);
     this.#recipe = recipe;
     this.name = recipe.name;
     this.ports = ports.slice(0, 1);
     this.servers = ports.map((_, id) => {
       const folder = join(setup.folder, `data-${id}`);
       mkdirSync(folder, { recursive: true });
-      const args = recipe.args(id, ports.map(String), folder);
+      const args = recipe.args(id, ports.map(String), folder, String(network.ports[0]));
       return new ServerProcess(recipe.command, args, join(setup.folder, `log-${id}`));
     });
   }
@@ -85,10 +100,16 @@ class FixedLeader extends System {
   }
 }
 
-const maker = (recipe: Recipe) => async (setup: SystemSetup) =>
-  new FixedLeader(recipe, setup, await freePorts(recipe.servers));
+const maker = (recipe: Recipe) => async (setup: SystemSetup) => {
+  const ports = await freePorts(recipe.servers + 1);
+  const spare = ports.splice(recipe.servers);
+  const network = networkOf(ports.slice(0, 1), spare, setup.folder, setup.conditions?.roundTripMs);
+  return new FixedLeader(recipe, setup, ports, network);
+};
 
 export const createValkey = maker(valkey);
+export const createValkeyAsync = maker({ ...valkey, name: 'valkey-async' });
+export const createKvrocks = maker(kvrocks);
 export const createValkeyAlone = maker(valkeyAlone);
 export const createMemcached = maker(memcached);
 export const createFloor = maker(floor);

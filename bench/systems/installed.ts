@@ -2,7 +2,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SystemName } from '../load/job.ts';
 import { Etcd } from './etcd.ts';
-import { createFloor, createMemcached, createValkey, createValkeyAlone } from './fixed-leader.ts';
+import {
+  createFloor,
+  createKvrocks,
+  createMemcached,
+  createValkey,
+  createValkeyAlone,
+  createValkeyAsync,
+} from './fixed-leader.ts';
 import { isProtocolName, Kvraft, KvraftProtocol, sharesKeys, THIS_CHECKOUT } from './kvraft.ts';
 import { Nats } from './nats.ts';
 import { programPath } from './programs.ts';
@@ -30,6 +37,7 @@ const known: Record<SystemName, Known> = {
   'kvraft-users': kvraft('kvraft-users'),
   'kvraft-etcd': kvraft('kvraft-etcd'),
   'kvraft-redis': kvraft('kvraft-redis'),
+  'kvraft-leases': kvraft('kvraft-leases'),
   'kvraft-backup': kvraft('kvraft-backup'),
   baseline: {
     create: (setup) =>
@@ -49,6 +57,12 @@ const known: Record<SystemName, Known> = {
   },
   valkey: { create: createValkey, version: valkeyVersion },
   'valkey-alone': { create: createValkeyAlone, version: valkeyVersion },
+  'valkey-async': { create: createValkeyAsync, version: valkeyVersion },
+  kvrocks: {
+    create: createKvrocks,
+    // Valkey's client checks whether the replicas are connected.
+    version: () => valkeyVersion() && versionIn(outputOf(programPath('kvrocks'), '--version')),
+  },
   memcached: { create: createMemcached, version: () => versionIn(outputOf('memcached', '-V')) },
   floor: { create: createFloor, version: () => process.version },
 };
@@ -70,9 +84,9 @@ export interface Systems {
   readonly byName: (name: SystemName) => System;
 }
 
-/** Creates several systems. All protocols of kvraft share one cluster. */
+/** Creates several systems. All protocols of kvraft share one cluster, except under simulated conditions. */
 export async function createSystems(names: readonly SystemName[], setup: SystemSetup): Promise<Systems> {
-  const protocols = names.filter(isProtocolName);
+  const protocols = setup.conditions === undefined ? names.filter(isProtocolName) : [];
   const systems = new Map<SystemName, System>();
   if (protocols.length > 0) {
     const owner = await Kvraft.create({ ...setup, folder: join(setup.folder, 'kvraft') }, { protocols });

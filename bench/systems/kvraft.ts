@@ -8,6 +8,7 @@ import type { MonitorStatus, ServerStatus } from '#dist/server/status/status.js'
 import { singleServerThreads, type LoadJob, type LoadResult, type SystemName } from '../load/job.ts';
 import { loadUser } from '../wires/line-protocols.ts';
 import { keyText } from '../wires/wire.ts';
+import { networkOf, type Network } from './network.ts';
 import { freePorts } from './ports.ts';
 import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
@@ -33,6 +34,7 @@ export const sharesKeys = (name: SystemName): boolean => name === 'kvraft-etcd';
 /** The protocol of a system's load, if it is not the text protocol. */
 function protocolsOf(name: SystemName): ProtocolName[] {
   if (name === 'kvraft-backup') return ['kvraft-etcd'];
+  if (name === 'kvraft-leases') return ['kvraft-redis'];
   return isProtocolName(name) ? [name] : [];
 }
 
@@ -42,7 +44,10 @@ const ask = (port: number, message: unknown): Promise<unknown> =>
   askAdmin({ host: '127.0.0.1', port, timeoutMs: STATUS_TIMEOUT_MS }, message);
 
 interface Build {
-  /** `kvraft-users` requires authentication, `kvraft-backup` runs the primary/backup engine, and `alone-…` is a single server. */
+  /**
+   * `kvraft-users` requires authentication, `kvraft-leases` sets `leaseReads`, `kvraft-backup` runs the
+   * primary/backup engine, and `alone-…` is a single server.
+   */
   readonly name?: SystemName;
   /** Further protocols that the servers offer. */
   readonly protocols?: readonly ProtocolName[];
@@ -66,9 +71,10 @@ export class Kvraft extends System {
     setup: SystemSetup,
     ports: ReadonlyMap<PortSetting, readonly number[]>,
     monitorPorts: readonly number[],
+    network: Network,
     name: SystemName,
   ) {
-    super(setup);
+    super(setup, network.relays);
     const { folder, historyBytes: historyBytesMax, checkout = THIS_CHECKOUT, node } = setup;
     mkdirSync(folder, { recursive: true });
     this.name = name;
@@ -85,14 +91,23 @@ export class Kvraft extends System {
     const clientThreads = (singleServerThreads as Partial<Record<string, number>>)[name];
     const monitors = monitorPorts.map((Port, Id) => ({ Id, Hostname: '127.0.0.1', Port }));
     const engine = monitors.length > 0 && { engine: 'primary-backup', monitors };
-    writeFileSync(
-      this.config,
-      JSON.stringify({ path: 'data', clientThreads, historyBytesMax, servers, ...engine }),
-    );
+    const leases = name === 'kvraft-leases' && { leaseReads: true };
+    const settings = { path: 'data', clientThreads, historyBytesMax, ...leases, ...engine };
+    writeFileSync(this.config, JSON.stringify({ ...settings, servers }));
+    // A server listens on its own port, and reaches the others through their relays.
+    const configOf = (id: number): string => {
+      if (network.relays.length === 0) return this.config;
+      const file = join(folder, `config-${id}.json`);
+      const routed = servers.map((each) =>
+        each.Id === id ? each : { ...each, LogPort: network.ports[each.Id] },
+      );
+      writeFileSync(file, JSON.stringify({ ...settings, servers: routed }));
+      return file;
+    };
     // The command is a shell script that runs the first `node` on the PATH.
     const env = { ...process.env, ...(node && { PATH: dirname(node) + delimiter + process.env['PATH'] }) };
     const processOf = (role: string, id: number, log: string): ServerProcess =>
-      new ServerProcess(this.command, [role, String(id), '--config', this.config], join(folder, log), env);
+      new ServerProcess(this.command, [role, String(id), '--config', configOf(id)], join(folder, log), env);
     this.servers = servers.map(({ Id }) => processOf('server', Id, `log-${Id}`));
     this.#monitors = monitors.map(({ Id }) => processOf('monitor', Id, `log-monitor-${Id}`));
   }
@@ -107,13 +122,15 @@ export class Kvraft extends System {
       'LogPort',
       ...protocols.map((protocol) => protocolPorts[protocol]),
     ] as const;
-    const free = await freePorts(count * settings.length + (name === 'kvraft-backup' ? MONITORS : 0));
+    const free = await freePorts(count * (settings.length + 1) + (name === 'kvraft-backup' ? MONITORS : 0));
     const ports = new Map(settings.map((setting) => [setting, free.splice(0, count)]));
-    return new Kvraft(setup, ports, free, name);
+    const spare = free.splice(0, count);
+    const network = networkOf(ports.get('LogPort') ?? [], spare, setup.folder, setup.conditions?.roundTripMs);
+    return new Kvraft(setup, ports, free, network, name);
   }
 
   override get processes(): readonly ServerProcess[] {
-    return [...this.servers, ...this.#monitors];
+    return [...super.processes, ...this.#monitors];
   }
 
   portsOf(setting: PortSetting): readonly number[] {

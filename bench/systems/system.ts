@@ -22,11 +22,20 @@ export async function until<T>(
   throw new Error(`timed out waiting until ${what}`);
 }
 
+/** Simulated hardware, which is the same for all systems of a row. */
+export interface Conditions {
+  /** The time added to each sync. */
+  readonly syncMs: number;
+  /** The time added to each round trip between two servers. */
+  readonly roundTripMs: number;
+}
+
 export interface SystemSetup {
   /** The system's own data directory. */
   readonly folder: string;
   /** The maximum number of keys that will be written. */
   readonly keysMax: number;
+  readonly conditions?: Conditions | undefined;
   /** kvraft only: the number of servers, if not three. */
   readonly servers?: number | undefined;
   /** kvraft only: the setting `historyBytesMax`, if not the default. */
@@ -45,13 +54,16 @@ export abstract class System {
   abstract readonly servers: readonly ServerProcess[];
   /** The client port of each server. */
   abstract readonly ports: readonly number[];
+  /** The processes that delay the traffic between the servers. */
+  readonly relays: readonly ServerProcess[];
   readonly folder: string;
   readonly keysMax: number;
   /** The creation time, from `performance.now()`. */
   readonly sinceMs = performance.now();
   #generator: LoadGenerator | null = null;
 
-  constructor({ folder, keysMax }: SystemSetup) {
+  constructor({ folder, keysMax }: SystemSetup, relays: readonly ServerProcess[] = []) {
+    this.relays = relays;
     this.folder = folder;
     this.keysMax = keysMax;
   }
@@ -61,7 +73,7 @@ export abstract class System {
 
   /** The servers, and any other processes that they need. */
   get processes(): readonly ServerProcess[] {
-    return this.servers;
+    return [...this.relays, ...this.servers];
   }
 
   /** The process IDs of the running servers. */

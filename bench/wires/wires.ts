@@ -11,6 +11,7 @@ export const wires: Record<SystemName, MakeWire> = {
   'kvraft-users': textWireOfUser,
   'kvraft-etcd': etcdWire,
   'kvraft-redis': respWire,
+  'kvraft-leases': respWire,
   'kvraft-backup': etcdWire,
   baseline: textWire,
   'alone-0': textWire,
@@ -21,7 +22,9 @@ export const wires: Record<SystemName, MakeWire> = {
     throw new Error('NATS can only be accessed through its typed client');
   },
   valkey: respWaitWire,
+  'valkey-async': respWire,
   'valkey-alone': respWire,
+  kvrocks: respWire,
   memcached: memcachedWire,
   floor: textWire,
 };

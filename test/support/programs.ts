@@ -9,7 +9,7 @@ export const programNames = [
   ...['nutcracker', 'haproxy', 'promtool'],
   ...['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'],
   ...['patroni', 'patronictl', 'postgres', 'initdb', 'pg_ctl', 'psql'],
-  ...['chromium', 'nginx', 'redis-server', 'valkey-server'],
+  ...['chromium', 'nginx', 'redis-server', 'valkey-server', 'kvrocks'],
   ...['redis-server-6', 'redis-server-8', 'redis.conf', 'valkey.conf', 'celery'],
   ...['buildah', 'runc', 'docker-compose', 'debian-bookworm.tar'],
   ...['qemu-aarch64-static', 'node-arm64'],

@@ -1,8 +1,7 @@
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { programFile, whyWithout } from './programs.ts';
-import { root } from './root.ts';
+import { compileProgram } from './c-programs.ts';
+import { whyWithout } from './programs.ts';
 
 const HUNG_MS = 24 * 3_600_000;
 
@@ -15,7 +14,7 @@ export class SlowDisk {
   /** The disk starts healthy. It keeps its files in `parent`, which the caller removes. */
   constructor(parent: string) {
     this.#controlFile = join(mkdtempSync(join(parent, 'slow-disk-')), 'delay-ms');
-    this.launcher = [compileLauncher(), this.#controlFile];
+    this.launcher = [compileProgram('test/support/slow-syncs.c'), this.#controlFile];
   }
 
   /** Sets the delay of each sync, including those in flight. */
@@ -36,17 +35,3 @@ export class SlowDisk {
 /** The reason to skip a test that needs a `SlowDisk`, or false. */
 export const cannotSlowDisks = (): string | false =>
   process.platform === 'linux' ? whyWithout('gcc') : 'needs Linux';
-
-let isCompiled = false;
-
-/** The program goes into `dist/`, because temporary directories are often mounted with `noexec`. */
-function compileLauncher(): string {
-  const program = join(import.meta.dirname, 'slow-syncs');
-  if (isCompiled) return program;
-  // Another test process may be running the program.
-  const draft = `${program}.${process.pid}`;
-  execFileSync(programFile('gcc'), ['-pthread', '-o', draft, join(root, 'test', 'support', 'slow-syncs.c')]);
-  renameSync(draft, program);
-  isCompiled = true;
-  return program;
-}

@@ -27,7 +27,7 @@
 #include <unistd.h>
 
 /* How often a delayed call rereads the control file. */
-#define POLL_MS 20
+#define POLL_US 20000
 
 #define SUSPEND(call) \
   BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1), BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF)
@@ -47,10 +47,10 @@ static long read_number(const char *path, const char *format) {
 
 static long delay_ms(void) { return read_number(control_file, "%ld"); }
 
-static long now_ms(void) {
+static long now_us(void) {
   struct timespec now;
   clock_gettime(CLOCK_MONOTONIC, &now);
-  return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+  return now.tv_sec * 1000000 + now.tv_nsec / 1000;
 }
 
 static bool is_sync(const struct seccomp_notif *call) {
@@ -67,9 +67,8 @@ static void resume(__u64 id) {
 }
 
 static void *resume_later(void *id) {
-  long start_ms = now_ms(), left_ms;
-  while ((left_ms = start_ms + delay_ms() - now_ms()) > 0)
-    usleep(1000 * (left_ms < POLL_MS ? left_ms : POLL_MS));
+  long start_us = now_us(), left_us;
+  while ((left_us = start_us + 1000 * delay_ms() - now_us()) > 0) usleep(left_us < POLL_US ? left_us : POLL_US);
   resume((__u64)id);
   return NULL;
 }
