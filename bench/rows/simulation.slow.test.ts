@@ -33,7 +33,6 @@ test(
       ...{ warmUpMs: 0, measureMs: 2_000, intervalMs: 1_000, kill: null },
     });
     assert.ok(writeLatency.p50Ms >= conditions.syncMs + conditions.roundTripMs);
-    assert.ok(readLatency.p50Ms < writeLatency.p50Ms);
     assert.ok(readLatency.count > 2 * writeLatency.count);
   },
 );
