@@ -1,6 +1,6 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from './ports.ts';
+import { freePorts } from '#test/support/ports.js';
 import { programPath } from './programs.ts';
 import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';

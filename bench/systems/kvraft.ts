@@ -9,7 +9,7 @@ import { singleServerThreads, type LoadJob, type LoadResult, type SystemName } f
 import { loadUser } from '../wires/line-protocols.ts';
 import { keyText } from '../wires/wire.ts';
 import { networkOf, type Network } from './network.ts';
-import { freePorts } from './ports.ts';
+import { freePorts } from '#test/support/ports.js';
 import { ServerProcess } from './server-process.ts';
 import { System, type SystemSetup } from './system.ts';
 

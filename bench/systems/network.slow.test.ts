@@ -9,7 +9,8 @@ import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { cannotSlowDisks } from '#test/support/slow-disk.js';
 import { networkOf, relayedBytes } from './network.ts';
-import { freePorts, isListening } from './ports.ts';
+import { freePorts } from '#test/support/ports.js';
+import { isListening } from './ports.ts';
 import { until } from './system.ts';
 
 const ROUND_TRIP_MS = 60;
