@@ -6,6 +6,8 @@ import type { ResultOrTask } from './redis-client.ts';
 
 /** A blocking command that has found nothing yet. It is the first step of its connection. */
 export interface Wait extends Waiter {
+  /** When the command arrived, on the monotonic clock. */
+  readonly arrivedMs: number;
   readonly timer: Timer | null;
   /** True while the command is being executed again. */
   isRetrying: boolean;

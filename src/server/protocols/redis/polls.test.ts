@@ -96,13 +96,17 @@ test('a blocking poll does not overtake a blocking command that is still in the 
   const held = holdNext(t, 'write');
   first.send('SET k v', 'BLPOP q 0');
   const resume = await held;
+  const heldToo = holdNext(t, 'write');
   second.send('BLPOP q 0');
-  await redis.until('INFO clients', /blocked_clients:1 /);
+  const resumeSecond = await heldToo;
   resume();
-  await redis.until('INFO clients', /blocked_clients:2 /);
+  resumeSecond();
   await redis.expect(['RPUSH q a b', ':2']);
   assert.deepEqual([await first.next(), await first.next()], ['+OK', '*2 $1 q $1 a']);
   assert.equal(await second.next(), '*2 $1 q $1 b');
+  const barrier = holdNext(t, 'read');
+  second.send('BLPOP q 0');
+  (await barrier)();
 });
 
 test('a poll after a push finds the element that a blocked client has moved', async (t) => {

@@ -563,7 +563,10 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   /** For a poll, the answer holds only for the current local state. */
   #needsLog(step: DataRequest): boolean {
-    return step.needsLog && !(step.isPoll && this.#setup.service.redis.polls.findsNothing(step.request));
+    return (
+      step.needsLog &&
+      !(step.isPoll && this.#setup.service.redis.polls.findsNothing(step.request, step.mayBlock))
+    );
   }
 
   /** A blocking poll, which ends its group, gives up the barrier if a later write names one of its keys. */
@@ -598,7 +601,16 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const { service } = this.#setup;
     const { waiters, polls } = service.redis;
     polls.logBefore(ops, this.#wait?.arrivedMs ?? this.#startMs);
-    service.write(ops, deadlineMs, this.#onWritten, this.principal);
+    const last = this.#steps[this.#steps.length - 1];
+    if (last instanceof DataRequest && last.mayBlock) {
+      const { request } = last;
+      polls.countLogged(request, 1);
+      const done = (outcome: WriteOutcome): void => {
+        polls.countLogged(request, -1);
+        this.#onWritten(outcome);
+      };
+      service.write(ops, deadlineMs, done, this.principal);
+    } else service.write(ops, deadlineMs, this.#onWritten, this.principal);
     this.#isFollowed = waiters.count > 0 && waiters.wakeAfter(ops);
   }
 

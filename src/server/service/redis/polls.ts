@@ -28,6 +28,8 @@ export class Polls {
   readonly #isDamaged: () => boolean;
   /** The blocking polls on each key, in order of arrival. */
   readonly #blocking = new Map<string, Set<BlockingPoll>>();
+  /** The number of blocking commands on each key that are on their way through the log. */
+  readonly #logged = new Map<string, number>();
 
   constructor(machine: Machine, waiters: Pick<Waiters, 'isMovingTo'>, isDamaged: () => boolean) {
     this.#machine = machine;
@@ -35,13 +37,24 @@ export class Polls {
     this.#isDamaged = isDamaged;
   }
 
-  /** True if the request is a poll that would change nothing in the local state. */
-  findsNothing(request: RedisRequest): boolean {
+  /** True if the request is a poll that would change nothing in the local state, and would not start to wait ahead of an earlier one. */
+  findsNothing(request: RedisRequest, mayBlock: boolean): boolean {
     const { redis, prefetch } = this.#machine;
     // While reads miss the page cache, a lookup could block the event loop. The log prefetches its keys.
     if (prefetch?.isActive === true || this.#isDamaged()) return false;
     const keys = (request.commands[0]?.length ?? 0) > ARGUMENTS_MAX ? null : polledKeys(request);
-    return keys?.every((key) => !redis.has(key) && !this.#waiters.isMovingTo(key)) === true;
+    const isQuiet = (key: string): boolean =>
+      !(mayBlock && this.#logged.has(key)) && !this.#waiters.isMovingTo(key);
+    return keys?.every((key) => !redis.has(key) && isQuiet(key)) === true;
+  }
+
+  /** Counts a blocking command that is submitted to the log (1), or has its result (-1). */
+  countLogged(request: RedisRequest, change: 1 | -1): void {
+    for (const key of polledKeys(request) ?? []) {
+      const count = (this.#logged.get(key) ?? 0) + change;
+      if (count === 0) this.#logged.delete(key);
+      else this.#logged.set(key, count);
+    }
   }
 
   /** Lists a blocking poll for `logBefore`. The caller must call the result when the read barrier has ended. */
@@ -62,7 +75,7 @@ export class Polls {
       if (op.op !== 'redis' || op.request === null) continue;
       for (const { key } of namedKeys(op.request))
         for (const poll of this.#blocking.get(key) ?? []) {
-          if (poll.arrivedMs >= arrivedMs) continue;
+          if (poll.arrivedMs >= arrivedMs) break;
           this.#remove(poll);
           poll.moveToLog();
         }

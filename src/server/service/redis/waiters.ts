@@ -15,8 +15,6 @@ export interface Waiter {
   readonly principal: Principal;
   /** Keys of the store. */
   readonly keys: readonly string[];
-  /** When the command arrived, on the monotonic clock. */
-  readonly arrivedMs: number;
   readonly type: CollectionType;
   /** The key of the store to which the command moves its element, if any. */
   readonly destination?: string | undefined;
@@ -84,7 +82,7 @@ export class Waiters {
     for (const key of waiter.keys) {
       const queue = this.#queues.get(key) ?? new KeyQueue(this.#hub, key, this.#serve);
       this.#queues.set(key, queue);
-      queue.add(waiter);
+      queue.waiters.add(waiter);
       if (this.#hub.machine.version > triedAt) queue.recheck();
     }
     return null;
@@ -179,9 +177,8 @@ export class Waiters {
 class KeyQueue implements Watcher {
   readonly prefixes: readonly [string];
   readonly resumeFrom = Infinity;
-  waiters = new Set<Waiter>();
+  readonly waiters = new Set<Waiter>();
   next = 0;
-  #lastArrivedMs = -Infinity;
   readonly #hub: WatchHub;
   readonly #serve: (key: string, waiters: ReadonlySet<Waiter>) => void;
 
@@ -190,14 +187,6 @@ class KeyQueue implements Watcher {
     this.prefixes = [key];
     this.#serve = serve;
     this.#watchFrom(hub.machine.version + 1);
-  }
-
-  /** A first attempt through the log can end after that of a later command, which has needed only a read barrier. */
-  add(waiter: Waiter): void {
-    if (this.waiters.has(waiter)) return;
-    this.waiters.add(waiter);
-    if (waiter.arrivedMs >= this.#lastArrivedMs) this.#lastArrivedMs = waiter.arrivedMs;
-    else this.waiters = new Set([...this.waiters].sort((a, b) => a.arrivedMs - b.arrivedMs));
   }
 
   covers(key: string): boolean {

@@ -75,8 +75,8 @@ export const redisSabotages: readonly Sabotage[] = [
     apply: () =>
       patch(Polls.prototype, 'findsNothing', (findsNothing) => {
         const guessed = new WeakSet<object>();
-        return function (this: Polls, request) {
-          if (findsNothing.call(this, request)) guessed.add(request);
+        return function (this: Polls, request, mayBlock) {
+          if (findsNothing.call(this, request, mayBlock)) guessed.add(request);
           return guessed.has(request);
         };
       }),
