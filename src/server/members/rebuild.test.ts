@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { CLUSTER, ManualClock, startServer } from '#test/support/replication/net/transport.js';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';
@@ -19,7 +20,7 @@ test('a rebuild leaves the old data in place until a quorum is available, even i
   let outcome: ReadOutcome = { ok: false, error: new KvraftError('TIMEOUT', 'no majority confirmed it') };
   const clock = new ManualClock();
   const member = {
-    clock,
+    clock: nodeClock,
     replica: { readBarrier: (_deadlineMs: number, done: (outcome: ReadOutcome) => void) => done(outcome) },
     status: () => ({ clusterId: CLUSTER, leaderId: 1, members: [0, 1, 2] }),
   } as unknown as Member;
