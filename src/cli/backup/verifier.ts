@@ -5,6 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { temporaryDirectory } from '../../common/own-directories.ts';
+import { lastMessageIn } from '../program/child-errors.ts';
 
 const OUTPUT_CHARS_MAX = 4_096;
 const NICENESS = 10;
@@ -46,7 +47,7 @@ export async function verifyApart(
     return rm(scratch, { recursive: true, force: true });
   })) as unknown[];
   if (code === 0) return '';
-  const message = output.split('\n').findLast((line) => line.startsWith('kvraft: '));
-  if (code !== null && message !== undefined) return message.slice('kvraft: '.length);
+  const message = lastMessageIn(output);
+  if (code !== null && message !== undefined) return message;
   return `the verification ended with ${String(code ?? killer)}, which can mean that it needs more memory`;
 }

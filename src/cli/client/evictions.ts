@@ -1,6 +1,6 @@
 import { lineText } from '../../base/escape.ts';
 import type { Client, QuotaInfo } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { hasCode } from '../../common/errors.ts';
 
 /** Runs a command that copies data into the cluster, and then warns about each quota that may have evicted some of it. */
 export async function warningOfEvictions<T>(client: Client, copy: () => Promise<T>): Promise<T> {
@@ -18,7 +18,7 @@ export async function warningOfEvictions<T>(client: Client, copy: () => Promise<
 
 async function evictingQuotas(client: Client): Promise<Map<string, QuotaInfo>> {
   const quotas = await client.quotas.list().catch((error: unknown) => {
-    if (error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION') return [];
+    if (hasCode(error, 'UNSUPPORTED_VERSION')) return [];
     throw error;
   });
   const evicting = quotas.filter(({ eviction }) => eviction !== undefined);

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import type { Logger } from '../../base/logger.ts';
 import type { WriteSnapshot } from '../../server/protocols/redis/snapshots.ts';
+import { lastMessageIn } from '../program/child-errors.ts';
 import type { Translation } from './translate.ts';
 
 export function saveApart({ directory, rdb }: Translation, logger: Logger): WriteSnapshot {
@@ -10,9 +11,7 @@ export function saveApart({ directory, rdb }: Translation, logger: Logger): Writ
   if (rdb.rdbListpacks !== undefined) args.push('--rdb-listpacks', rdb.rdbListpacks);
   return (done) =>
     void execFile(process.execPath, args, (error, stdout, stderr) => {
-      const message = stderr.split('\n').findLast((line) => line.startsWith('kvraft: '));
-      const cause =
-        error?.signal == null ? message?.slice('kvraft: '.length) : `it ended with ${error.signal}`;
+      const cause = error?.signal == null ? lastMessageIn(stderr) : `it ended with ${error.signal}`;
       const failure = error === null ? '' : `the snapshot was not saved: ${cause ?? error.message}`;
       if (failure === '') logger.info({}, stdout.trim());
       else logger.error({}, failure);
