@@ -1,4 +1,4 @@
-/** What the backup commands ask and tell a cluster about its backups. */
+/** What the backup commands ask a cluster about its backups, and report to it. */
 import {
   NOTE_CHARS_MAX,
   type BackupNote,

@@ -1,4 +1,4 @@
-/** What one listing tells about a location. Its size follows what can be restored, however much garbage there is. */
+/** What one listing shows about a location. Its size follows what can be restored, however much garbage there is. */
 import {
   namePrefix,
   parseName,

@@ -30,7 +30,7 @@ export const absoluteLocation = ({ prefix }: Storage): string =>
 export const isDirectory = (path: string): boolean =>
   statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
-/** Opens a directory or a path in a bucket. `signal` cancels its network requests. `warn` is told if deleting frees no space. */
+/** Opens a directory or a path in a bucket. `signal` cancels its network requests. `warn` is called if deleting frees no space. */
 export async function openStorage(
   text: string,
   signal: AbortSignal,

@@ -72,7 +72,9 @@ async function warnOfNewer(path: string, reporter: Reporter): Promise<void> {
         `${path} can lack the later writes in the append-only file beside it; to get those, load ${appendOnly}`,
       );
   } catch (error) {
-    reporter.warn(`cannot tell whether an append-only file beside ${path} is newer: ${messageOf(error)}`);
+    reporter.warn(
+      `cannot determine whether an append-only file beside ${path} is newer: ${messageOf(error)}`,
+    );
   }
 }
 

@@ -35,7 +35,7 @@ function handleAppendEntriesResponse(
   }
 }
 
-/** A read that nobody waits for. Its round renews the lease. */
+/** A read that no client waits for. Its round renews the lease. */
 const RENEWAL = { context: 0, from: NO_MEMBER, minIndex: 0, stampMs: 0, index: 0 } as const;
 
 /** Answers or queues a read index request. Returns false if too many reads are pending. Without `nowMs`, it uses no lease. */

@@ -1,4 +1,4 @@
-/** Tells the other servers which keys this one's clients have read, so that any leader knows which keys to evict. */
+/** Reports to the other servers which keys this one's clients have read, so that any leader knows which keys to evict. */
 import type { KeyUses } from '../../state/eviction/key-uses.ts';
 
 /** A message has the hashes in base64, as little-endian numbers of 32 bits. */

@@ -1,6 +1,6 @@
 /**
  * When and how often the keys under evicting quotas were used. This is not replicated state: each server keeps its own table in
- * memory, and sends its reads to the others. Time is measured in versions of the store, so a key's record tells when it was written.
+ * memory, and sends its reads to the others. Time is measured in versions of the store, so a key's record shows when it was written.
  *
  * A key takes the least recently used slot of its bucket. One that has lost its slot counts as unused since its last write.
  */
@@ -8,7 +8,7 @@ import { hashText } from '../../api/redis/encoding.ts';
 import type { Quotas } from '../keys/quotas.ts';
 
 const SLOTS_MIN = 1 << 12;
-/** The remaining 8 bits of a hash tell the keys of a bucket apart. */
+/** The remaining 8 bits of a hash distinguish the keys of a bucket. */
 const SLOTS_CEILING = 1 << 24;
 const SLOT_BYTES = 6;
 const BUCKET_SLOTS = 4;

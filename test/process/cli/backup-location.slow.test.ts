@@ -1,4 +1,4 @@
-/** Backups through the life of a cluster: clones, dropped encryption, signals, verification and recovery. */
+/** Backups as a cluster changes: clones, dropped encryption, signals, verification and recovery. */
 import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -151,7 +151,7 @@ test('a wrong state hash fails the scheduled verification and a restore', async 
   await status(/no problems found/);
 });
 
-test('a recovery does not give up the writes that the backup holds, unless it is told to', async () => {
+test('a recovery does not give up the writes that the backup holds, without --ignore-backup', async () => {
   await using cluster = await ProcessCluster.create(3);
   const location = join(cluster.folder, 'backup/');
   mkdirSync(location);
