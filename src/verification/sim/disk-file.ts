@@ -78,8 +78,10 @@ export class DiskFile {
     return () => {
       this.#durableSize = size;
       for (const [number, sector] of versions) {
-        this.#durable.set(number, sector);
         const newer = this.#unsynced.get(number) ?? [];
+        // A sync that began later has already written this version or a newer one.
+        if (!newer.includes(sector)) continue;
+        this.#durable.set(number, sector);
         const rest = newer.slice(newer.indexOf(sector) + 1);
         if (rest.length === 0) this.#unsynced.delete(number);
         else this.#unsynced.set(number, rest);
