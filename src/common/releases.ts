@@ -11,7 +11,7 @@ export const RELEASE = 5;
  * other or with the final release. Increment this number with every change to an unreleased format, or to what the state
  * machine computes at `RELEASE`.
  */
-export const DRAFT: number = 10;
+export const DRAFT: number = 11;
 
 /** The release that introduced each feature. Code asks `supports` for a feature, and never compares a release with a number. */
 const FEATURES = {
@@ -170,6 +170,8 @@ const FEATURES = {
   freePatternMatching: 5,
   /** A heartbeat can ask for a read lease, during which its receiver does not vote. */
   leaseReads: 5,
+  /** A record in the log can follow a gap, so that two writes can be in flight. */
+  logGaps: 5,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

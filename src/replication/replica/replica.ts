@@ -624,6 +624,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const { clock } = this.#parts;
     const needs = releaseNeededBy(entries);
     if (needs !== null) this.#release.need(needs);
+    if (supports(this.#release.current, 'logGaps')) this.#parts.wal.allowGaps();
     this.engine.appended?.(entries);
     this.#writer.write(ready, messages.length > 0, () => {
       if (this.#isHalted) return;

@@ -2,8 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Prng } from '../../base/prng.ts';
 import { NO_MEMBER, type HardState } from '../raft/types.ts';
+import { dumpWal } from './dump.ts';
+import { BLOCK_BYTES } from './format.ts';
 import { LogModel } from '#test/support/replication/wal/log-model.js';
-import { WalBench, batch, hardState } from '#test/support/replication/wal/wal-bench.js';
+import { DIRECTORY, WalBench, batch, hardState } from '#test/support/replication/wal/wal-bench.js';
 import { byTier } from '#test/support/full.js';
 
 const seeds = byTier(300, 600, 3_000);
@@ -33,14 +35,38 @@ test('after random operations and a random crash, the log recovers everything th
   }
 });
 
-function runIncarnation(bench: WalBench): void {
+test('with overlapping writes, the log also recovers everything that was durable', () => {
+  let gaps = 0;
+  for (let seed = 1; seed <= seeds; seed++) {
+    try {
+      const bench = new WalBench({
+        seed,
+        segmentBytes: 20_000 + 9_000 * (seed % 5),
+        blockBytes: [1, 512, BLOCK_BYTES][seed % 3] as number,
+        faults: { writeMsMax: 2, syncMsMin: 1, syncMsMax: 4 },
+      });
+      for (let incarnation = 0; incarnation < 6; incarnation++) {
+        bench.wal.allowGaps();
+        runIncarnation(bench, 150);
+        gaps += [...dumpWal(bench.disk.peek(), DIRECTORY)].filter(startsBlock).length;
+      }
+    } catch (error) {
+      throw new Error(`seed ${seed}`, { cause: error });
+    }
+  }
+  assert.ok(gaps > 10 * seeds, `${gaps} gaps`);
+});
+
+const startsBlock = (line: string): boolean => Number.parseInt(line) % BLOCK_BYTES === 0;
+
+function runIncarnation(bench: WalBench, stepsMax = 40): void {
   const { prng, disk } = bench;
   const model = new LogModel(bench.incarnation.recovered);
   disk.faults.syncErrorChance = prng.chance(0.1) ? 0.03 : 0;
   disk.faults.writeErrorChance = prng.chance(0.1) ? 0.03 : 0;
   disk.faults.stallChance = prng.chance(0.1) ? 0.1 : 0;
   disk.capacityBytes = prng.chance(0.2) ? disk.usedBytes + prng.below(3 * bench.segmentBytes) : Infinity;
-  const steps = prng.below(40);
+  const steps = prng.below(stepsMax);
   for (let step = 0; step < steps; step++) {
     act(bench, model);
     if (prng.chance(0.5)) bench.scheduler.runFor(prng.float() * (prng.chance(0.1) ? 200 : 2));

@@ -10,6 +10,7 @@ import {
   BASE_RECORD_BYTES,
   RecordEncoder,
   SEGMENT_HEADER_BYTES,
+  afterGap,
   comparePositions,
   recordBytes,
   type LogRecord,
@@ -21,8 +22,9 @@ import { scrubSegment, verifySlots } from './scrub.ts';
 import { SegmentReserver, type Spare } from './segment-reserver.ts';
 import { SegmentSizes } from './segment-sizes.ts';
 import { dropEntriesFrom, paddedToBlock, type OpenSegment, type Segment } from './segment.ts';
-import type { Done, Vfs, VfsDirectory } from './vfs.ts';
+import type { Done, Vfs, VfsDirectory, VfsFile } from './vfs.ts';
 import type { Wal, WalBatch, WalEvents } from './wal-types.ts';
+import { WriteOverlap } from './write-overlap.ts';
 import { WriteQueue, type PendingWrite } from './write-queue.ts';
 
 /**
@@ -78,10 +80,22 @@ interface Cycle {
   readonly finished: readonly PendingWrite[];
 }
 
+/** A cycle that has started, and the state of the log after it. */
+interface Started extends Cycle {
+  readonly file: VfsFile;
+  readonly sinceMs: number;
+  /** Whether another cycle was in flight at that time. */
+  readonly isSecond: boolean;
+  readonly end: number;
+  readonly state: Wal['synced'];
+  /** Null until its sync has completed. */
+  tookMs: number | null;
+}
+
 /**
- * The log of a running server. At most one write and one sync are in flight. Appends that arrive meanwhile
- * are queued and share the next write and sync (group commit). A segment is fully synced before the next one
- * gets its first record, so only the last segment with records can have a torn tail.
+ * The log of a running server. One write is in flight, or two on a slow disk, and they complete in order.
+ * Appends that arrive meanwhile are queued and share the next write and sync (group commit). A segment is fully
+ * synced before the next one gets its first record, so only the last segment with records can have a torn tail.
  */
 export class DiskWal implements Wal {
   readonly #vfs: Vfs;
@@ -110,7 +124,12 @@ export class DiskWal implements Wal {
   #durableIndex: number;
   /** Whether something was written since the last sync. */
   #unsynced = false;
-  #busySinceMs: number | null = null;
+  /** The cycles in flight, oldest first. */
+  readonly #started: Started[] = [];
+  /** Null unless gaps are allowed. */
+  #overlap: WriteOverlap | null = null;
+  /** Another handle of the current segment. The kernel reports an error once per handle, so two writes must not share one. */
+  #secondFile: VfsFile | null = null;
   readonly syncDurations: Durations = new Durations();
   lastSyncMs = 0;
   syncCount = 0;
@@ -181,7 +200,7 @@ export class DiskWal implements Wal {
   }
 
   get stalledMs(): number {
-    const since = Math.min(this.#busySinceMs ?? Infinity, this.#slots.busySinceMs ?? Infinity);
+    const since = Math.min(this.#started[0]?.sinceMs ?? Infinity, this.#slots.busySinceMs ?? Infinity);
     return since === Infinity ? 0 : this.#clock.monotonicMs() - since;
   }
 
@@ -204,6 +223,10 @@ export class DiskWal implements Wal {
     );
     this.#queuedIndex = entries.at(-1)?.index ?? this.#queuedIndex;
     this.#enqueue({ records, mustSync, keepsIndex: first - 1, done });
+  }
+
+  allowGaps(): void {
+    this.#overlap ??= new WriteOverlap();
   }
 
   reset(index: number, term: number, hardState: HardState, done: () => void): void {
@@ -301,9 +324,11 @@ export class DiskWal implements Wal {
     return !this.#isDiskFull && this.#closing === null;
   }
 
-  /** Starts the next write if none is in flight, records are queued, and a segment has space for them. */
+  /** Starts the next write if records are queued, a segment has space for them, and the disk is free. */
   #pump(): void {
-    if (this.#busySinceMs !== null || this.#failed !== null) return;
+    if (this.#failed !== null) return;
+    const [first] = this.#started;
+    if (first !== undefined) return this.#startSecond(first);
     const current = this.#current;
     const cycle = current === null ? null : this.#gather(current);
     if (cycle !== null) {
@@ -324,8 +349,51 @@ export class DiskWal implements Wal {
     }
   }
 
+  /**
+   * Starts a write while `first` is in flight. It begins in the next block, because the kernel does not write one block
+   * twice at the same time. It only extends the log, so it undoes nothing that `first` makes durable.
+   */
+  #startSecond(first: Started): void {
+    const { segment } = first;
+    const { next } = this.#queue;
+    if (next === undefined || !this.#extendsLog(next) || !this.#canOverlap(first)) return;
+    const position = afterGap(segment.end);
+    if (position + recordBytes(next) > segment.size - COMPACTION_RESERVE_BYTES) return;
+    const file = first.file === segment.file ? this.#openSecondFile(segment) : segment.file;
+    if (file === null) return;
+    this.entries.addGap(position - segment.end);
+    segment.end = position;
+    const cycle = this.#gather(segment, this.#extendsLog);
+    assert(cycle !== null, 'the next record fits after the gap');
+    this.#start({ ...cycle, mustSync: true }, file);
+  }
+
+  readonly #extendsLog = (record: LogRecord): boolean =>
+    record.type === 'entry' ? record.entry.index > this.#state.lastIndex : record.type === 'hard-state';
+
+  #canOverlap({ mustSync }: Started): boolean {
+    if (this.#started.length > 1 || !mustSync || this.#cut !== null) return false;
+    const hasSpace = !this.#isDiskFull && !this.#reserver.conservesSpace;
+    return hasSpace && this.#overlap?.pays(this.#clock.monotonicMs()) === true;
+  }
+
+  /** Returns null if the file cannot be opened, for example for lack of file descriptors. The write then waits. */
+  #openSecondFile({ path }: Segment): VfsFile | null {
+    try {
+      return (this.#secondFile ??= this.#vfs.open(path, false));
+    } catch {
+      return null;
+    }
+  }
+
+  #closeSegment(): void {
+    this.#current?.file.close();
+    this.#secondFile?.close();
+    this.#secondFile = null;
+  }
+
   /** Encodes as many records as fit in one write and in the segment. Returns null if there are none. */
-  #gather(segment: OpenSegment): Cycle | null {
+  #gather(segment: OpenSegment, accepts?: (record: LogRecord) => boolean): Cycle | null {
     const encoder = new RecordEncoder(segment.id, segment.lastCrc, this.#durable);
     const entryLimit = segment.size - COMPACTION_RESERVE_BYTES;
     const add = (record: LogRecord, limit: number): boolean => {
@@ -337,7 +405,9 @@ export class DiskWal implements Wal {
     };
     if (segment.end === SEGMENT_HEADER_BYTES) encoder.add(this.#state.opening());
     const cutFrees = this.#gatherCut(segment, add);
-    const { mustSync, finished } = this.#queue.take((record) => add(record, entryLimit));
+    const { mustSync, finished } = this.#queue.take(
+      (record) => accepts?.(record) !== false && add(record, entryLimit),
+    );
     if (encoder.bytes === 0 && finished.length === 0) return null;
     encoder.finish();
     const { buffers, bytes, lastCrc } = encoder;
@@ -378,7 +448,7 @@ export class DiskWal implements Wal {
   #startSegment(): OpenSegment {
     const segment = this.#reserver.take();
     segment.lastCrc = this.#current?.lastCrc ?? 0;
-    this.#current?.file.close();
+    this.#closeSegment();
     this.#current = segment;
     this.#segments.push(segment);
     return segment;
@@ -399,43 +469,65 @@ export class DiskWal implements Wal {
     this.#reserver.reserve((this.#current?.sequence ?? 0) + 1, bytesMin);
   }
 
-  #start(cycle: Cycle): void {
-    this.#busySinceMs = this.#clock.monotonicMs();
-    const { segment, buffers, bytes } = cycle;
+  #start(cycle: Cycle, file = cycle.segment.file): void {
+    const { segment, buffers, bytes, mustSync, finished } = cycle;
+    const { hardState, lastIndex } = this.#state;
+    const position = segment.end;
+    segment.end += bytes;
+    const started: Started = {
+      segment,
+      buffers,
+      bytes,
+      mustSync,
+      finished,
+      file,
+      sinceMs: this.#clock.monotonicMs(),
+      isSecond: this.#started.length > 0,
+      end: segment.end,
+      state: { hardState, lastIndex },
+      tookMs: null,
+    };
+    this.#started.push(started);
     if (bytes > 0) {
-      const position = segment.end;
-      segment.end += bytes;
-      this.#sizes.wrote(bytes, this.#busySinceMs);
+      this.#sizes.wrote(bytes, started.sinceMs);
       this.#unsynced = true;
-      segment.file.write(
+      file.write(
         paddedToBlock(segment, position, buffers),
         position,
-        this.#unlessFailed(() => this.#written(cycle)),
+        this.#unlessFailed(() => this.#written(started)),
       );
-    } else if (cycle.mustSync && this.#unsynced) {
-      this.#written(cycle);
+    } else if (mustSync && this.#unsynced) {
+      this.#written(started);
     } else {
-      this.#clock.defer(() => this.#failed === null && this.#complete(cycle));
+      this.#clock.defer(() => this.#failed === null && this.#complete(started));
     }
   }
 
-  #written(cycle: Cycle): void {
-    if (cycle.mustSync) cycle.segment.file.sync(this.#unlessFailed(() => this.#onSynced(cycle)));
-    else this.#complete(cycle);
+  #written(cycle: Started): void {
+    if (!cycle.mustSync) return this.#complete(cycle);
+    cycle.file.sync(
+      this.#unlessFailed(() => {
+        const nowMs = this.#clock.monotonicMs();
+        cycle.tookMs = nowMs - cycle.sinceMs;
+        this.#overlap?.wrote(cycle.tookMs, cycle.isSecond, nowMs);
+        if (cycle === this.#started[0]) this.#onDurable(cycle, cycle.tookMs);
+      }),
+    );
   }
 
-  #onSynced(cycle: Cycle): void {
-    const { sequence, end } = cycle.segment;
-    const { lastIndex, baseIndex, hardState } = this.#state;
-    const nowMs = this.#clock.monotonicMs();
-    this.lastSyncMs = nowMs - (this.#busySinceMs ?? nowMs);
+  /** Called when a cycle and all earlier ones are synced. */
+  #onDurable(cycle: Started, tookMs: number): void {
+    const { sequence } = cycle.segment;
+    const { lastIndex, hardState } = cycle.state;
+    const { baseIndex } = this.#state;
+    this.lastSyncMs = tookMs;
     this.syncCount++;
-    this.syncDurations.add(this.lastSyncMs);
-    this.#unsynced = false;
-    this.#durable = { segment: sequence, offset: end };
-    this.#synced = { hardState, lastIndex };
+    this.syncDurations.add(tookMs);
+    this.#unsynced = this.#started.length > 1;
+    this.#durable = { segment: sequence, offset: cycle.end };
+    this.#synced = cycle.state;
     this.#durableIndex = Math.min(lastIndex, this.#queue.keepsIndex);
-    // Find obsolete segments only here, where everything encoded is durable. An unsynced truncation must not free one.
+    // Find obsolete segments only here, where every truncation is durable. An unsynced one must not free a segment.
     while (this.#segments[0] !== cycle.segment && (this.#segments[0]?.lastIndex ?? Infinity) <= baseIndex) {
       this.#obsolete.push(...this.#segments.splice(0, 1));
     }
@@ -449,10 +541,14 @@ export class DiskWal implements Wal {
       );
   }
 
-  #complete({ finished }: Cycle): void {
-    this.#busySinceMs = null;
-    this.#pump();
+  #complete({ finished }: Started): void {
+    this.#started.shift();
+    const [second] = this.#started;
+    const secondMs = second?.tookMs ?? null;
+    if (secondMs === null) this.#pump();
     for (const { done } of finished) done();
+    if (second !== undefined && secondMs !== null && this.#failed === null)
+      return this.#onDurable(second, secondMs);
     this.#removeObsolete();
     this.#mark();
     this.#closeIfDone();
@@ -514,7 +610,7 @@ export class DiskWal implements Wal {
       return;
     }
     const waitsForSegment = this.#queue.length > 0 && this.#reserver.busy;
-    const busy = this.#busySinceMs !== null || this.#slots.busySinceMs !== null || this.#removing;
+    const busy = this.#started.length > 0 || this.#slots.busySinceMs !== null || this.#removing;
     if (busy || waitsForSegment) return;
     if (this.#current !== null && this.#unsynced) {
       this.#start(syncOnly(this.#current));
@@ -529,7 +625,7 @@ export class DiskWal implements Wal {
     if (this.#closed) return;
     this.#closed = true;
     const closeFiles = (): void => {
-      this.#current?.file.close();
+      this.#closeSegment();
       this.#slots.close();
       this.#directory.close();
       this.#clock.defer(() => done(this.#failed));

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { ENTRY_BYTES } from '../raft/raft-log.ts';
 import type { Entry } from '../raft/types.ts';
 import { damaged } from './damage.ts';
-import { decodeRecord, decodeRecordHeader, RECORD_HEADER_BYTES } from './format.ts';
+import { afterGap, decodeRecord, decodeRecordHeader, RECORD_HEADER_BYTES } from './format.ts';
 import type { Vfs } from './vfs.ts';
 
 /** The size limit of a span with several entries. The index has at most 32 spans per MiB of log, plus one per term. */
@@ -14,7 +14,7 @@ interface SegmentFile {
   readonly id: number;
 }
 
-/** Consecutive entries of one term in one file, which are read together. Other records can lie between them. */
+/** Consecutive entries of one term in one file, which are read together. Other records and gaps can lie between them. */
 interface Span extends SegmentFile {
   readonly term: number;
   readonly firstIndex: number;
@@ -27,13 +27,20 @@ interface Span extends SegmentFile {
   sizeAfter: number;
 }
 
-/** Sizes are those that the entries would have in memory. Inside a span, they are interpolated. */
+/** Sizes are those that the entries would have in memory, plus the gaps before them. Inside a span, they are interpolated. */
 export class EntryIndex {
   readonly #vfs: Vfs;
   readonly #spans: Span[] = [];
+  /** The size of the gaps since the last entry. */
+  #gapBytes = 0;
 
   constructor(vfs: Vfs) {
     this.#vfs = vfs;
+  }
+
+  /** Counts a gap towards the next entry, so that the limits on the log's size include it. */
+  addGap(bytes: number): void {
+    this.#gapBytes += bytes;
   }
 
   /** Adds the entry whose record lies between two offsets. It replaces the entries from its index on. */
@@ -41,7 +48,8 @@ export class EntryIndex {
     const hasReplaced = this.truncateFrom(index);
     const last = this.#spans.at(-1);
     const sizeBefore = last?.sizeAfter ?? 0;
-    const sizeAfter = sizeBefore + ENTRY_BYTES + end - start - RECORD_HEADER_BYTES;
+    const sizeAfter = sizeBefore + this.#gapBytes + ENTRY_BYTES + end - start - RECORD_HEADER_BYTES;
+    this.#gapBytes = 0;
     if (
       !hasReplaced &&
       last?.path === file.path &&
@@ -128,10 +136,12 @@ export class EntryIndex {
     }
     const entries: Entry[] = [];
     for (let offset = 0, index = firstIndex; index <= lastIndex;) {
-      const header = decodeRecordHeader(bytes, offset, id);
+      const header =
+        decodeRecordHeader(bytes, offset, id) ??
+        decodeRecordHeader(bytes, afterGap(start + offset) - start, id);
       if (header === null) throw damaged(path, start + offset, 'no record begins here');
       const record = decodeRecord(bytes, header);
-      if (typeof record === 'string') throw damaged(path, start + offset, record);
+      if (typeof record === 'string') throw damaged(path, start + header.offset, record);
       if (record.type === 'entry') {
         if (record.entry.index !== index) throw damaged(path, start + offset, `entry ${index} is missing`);
         entries.push(record.entry);

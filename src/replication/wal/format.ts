@@ -53,6 +53,12 @@ export const RECORD_ID_OFFSET = 16;
 /** Records start at multiples of this many bytes. */
 export const RECORD_ALIGNMENT = 8;
 
+/** A record follows the previous one directly, or after a gap at the next multiple of this many bytes. */
+export const BLOCK_BYTES = 4_096;
+
+/** Returns the offset at which a record starts if it leaves a gap after the offset `end`. */
+export const afterGap = (end: number): number => Math.ceil(end / BLOCK_BYTES) * BLOCK_BYTES;
+
 const SEGMENT_MAGIC = 'KVRAFTWL';
 const SEGMENT_HEADER_USED = 32;
 const HARD_STATE_BYTES = 24;

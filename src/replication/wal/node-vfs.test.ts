@@ -115,17 +115,22 @@ test('a file reader reads from any offset and stops at the end of the file', (co
   reader.close();
 });
 
-test('a preallocated file has its blocks allocated and contains only zeroes', async (context) => {
-  const path = `${directoryOf(context)}/file`;
-  const size = 3 * 1024 * 1024 + 12_288;
-  const file = await new Promise<VfsFile>((resolve, reject) =>
-    nodeVfs.createPreallocated(path, size, (error, made) => (made === null ? reject(error!) : resolve(made))),
-  );
-  assert.equal(file.size(), size);
-  assert.ok(statSync(path).blocks * 512 >= size);
-  assert.ok(file.read(0, size).every((byte) => byte === 0));
-  file.close();
-});
+for (const [name, size] of [
+  ['of whole blocks', 3 * 1024 * 1024 + 12_288],
+  ['that cannot be written directly', 1024 * 1024 + 1_001],
+] as const)
+  test(`a preallocated file ${name} has its blocks allocated and contains only zeroes`, async (context) => {
+    const path = `${directoryOf(context)}/file`;
+    const file = await new Promise<VfsFile>((resolve, reject) =>
+      nodeVfs.createPreallocated(path, size, (error, made) =>
+        made === null ? reject(error!) : resolve(made),
+      ),
+    );
+    assert.equal(file.size(), size);
+    assert.ok(statSync(path).blocks * 512 >= size);
+    assert.ok(file.read(0, size).every((byte) => byte === 0));
+    file.close();
+  });
 
 /** Returns the open flags of this process's descriptors for `path`. */
 function flagsOf(path: string): number[] {

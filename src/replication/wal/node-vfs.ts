@@ -19,6 +19,8 @@ const FREED_CHUNK_BYTES = 4 * 1024 * 1024;
 const WRITES_ARE_DURABLE = process.platform === 'linux';
 const LOG_FLAGS = fs.constants.O_RDWR | (WRITES_ARE_DURABLE ? fs.constants.O_DSYNC : 0);
 
+const DIRECT_FLAG = process.platform === 'linux' ? fs.constants.O_DIRECT : 0;
+
 /** The real file system. It throws Node.js errors with their `code` (`ENOSPC` for a full disk). */
 export const nodeVfs: Vfs = {
   makeDirectory,
@@ -37,21 +39,10 @@ export const nodeVfs: Vfs = {
         done(spaceError, null);
         return;
       }
-      fs.open(path, 'w+', PRIVATE_FILE, (error, descriptor) => {
-        if (error !== null) {
-          done(error, null);
-          return;
-        }
-        const file = new NodeFile(descriptor);
-        preallocate(file, size, (fillError) => {
-          file.close();
-          if (fillError !== null) {
-            done(fillError, null);
-            return;
-          }
-          fs.open(path, LOG_FLAGS, (openError, logDescriptor) => {
-            done(openError, openError === null ? new LogFile(logDescriptor) : null);
-          });
+      createZeroed(path, size, (error) => {
+        if (error !== null) return done(error, null);
+        fs.open(path, LOG_FLAGS, (openError, descriptor) => {
+          done(openError, openError === null ? new LogFile(descriptor) : null);
         });
       });
     });
@@ -187,12 +178,38 @@ function checkSpace(directory: string, size: number, done: Done): void {
 }
 
 /**
+ * Bypasses the page cache where the file system allows that. Linux would cache each chunk as one unit, which it writes
+ * only once at a time, so the log's writes could not overlap.
+ */
+function createZeroed(path: string, size: number, done: Done, directFlag = DIRECT_FLAG): void {
+  const { O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
+  const end: Done = (error) => {
+    const isUnsupported = directFlag !== 0 && error !== null && 'code' in error && error.code === 'EINVAL';
+    if (isUnsupported) createZeroed(path, size, done, 0);
+    else done(error);
+  };
+  fs.open(path, O_RDWR | O_CREAT | O_TRUNC | directFlag, PRIVATE_FILE, (error, descriptor) => {
+    if (error !== null) return end(error);
+    const file = new NodeFile(descriptor);
+    preallocate(file, size, (fillError) => {
+      file.close();
+      end(fillError);
+    });
+  });
+}
+
+/** A direct write needs aligned memory. V8 maps whole pages for a resizable buffer, and reading them takes no memory. */
+let alignedZeroes: Uint8Array | undefined;
+
+/**
  * Preallocates by writing zeroes. Node.js has no fallocate, and the first sync of an allocated but unwritten
  * block would update the file's metadata anyway. Each chunk is synced separately, because one large sync
  * would delay the log's syncs.
  */
 function preallocate(file: NodeFile, size: number, done: Done): void {
-  const zeroes = Buffer.alloc(Math.min(size, PREALLOCATE_CHUNK_BYTES));
+  const zeroes = (alignedZeroes ??= new Uint8Array(
+    new ArrayBuffer(PREALLOCATE_CHUNK_BYTES, { maxByteLength: PREALLOCATE_CHUNK_BYTES }),
+  ));
   const next = (position: number): void => {
     if (position === size) {
       file.syncAll(done);

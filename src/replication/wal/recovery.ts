@@ -209,7 +209,12 @@ class Replay {
       this.#goneIndex = this.#state.lastIndex;
     }
     this.#segments.push(segment);
-    for (const record of records) this.#record(segment, record);
+    let previousEnd = SEGMENT_HEADER_BYTES;
+    for (const record of records) {
+      this.#entries.addGap(record.offset - previousEnd);
+      this.#record(segment, record);
+      previousEnd = record.end;
+    }
   }
 
   finish(newestSlot: Slot | null): Omit<FoundLog, 'newestSlot' | 'knownDurable'> {

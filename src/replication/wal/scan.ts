@@ -4,6 +4,7 @@ import {
   RECORD_ID_OFFSET,
   RECORD_HEADER_BYTES,
   SEGMENT_HEADER_BYTES,
+  afterGap,
   decodeRecord,
   decodeRecordHeader,
   type LogRecord,
@@ -50,8 +51,21 @@ export function scanSegment(segment: SegmentBytes, segmentId: number): SegmentSc
   }
 }
 
-/** Returns the record after `previous`, or the reason why there is none. */
+/** Returns the record after `previous`, which ends at the offset `end`, or the reason why there is none. */
 export function readRecord(
+  segment: SegmentBytes,
+  end: number,
+  segmentId: number,
+  previous: RecordHeader | undefined,
+): ScannedRecord | string {
+  const next = recordAt(segment, end, segmentId, previous);
+  if (typeof next !== 'string' || previous === undefined) return next;
+  // The chain distinguishes a gap from a lost record: only after a gap does the next one link to `previous`.
+  const later = recordAt(segment, afterGap(end), segmentId, previous);
+  return typeof later === 'string' ? next : later;
+}
+
+function recordAt(
   segment: SegmentBytes,
   offset: number,
   segmentId: number,

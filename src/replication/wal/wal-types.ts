@@ -65,10 +65,12 @@ export interface Wal {
   readonly syncCount: number;
   /**
    * Appends a batch. `done` callbacks run in call order, once the batch and all earlier ones are durable (or
-   * merely written, if no batch since the last sync has `mustSync`). Appends made during a sync share the
+   * merely written, if no batch since the last sync has `mustSync`). Appends that wait for a sync share the
    * next one.
    */
   append(batch: WalBatch, done: () => void): void;
+  /** Lets writes overlap from now on. That leaves gaps between records, which earlier releases cannot read. */
+  allowGaps(): void;
   /** Removes the segments that hold no entry above `index`. `term` is the term of the entry at `index`. */
   compact(index: number, term: number): void;
   /** True until the segments that a compaction has freed are removed, or kept as spare files. */
