@@ -396,8 +396,8 @@ export function decodeMessage(payload: Buffer): PeerMessage {
  * cached until `forget`. Each additional follower then costs only a message header.
  */
 export class MessageEncoder {
-  /** Keyed by the last entry, which together with the first identifies a slice of the log. */
-  readonly #tails = new Map<Entry, { readonly first: Entry; readonly tail: FrameTail }>();
+  /** The first and the last entry identify a slice of the log. */
+  #tails: { readonly first: Entry; readonly last: Entry; readonly tail: FrameTail }[] = [];
 
   /** Returns the parts of the frame, which must be sent consecutively and not modified. */
   encode(message: PeerMessage): readonly Buffer[] {
@@ -417,7 +417,7 @@ export class MessageEncoder {
 
   /** Clears the cache. Call this after sending the messages of an event-loop iteration. */
   forget(): void {
-    this.#tails.clear();
+    if (this.#tails.length > 0) this.#tails = [];
   }
 
   #encodeEntries(
@@ -436,10 +436,10 @@ export class MessageEncoder {
     const first = entries[0];
     const last = entries.at(-1);
     if (first === undefined || last === undefined) return new FrameTail().add(arrayHead(0));
-    const known = this.#tails.get(last);
-    if (known?.first === first) return known.tail;
+    const known = this.#tails.find((each) => each.first === first && each.last === last);
+    if (known !== undefined) return known.tail;
     const tail = packEntries(entries);
-    this.#tails.set(last, { first, tail });
+    this.#tails.push({ first, last, tail });
     return tail;
   }
 }

@@ -58,8 +58,8 @@ export class TcpTransport implements Transport {
   readonly #listening: ListeningPort;
   readonly #encoder = new MessageEncoder();
   readonly #peers = new Map<number, PeerLinks[]>();
-  /** The senders that queued frames in this event-loop iteration. */
-  readonly #unsent = new Set<FrameSender>();
+  /** The senders that queued frames in this event-loop iteration. Clearing a `Set` would leave garbage in V8's old generation. */
+  #unsent: FrameSender[] = [];
   readonly #cloneCheck: CloneCheck;
   #configured: Peers;
   #context: TcpContext | null = null;
@@ -220,14 +220,16 @@ export class TcpTransport implements Transport {
     }
     sender.push(this.#encoder.encode(message));
     this.counters.messagesSent++;
-    if (this.#unsent.size === 0) this.#options.clock.defer(this.flush);
-    this.#unsent.add(sender);
+    if (this.#unsent.length === 0) this.#options.clock.defer(this.flush);
+    if (!this.#unsent.includes(sender)) this.#unsent.push(sender);
     return true;
   }
 
   readonly flush = (): void => {
-    for (const sender of this.#unsent) sender.send();
-    this.#unsent.clear();
+    const senders = this.#unsent;
+    if (senders.length === 0) return;
+    this.#unsent = [];
+    for (const sender of senders) sender.send();
     this.#encoder.forget();
   };
 

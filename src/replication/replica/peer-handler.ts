@@ -168,9 +168,11 @@ export class PeerHandler<Result> implements TransportHandler {
           loop.requests.awaits(from, message.index);
     }
     if (message.type === 'Heartbeat') loop.ticks.restart();
-    // Skip needless turns: on an idle server, a turn costs as much as handling the message.
-    const changesNothing = loop.ticks.isIdle && !this.#parts.node.hasReady();
-    if (!changesNothing) loop.schedule();
+    // Skip needless turns, which cost as much as handling the message. Most acknowledgements are not the one that commits.
+    const concernsOnlyCore = isAcknowledgement(message)
+      ? !loop.requests.hasWaitingFollowers
+      : loop.ticks.isIdle;
+    if (!concernsOnlyCore || this.#parts.node.hasReady()) loop.schedule();
   }
 }
 

@@ -137,9 +137,9 @@ export class ProposalRouter<Result> {
    */
   send(mayPropose: boolean, nowMs: number): void {
     if (!this.#canSend(mayPropose)) return;
-    this.#pace.began(nowMs);
     this.#sentMs = nowMs;
     const outgoing = this.#proposals.takeUnsent(nowMs);
+    this.#pace.began(nowMs, outgoing.length);
     for (const chunk of this.#chunks(this.#withoutSliced(outgoing))) {
       const ids = chunk.map(({ id }) => id);
       this.#handOver(encodeProposals(chunk), ids, null);
@@ -214,6 +214,11 @@ export class ProposalRouter<Result> {
     this.#forwards.delete(refused.proposal);
     if (refused.reason === 'no-space') this.#refuse(forward.ids, refused.detail);
     else this.#retry(forward.ids, forward.offset);
+  }
+
+  /** True if `notifyCommit` has a follower to notify, now or later. */
+  get hasWaitingFollowers(): boolean {
+    return this.#eager.size > 0;
   }
 
   /** Records that a follower is waiting for the entries up to `index` to commit. */

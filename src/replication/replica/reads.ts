@@ -103,7 +103,7 @@ export class Reads {
   /** Groups the queued reads, and returns the context for their read index request. */
   ask(nowMs: number): number {
     assert(this.hasUnasked, 'a group of reads is not empty');
-    this.#pace.began(nowMs);
+    this.#pace.began(nowMs, this.#unasked.length);
     const context = this.#nextContext++;
     this.#asked.set(context, { context, askedMs: nowMs, reads: this.#unasked });
     this.#unasked = [];

@@ -640,7 +640,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
             : messages,
         );
       }
-      this.#schedule();
+      // The leader's own write rarely completes a quorum, and otherwise leaves nothing to do.
+      if (!this.isLeader || this.#node.hasReady()) this.#schedule();
     });
   }
 

@@ -274,6 +274,11 @@ export class Requests<Result> implements ProposalObserver<Result> {
     return this.#router.overdueForward;
   }
 
+  /** See `ProposalRouter.hasWaitingFollowers`. */
+  get hasWaitingFollowers(): boolean {
+    return this.#router.hasWaitingFollowers;
+  }
+
   /** See `ProposalRouter.awaits`. */
   awaits(from: MemberId, index: number): void {
     this.#router.awaits(from, index);

@@ -41,7 +41,7 @@ export class BatchPace {
     const waitMs = waiting === null ? paceMs : Math.max(paceMs, this.#delay.waitMs(waiting, nowMs));
     this.#waitsForEnd = paceMs > 0;
     if (waitMs > 0) this.#sendLater(waitMs, nowMs);
-    else this.#pace.began(nowMs);
+    else this.#pace.began(nowMs, waiting ?? 1);
     return waitMs <= 0;
   }
 

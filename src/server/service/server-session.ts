@@ -326,7 +326,7 @@ class WaitingCalls {
     const [cause] = deferred[0]?.ops ?? [];
     if (cause !== undefined && isKeyOp(cause)) this.#longKeys.add(cause.key);
     for (const call of deferred.toReversed()) this.#queueOf(call.ops).unshift(call);
-    if (this.#long.length === 0 && !this.#isLargeInFlight) this.#longKeys.clear();
+    if (this.#longKeys.size > 0 && this.#long.length === 0 && !this.#isLargeInFlight) this.#longKeys.clear();
   }
 
   /** Fails the calls that timed out in the queue. They were never sent. */
