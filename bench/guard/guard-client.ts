@@ -1,27 +1,27 @@
 import type { ClientConnection, ConnectionStream } from '#dist/server/listeners/client-connection.js';
 
-/** The time from sending a reply until the client's next request arrives. */
-const ROUND_TRIP_MS = 0.1;
-
-/** A simulated client that sends a new request for every reply. */
+/** A simulated client that sends a new request for every reply. `later` delays it. */
 export class GuardClient implements ConnectionStream {
   readonly unsentBytes = 0;
   readonly #depth: number;
   readonly #request: (number: number) => Buffer;
   readonly #repliesIn: (bytes: Uint8Array) => number;
-  readonly #later: (delayMs: number, callback: () => void) => unknown;
+  readonly #later: (callback: () => void) => unknown;
   #connection: ClientConnection | null = null;
   #sent = 0;
   #due = 0;
   replies = 0;
   /** The number of socket writes from the server to this client. */
   writes = 0;
+  /** Called when a request arrives at the server, and when a reply leaves it. */
+  onRequest: () => void = () => undefined;
+  onReply: () => void = () => undefined;
 
   constructor(
     depth: number,
     request: (number: number) => Buffer,
     repliesIn: (bytes: Uint8Array) => number,
-    later: (delayMs: number, callback: () => void) => unknown,
+    later: (callback: () => void) => unknown,
   ) {
     this.#depth = depth;
     this.#request = request;
@@ -36,6 +36,7 @@ export class GuardClient implements ConnectionStream {
 
   write(bytes: Uint8Array): void {
     this.writes++;
+    this.onReply();
     const replies = this.#repliesIn(bytes);
     this.replies += replies;
     this.#send(replies);
@@ -43,9 +44,10 @@ export class GuardClient implements ConnectionStream {
 
   #send(requests: number): void {
     if (this.#due === 0) {
-      this.#later(ROUND_TRIP_MS, () => {
+      this.#later(() => {
         const chunk = Buffer.concat(Array.from({ length: this.#due }, () => this.#request(this.#sent++)));
         this.#due = 0;
+        this.onRequest();
         this.#connection?.received(chunk);
       });
     }

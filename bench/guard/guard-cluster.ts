@@ -1,7 +1,9 @@
+import type { Clock } from '#dist/base/clock.js';
 import { createPrng } from '#dist/base/prng.js';
 import { limits } from '#dist/common/limits.js';
 import { defaultKvOptions } from '#dist/state/options.js';
 import { Admission } from '#dist/server/listeners/admission.js';
+import type { ClientConnection } from '#dist/server/listeners/client-connection.js';
 import { KvraftError } from '#dist/common/errors.js';
 import { rangeOf } from '#dist/state/access/permissions.js';
 import { readChanges } from '#dist/server/service/watch/pages.js';
@@ -39,13 +41,22 @@ export interface Sabotage {
 const SYNC_MS = 0.3;
 const WRITE_MS = 0.02;
 const NETWORK_MS = 0.05;
+/** The time from sending a reply until the client's next request arrives. */
+const ROUND_TRIP_MS = 0.1;
 const ELECTION_MS_MAX = 60_000;
 const MIB = 2 ** 20;
 
-const WORLD: MachineWorld = {
+/** What differs from a fast disk and clients that never pause. */
+export interface Conditions {
+  readonly syncMs?: number;
+  /** The average of a client's random pauses between a reply and its next request. */
+  readonly pauseMs?: number;
+}
+
+const worldOf = (syncMs: number): MachineWorld => ({
   clockDrift: 0,
   crashPointChance: 0,
-  disk: { writeMsMin: WRITE_MS, writeMsMax: WRITE_MS, syncMsMin: SYNC_MS, syncMsMax: SYNC_MS },
+  disk: { writeMsMin: WRITE_MS, writeMsMax: WRITE_MS, syncMsMin: syncMs, syncMsMax: syncMs },
   replica: defaultReplicaOptions,
   segmentBytes: 64 * MIB,
   // Never reached, because the cost of checkpoints is not measured here.
@@ -53,7 +64,7 @@ const WORLD: MachineWorld = {
   sessionTtlMs: defaultKvOptions.sessionTtlMs,
   kvLimits: {},
   historyLimits: { bytesMax: limits.historyBytesMax, msMax: limits.historyMsMax },
-};
+});
 
 const ignoreEvents: ServerEvents = {
   observe: () => undefined,
@@ -80,6 +91,13 @@ export interface Counts {
   readonly replyWrites: number;
   /** How many times the leader has read changes for a watch. */
   readonly watchReads: number;
+  /** The timers that all servers have set, and the callbacks that they have deferred, most of which are turns of the replica. */
+  readonly timers: number;
+  readonly deferrals: number;
+  /** The events of all servers and clients: requests, messages, completed writes and syncs, timers and deferred callbacks. */
+  readonly events: number;
+  /** The total time from the last request of a client until a reply. */
+  readonly waitedMs: number;
 }
 
 /**
@@ -93,12 +111,17 @@ export class GuardCluster {
   readonly #logs: readonly LogWork[];
   readonly #leader: SimServer;
   #watchReads = 0;
+  readonly #scheduled = { timers: 0, deferrals: 0 };
+  #waitedMs = 0;
+  readonly #pauseMs: () => number;
   readonly #clientSetup: TextConnectionSetup;
   readonly #process: SimProcess;
   readonly #clients: GuardClient[] = [];
 
-  constructor(sabotage: Sabotage = {}) {
+  constructor(sabotage: Sabotage = {}, { syncMs = SYNC_MS, pauseMs = 0 }: Conditions = {}) {
     const prng = createPrng(1);
+    const pauses = createPrng(3);
+    this.#pauseMs = () => -pauseMs * Math.log(1 - pauses.float());
     const faults = { delayMsMin: NETWORK_MS, delayMsMax: NETWORK_MS, loss: 0, repetition: 0 };
     this.#network = new SimNetwork(this.#scheduler, createPrng(2), peerWireFormat(), {
       ...faults,
@@ -107,7 +130,7 @@ export class GuardCluster {
     const serverIds = [0, 1, 2];
     const shared = {
       serverIds,
-      world: WORLD,
+      world: worldOf(syncMs),
       scheduler: this.#scheduler,
       network: this.#network,
       events: ignoreEvents,
@@ -125,6 +148,7 @@ export class GuardCluster {
       return work;
     });
     for (const server of this.#servers) server.start();
+    for (const { process } of this.#servers) if (process !== null) this.#countScheduling(process.clock);
     this.#leader = this.#elect();
     const { process, service, open } = this.#leader;
     if (process === null || service === null || open === null) throw new Error('the leader is not running');
@@ -142,6 +166,20 @@ export class GuardCluster {
       inFlightBytesMax: defaultInFlightBytesMax,
       unsentBytesMax: defaultUnsentBytesMax,
     };
+  }
+
+  #countScheduling(clock: Clock): void {
+    const inner = { ...clock };
+    const counts = this.#scheduled;
+    clock.setTimer = (delayMs, callback) => {
+      counts.timers++;
+      return inner.setTimer(delayMs, callback);
+    };
+    for (const method of ['defer', 'nextTurn'] as const)
+      clock[method] = (callback) => {
+        counts.deferrals++;
+        inner[method](callback);
+      };
   }
 
   #elect(): SimServer {
@@ -176,8 +214,7 @@ export class GuardCluster {
     const client = new GuardClient(depth, request, repliesIn, this.#later);
     const connection = new TextConnection(this.#clientSetup, client);
     this.#clientSetup.admission.join(connection);
-    client.start(connection);
-    this.#clients.push(client);
+    this.#start(client, connection);
   }
 
   /** Adds a Redis client that sends one inline command at a time. Its service cannot be sabotaged. */
@@ -190,12 +227,19 @@ export class GuardCluster {
     );
     const accepted = redisPortOf(this.#leader, this.#clientSetup.settings.requestTimeoutMs).accept(client);
     if (accepted === null) throw new Error('the leader has refused a Redis client');
-    client.start(accepted.connection);
+    this.#start(client, accepted.connection);
+  }
+
+  #start(client: GuardClient, connection: ClientConnection): void {
+    let sinceMs = 0;
+    client.onRequest = () => (sinceMs = this.#scheduler.nowMs);
+    client.onReply = () => (this.#waitedMs += this.#scheduler.nowMs - sinceMs);
+    client.start(connection);
     this.#clients.push(client);
   }
 
-  readonly #later = (delayMs: number, callback: () => void): unknown =>
-    this.#process.after(delayMs, callback);
+  readonly #later = (callback: () => void): unknown =>
+    this.#process.after(ROUND_TRIP_MS + this.#pauseMs(), callback);
 
   /** Adds a watch on keys that never change. */
   addWatch(prefix: string): void {
@@ -268,6 +312,9 @@ export class GuardCluster {
       messageBytes: this.#network.counts.bytes,
       replyWrites: this.#clients.reduce((writes, client) => writes + client.writes, 0),
       watchReads: this.#watchReads,
+      ...this.#scheduled,
+      events: this.#scheduler.steps,
+      waitedMs: this.#waitedMs,
     };
   }
 }

@@ -1,8 +1,8 @@
 import { KEY_BYTES, keyText } from '../wires/wire.ts';
-import { GuardCluster, type Counts, type Sabotage } from './guard-cluster.ts';
+import { GuardCluster, type Conditions, type Counts, type Sabotage } from './guard-cluster.ts';
 
 /** A fixed pattern of requests. */
-export interface Pattern {
+export interface Pattern extends Conditions {
   /** A list is a cycle of Redis commands, and needs a depth of 1. */
   readonly work: 'write' | 'read' | readonly string[];
   readonly connections: number;
@@ -27,10 +27,10 @@ function lineFeeds(bytes: Uint8Array): number {
 
 /** Starts a cluster with some data and with clients that send the pattern's requests. */
 export function startPattern(
-  { work, connections, depth, watches = 0 }: Pattern,
+  { work, connections, depth, watches = 0, ...conditions }: Pattern,
   sabotage?: Sabotage,
 ): GuardCluster {
-  const cluster = new GuardCluster(sabotage);
+  const cluster = new GuardCluster(sabotage, conditions);
   const keys = Array.from({ length: KEYS }, (_, key) => keyText(key));
   cluster.seed(keys, Buffer.from(value));
   for (let watch = 0; watch < watches; watch++) cluster.addWatch(`watched/${watch}/`);
@@ -62,6 +62,10 @@ export interface Work {
   readonly messageBytes: number;
   readonly replyWrites: number;
   readonly watchReads: number;
+  readonly timers: number;
+  readonly deferrals: number;
+  readonly events: number;
+  readonly latencyMs: number;
 }
 
 /** Runs `requests` requests of the pattern and returns the average work per request. */
@@ -83,5 +87,9 @@ export function workOf(pattern: Pattern, requests: number, sabotage?: Sabotage):
     messageBytes: each(({ messageBytes }) => messageBytes) / PAYLOAD_BYTES,
     replyWrites: each(({ replyWrites }) => replyWrites),
     watchReads: each(({ watchReads }) => watchReads),
+    timers: each(({ timers }) => timers),
+    deferrals: each(({ deferrals }) => deferrals),
+    events: each(({ events }) => events),
+    latencyMs: each(({ waitedMs }) => waitedMs),
   };
 }

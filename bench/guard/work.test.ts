@@ -24,7 +24,28 @@ const writesOfOne: Guard = {
     ...{ entries: 1, leaderWrites: 1.02, leaderSyncs: 1.02, followerSyncs: 2.04 },
     // At most two messages to each follower and two back: the entry and its commit notification.
     ...{ leaderLogBytes: 1.57, messages: 4.1, messageBytes: 2.48, replyWrites: 1 },
+    ...{ timers: 0.15, deferrals: 7.1, events: 18.4 },
   },
+};
+const readsOfOne: Guard = {
+  name: 'reads on one connection',
+  pattern: { work: 'read', connections: 1, depth: 1 },
+  requests: 1_000,
+  // One round trip to one follower.
+  bounds: { entries: 0, messages: 2.03, replyWrites: 1, timers: 0.03, deferrals: 3.03, events: 6.1 },
+};
+const ordinaryWrites: Guard = {
+  name: '200 writes per second on a disk whose syncs take 2 ms',
+  pattern: { work: 'write', connections: 50, depth: 1, syncMs: 2, pauseMs: 250 },
+  requests: 1_000,
+  // A write waits for one sync and one round trip. The timers are those of ticks and durability markers.
+  bounds: { latencyMs: 2.2, messages: 4.5, timers: 1.45, deferrals: 7.5, events: 20.4 },
+};
+const ordinaryReads: Guard = {
+  name: '800 reads per second',
+  pattern: { work: 'read', connections: 50, depth: 1, pauseMs: 62 },
+  requests: 1_000,
+  bounds: { latencyMs: 0.12, messages: 2.03, timers: 0.18, deferrals: 3.1, events: 6.2 },
 };
 const writesOfMany: Guard = {
   name: 'writes on 50 connections',
@@ -92,7 +113,15 @@ function exceeded({ pattern, requests, bounds }: Guard, sabotage?: Sabotage): st
 }
 
 const guards = [
-  ...[writesOfOne, writesOfMany, writesBesideWatches, pipelinedWrites],
+  ...[
+    writesOfOne,
+    readsOfOne,
+    ordinaryWrites,
+    ordinaryReads,
+    writesOfMany,
+    writesBesideWatches,
+    pipelinedWrites,
+  ],
   ...[reads, pipelinedReads, emptyPolls, fullPolls],
 ];
 for (const guard of guards) {
@@ -117,7 +146,10 @@ test('the guard detects missing group commit', () => {
 });
 
 test('the guard detects an extra sync', () => {
-  assert.deepEqual(kinds(exceeded(writesOfOne, { vfs: syncTwice })), ['leaderSyncs', 'followerSyncs']);
+  assert.deepEqual(kinds(exceeded(writesOfOne, { vfs: syncTwice })).slice(0, 2), [
+    'leaderSyncs',
+    'followerSyncs',
+  ]);
 });
 
 test('the guard detects duplicate writes', () => {
