@@ -12,7 +12,7 @@ import { at, realClock } from '#test/support/replication/store/store.js';
 import { createPrng } from '../../base/prng.ts';
 import { isDamage } from '../../common/damage.ts';
 import { stateClosed } from './backend.ts';
-import { LAST_KEY } from './keys.ts';
+import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { openLmdbStore } from './lmdb-backend.ts';
 import { openEnv } from './lmdb-env.ts';
 import { META, PAGE, type Meta } from './lmdb-layout.ts';
@@ -188,6 +188,18 @@ test('a miss is searched for once, until the state changes', async (t) => {
   assert.equal(searches.mock.calls.filter(({ arguments: [, key] }) => key === 'k10003').length, 1);
   await write(store, ['k10003'], VALUE);
   assert.deepEqual(store.get('k10003'), VALUE);
+});
+
+test('misses between the same two keys share one search', async (t) => {
+  const { store } = await filled(t);
+  const searches = t.mock.method(EntryTree.prototype, 'find');
+  for (const key of ['k10002:lock', 'k10002:logs', 'k10003', 'x1', 'x2'])
+    assert.equal(store.get(key), undefined);
+  assert.deepEqual([store.get('k10002'), store.get('k10004')], [VALUE, VALUE]);
+  assert.deepEqual(
+    searches.mock.calls.map(({ arguments: [, key] }) => key).filter((key) => key !== POSITION_KEY),
+    ['k10002:lock', 'x1', 'k10002', 'k10004'],
+  );
 });
 
 test('the last key bounds a scan at every position in a word', async (t) => {

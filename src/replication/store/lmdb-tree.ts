@@ -13,6 +13,7 @@
  * it was found. A miss depends on its leaf, and on the branches only if it is at the leaf's edge. No page is trusted from one
  * lookup to the next, because a page can be damaged at any time.
  */
+import { AbsentRanges } from './absent-ranges.ts';
 import { LAST_KEY, POSITION_KEY } from './keys.ts';
 import { FreePages } from './lmdb-free-list.ts';
 import type { Meta } from './lmdb-layout.ts';
@@ -25,8 +26,6 @@ import type { StateKey } from './store.ts';
 /** The keys of values of this size are remembered once verified, so that misses next to them stay fast. */
 const REMEMBERED_VALUE_BYTES = 16 * 1024;
 const REMEMBERED_KEYS_MAX = 4_096;
-/** Polls and scripts ask for the same few absent keys again and again, and the read cache holds only keys that have existed. */
-const ABSENT_KEYS_MAX = 256;
 
 /** A page, and its position in the tree. */
 export interface TreePage {
@@ -49,8 +48,8 @@ export class EntryTree {
   readonly #free: FreePages;
   #meta: Meta;
   readonly #rememberedKeys = new Set<string>();
-  /** Keys that are proven to be absent from this state. Later damage cannot change that. */
-  readonly #absentKeys = new Set<StateKey>();
+  /** Ranges that are proven to be empty in this state. Later damage cannot change that. */
+  readonly #absent = new AbsentRanges();
 
   /** Opens the latest state of the file. */
   constructor(file: PageFile) {
@@ -69,18 +68,15 @@ export class EntryTree {
     if (meta.transaction < this.#meta.transaction) throw this.file.damaged(this.#meta.transaction % 2);
     this.#free.load(meta);
     this.#meta = meta;
-    this.#absentKeys.clear();
+    this.#absent.clear();
   }
 
   /** Returns a copy of a key's value. */
   get(key: StateKey): Uint8Array | undefined {
-    const leaf = this.#absentKeys.has(key) ? null : this.leafOf(key);
+    const leaf = this.#absent.has(key) ? null : this.leafOf(key);
     if (leaf === null) return undefined;
-    const index = this.find(leaf, key);
-    if (index >= 0) return this.value(leaf, index, key);
-    if (this.#absentKeys.size >= ABSENT_KEYS_MAX) this.#absentKeys.clear();
-    this.#absentKeys.add(key);
-    return undefined;
+    const index = this.find(leaf, key, this.#absent);
+    return index >= 0 ? this.value(leaf, index, key) : undefined;
   }
 
   /** Returns the leaf to which a key belongs, or null if the tree is empty. */
@@ -108,30 +104,31 @@ export class EntryTree {
   }
 
   /** Returns the index of a key in its leaf, whose entry the caller must verify, or -1 if the key is certainly absent. */
-  find(leaf: TreePage, key: StateKey): number {
+  find(leaf: TreePage, key: StateKey, absent?: AbsentRanges): number {
     const index = leaf.page.search(key);
     if (index >= 0 && leaf.page.compare(index, key) === 0) return index;
-    this.verifyKey(leaf, index);
-    this.verifyKey(leaf, index + 1);
+    const low = this.verifyKey(leaf, index);
+    const high = this.verifyKey(leaf, index + 1);
+    absent?.add(low ?? '', high ?? LAST_KEY);
     return -1;
   }
 
   /**
-   * Verifies a key and its leaf. An index just outside the leaf stands for the nearest entry of the adjacent leaf. `knownKey`
-   * saves decoding the key.
+   * Verifies a key and its leaf, and returns the key. An index just outside the leaf stands for the nearest entry of the adjacent
+   * leaf, and gives null if there is none. `knownKey` saves decoding the key.
    */
-  verifyKey(leaf: TreePage, index: number, knownKey?: StateKey): void {
+  verifyKey(leaf: TreePage, index: number, knownKey?: StateKey): StateKey | null {
     const { page } = this.#verify(leaf);
     if (index < 0 || index >= page.count) {
       const other = this.sibling(leaf, index < 0 ? -1 : 1);
-      if (other !== null) this.verifyKey(other, index < 0 ? other.page.count - 1 : 0);
-    } else {
-      const overflow = page.overflow(index);
-      const key = knownKey ?? page.key(index);
-      if (overflow !== null && this.#rememberedKeys.has(idOf(overflow, key)))
-        this.file.overflow(this.#meta, overflow, 0);
-      else this.#open(page, index, key);
+      return other && this.verifyKey(other, index < 0 ? other.page.count - 1 : 0);
     }
+    const overflow = page.overflow(index);
+    const key = knownKey ?? page.key(index);
+    if (overflow !== null && this.#rememberedKeys.has(idOf(overflow, key)))
+      this.file.overflow(this.#meta, overflow, 0);
+    else this.#open(page, index, key);
+    return key;
   }
 
   /** Verifies an entry, and returns a copy of its value. */
