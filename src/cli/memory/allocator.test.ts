@@ -4,6 +4,7 @@ import {
   foreignEnvironment,
   GLIBC_TUNABLES,
   reexecServer,
+  SERVER_OPTION,
   serverEnvironment,
   type OwnProcess,
 } from './allocator.ts';
@@ -45,7 +46,7 @@ function argumentsOf(command: string, own: Partial<OwnProcess> = {}): readonly s
 }
 
 test('a server started by plain Node.js re-executes itself once with the allocator settings', () => {
-  const settled = ['/bin/node', '/bin/kvraft', 'server', '0'];
+  const settled = ['/bin/node', SERVER_OPTION, '/bin/kvraft', 'server', '0'];
   assert.deepEqual(argumentsOf('server 0'), settled);
   assert.equal(argumentsOf('server 0', { env: { GLIBC_TUNABLES: '' } }), null);
 });

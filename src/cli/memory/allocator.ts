@@ -7,6 +7,12 @@
 export const GLIBC_TUNABLES =
   'glibc.malloc.mmap_threshold=262144:glibc.malloc.trim_threshold=16777216:glibc.malloc.arena_max=1:glibc.malloc.hugetlb=1';
 
+/**
+ * The option of Node.js for a server, also in `bin/kvraft.js`. V8 would collect garbage and compile on four threads, and on a
+ * small machine the event loop would wait for a processor meanwhile. Unlike a V8 flag, this keeps code caches valid.
+ */
+export const SERVER_OPTION = '--v8-pool-size=1';
+
 /** The environment for a server process. An existing GLIBC_TUNABLES takes precedence. */
 export const serverEnvironment = (): NodeJS.ProcessEnv => ({ GLIBC_TUNABLES, ...process.env });
 
@@ -29,7 +35,7 @@ export type OwnProcess = Pick<
 };
 
 /**
- * Re-executes a server with the settings for glibc's allocator if it was started without them, for example through
+ * Re-executes a server with these settings if it was started without them, for example through
  * npm's link. They take effect only at startup, and execve keeps the process ID.
  */
 export function reexecServer(own: OwnProcess = process): void {
@@ -38,5 +44,5 @@ export function reexecServer(own: OwnProcess = process): void {
   const isSettled = env['GLIBC_TUNABLES'] !== undefined || execArgv.length > 0 || own.send !== undefined;
   if (execve === undefined || own.platform !== 'linux' || isSettled || !SERVERS.includes(argv[2] ?? ''))
     return;
-  execve.call(own, execPath, [execPath, ...argv.slice(1)], serverEnvironment());
+  execve.call(own, execPath, [execPath, SERVER_OPTION, ...argv.slice(1)], serverEnvironment());
 }

@@ -6,6 +6,7 @@ import { setFlagsFromString } from 'node:v8';
 import { beginCollection } from '../../base/begin-collection.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { randomPrng } from '../../base/random-prng.ts';
 import { limitSlabs } from '../../base/slabs.ts';
 import { longWork } from '../../common/long-work.ts';
 import { anonymousMemoryBytes } from '../../common/process-limits.ts';
@@ -47,6 +48,7 @@ export function manageHeap(bytesMax: number, heldBytes: () => number): void {
   let last = performance.eventLoopUtilization();
   collectWhenIdle({
     clock: nodeClock,
+    prng: randomPrng(),
     busyShare: () => {
       const before = last;
       last = performance.eventLoopUtilization();

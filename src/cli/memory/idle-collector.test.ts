@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { createPrng } from '../../base/prng.ts';
 import { virtualTime } from '#test/support/replication/store/store.js';
 import { collectWhenIdle } from './idle-collector.ts';
 
@@ -14,12 +15,13 @@ class FakeProcess {
   collections = 0;
   readonly #scheduler;
 
-  constructor() {
+  constructor(seed = 1) {
     const { scheduler, startIncarnation } = virtualTime();
     const clock = startIncarnation();
     this.#scheduler = scheduler;
     collectWhenIdle({
       clock,
+      prng: createPrng(seed),
       busyShare: () => this.busyShare,
       bytes: () => this.otherBytes + this.heldBytes + this.garbageBytes,
       heldBytes: () => this.heldBytes,
@@ -55,18 +57,31 @@ test('garbage is collected once after a load, and again only when more has accum
   assert.deepEqual([server.collections, server.garbageBytes], [2, 0]);
 });
 
-test('a lightly loaded server collects every ten seconds at most, and keeps little garbage', () => {
-  for (const busyShare of [0.1, 0.25]) {
-    const server = new FakeProcess();
-    server.busyShare = busyShare;
-    let peakBytes = 0;
-    for (let second = 0; second < 100; second++) {
-      peakBytes = Math.max(peakBytes, (server.garbageBytes += 1.5 * MIB));
-      server.runFor(1_000);
-    }
-    assert(server.collections <= 10, `${server.collections} collections`);
-    assert(peakBytes <= 20 * MIB, `${peakBytes / MIB} MiB`);
+/** Returns the seconds at which a server with a steady load collects, and the most garbage that it has. */
+function underLightLoad(busyShare: number, seed: number) {
+  const server = new FakeProcess(seed);
+  server.busyShare = busyShare;
+  const seconds: number[] = [];
+  let peakBytes = 0;
+  for (let second = 0; second < 600; second++) {
+    peakBytes = Math.max(peakBytes, (server.garbageBytes += MIB));
+    server.runFor(1_000);
+    if (server.collections > seconds.length) seconds.push(second);
   }
+  return { seconds, peakBytes };
+}
+
+test('a lightly loaded server collects every 20 to 40 seconds, before V8 would compact its heap', () => {
+  for (const busyShare of [0.1, 0.25, 0.5]) {
+    const { seconds, peakBytes } = underLightLoad(busyShare, 1);
+    assert(seconds.length >= 14 && seconds.length <= 30, `${seconds.length} collections`);
+    assert(peakBytes <= 42 * MIB, `${peakBytes / MIB} MiB`);
+  }
+});
+
+test('servers with the same load rarely collect at the same time', () => {
+  const [one, other] = [1, 2].map((seed) => underLightLoad(0.25, seed).seconds);
+  assert(one!.filter((second) => other!.includes(second)).length <= 2);
 });
 
 test('memory that is released at any time after the load is also collected', () => {
@@ -87,7 +102,7 @@ test('garbage from a load that directly follows a collection is collected', () =
   const server = new FakeProcess();
   server.garbageBytes = 100 * MIB;
   while (server.collections === 0) server.runFor(10);
-  server.busyShare = 0.5;
+  server.busyShare = 0.9;
   server.garbageBytes += 300 * MIB;
   server.runFor(1_000);
   server.busyShare = 0;
@@ -111,7 +126,7 @@ test('short pauses in a load trigger no collection', () => {
   const server = new FakeProcess();
   server.otherBytes += 100 * MIB;
   for (let second = 0; second < 20; second++) {
-    server.busyShare = second % 2 === 0 ? 0.5 : 0;
+    server.busyShare = second % 2 === 0 ? 0.9 : 0;
     server.runFor(1_000);
   }
   assert.equal(server.collections, 0);

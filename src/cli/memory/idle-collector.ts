@@ -1,19 +1,21 @@
 import type { Clock } from '../../base/clock.ts';
+import type { Prng } from '../../base/prng.ts';
 
 const INTERVAL_MS = 1_000;
 /** The interval doubles after each check that finds nothing to collect, up to this limit. */
 const IDLE_INTERVAL_MS_MAX = 4_000;
-/**
- * Below this event-loop utilization the process is idle, and a collection (tens of milliseconds) delays no
- * client. Above it, collections are at least `LIGHT_PAUSE_MS` apart.
- */
+/** Below this event-loop utilization the process is idle, and a collection (tens of milliseconds) delays no client. */
 const IDLE_SHARE_MAX = 0.05;
-const LIGHT_PAUSE_MS = 10_000;
+/**
+ * Under a light load, collections are between this long and twice as long apart, at random, so that the servers of a cluster do
+ * not pause together. After 100 s without one, V8 would compact the heap, which pauses for four times as long.
+ */
+const LIGHT_PAUSE_MS = 20_000;
 /**
  * Above this event-loop utilization nothing is collected. A collection by itself stays below this limit in
  * the second after it starts.
  */
-const LIGHT_SHARE_MAX = 0.3;
+const LIGHT_SHARE_MAX = 0.6;
 /**
  * The minimum amount of garbage worth collecting. A lightly used cluster accumulates this much in about 15
  * minutes, because V8 treats objects referenced by old-generation garbage as live, and every table that a
@@ -23,6 +25,7 @@ const GARBAGE_BYTES_MIN = 8 * 1024 * 1024;
 
 export interface IdleCollectorOptions {
   readonly clock: Clock;
+  readonly prng: Prng;
   /** The event-loop utilization since the previous call, from 0 to 1. */
   readonly busyShare: () => number;
   /** All bytes that the garbage collector manages, live or dead, excluding the young generation. */
@@ -38,7 +41,7 @@ export interface IdleCollectorOptions {
  * and releases its buffers.
  */
 export function collectWhenIdle(options: IdleCollectorOptions): void {
-  const { clock, busyShare, bytes, heldBytes, collect } = options;
+  const { clock, prng, busyShare, bytes, heldBytes, collect } = options;
   /** The live bytes other than `heldBytes`, as measured at the last collection. */
   let otherBytes = 0;
   /**
@@ -49,7 +52,8 @@ export function collectWhenIdle(options: IdleCollectorOptions): void {
   /** The event-loop utilization at the previous check. */
   let share = 0;
   let intervalMs = INTERVAL_MS;
-  let collectedMs = -Infinity;
+  const drawDueMs = (): number => clock.monotonicMs() + LIGHT_PAUSE_MS * (1 + prng.float());
+  let dueMs = drawDueMs();
   /** Returns true if there was too little garbage to collect. */
   const check = (): boolean => {
     const then = heldThen;
@@ -64,8 +68,8 @@ export function collectWhenIdle(options: IdleCollectorOptions): void {
     const held = heldBytes();
     otherBytes = Math.min(then === null ? otherBytes : all - then, all - held);
     if (all - held - otherBytes < GARBAGE_BYTES_MIN) return true;
-    if (mostShare > IDLE_SHARE_MAX && clock.monotonicMs() - collectedMs < LIGHT_PAUSE_MS) return false;
-    collectedMs = clock.monotonicMs();
+    if (mostShare > IDLE_SHARE_MAX && clock.monotonicMs() < dueMs) return false;
+    dueMs = drawDueMs();
     collect();
     heldThen = held;
     // Reset the measurement so that the collection does not count as load.

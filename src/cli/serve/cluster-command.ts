@@ -12,7 +12,7 @@ import { counted } from '../../base/counted.ts';
 import { exitCodes } from '../program/exit-codes.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
-import { serverEnvironment } from '../memory/allocator.ts';
+import { SERVER_OPTION, serverEnvironment } from '../memory/allocator.ts';
 import { configOption, dialectOption, logLevelOption } from '../program/options.ts';
 import { findProblems } from '../../server/problems/problems.ts';
 import { configText, variablesText } from '../terminal/printed-commands.ts';
@@ -141,7 +141,7 @@ class Cluster {
     // Each server gets its own process group, so Ctrl-C reaches only this process, which then shuts the
     // servers down cleanly. If this process dies, the IPC channel closes and the servers stop too. On Windows
     // a detached process would open a window.
-    const child = spawn(process.execPath, args, {
+    const child = spawn(process.execPath, [SERVER_OPTION, ...args], {
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
       detached: !IS_WINDOWS,
       env: serverEnvironment(),

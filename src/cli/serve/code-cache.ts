@@ -11,6 +11,7 @@ import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
+import { SERVER_OPTION } from '../memory/allocator.ts';
 
 const HEADER_BYTES = 8;
 
@@ -26,7 +27,8 @@ export function loadWithCodeCache(file: string): void {
   const cachedData = readCache(file, source);
   const script = compile(file, source, cachedData);
   // V8 accepts a cache only with the flags that it was created with, so keep the one for the default flags.
-  const hasOptions = process.execArgv.length > 0 || Boolean(process.env['NODE_OPTIONS']);
+  const hasOptions =
+    process.execArgv.some((option) => option !== SERVER_OPTION) || Boolean(process.env['NODE_OPTIONS']);
   if ((cachedData === undefined || script.cachedDataRejected) && !hasOptions)
     writeCache(file, source, script);
 

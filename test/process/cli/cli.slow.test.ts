@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { GLIBC_TUNABLES } from '#dist/cli/memory/allocator.js';
+import { GLIBC_TUNABLES, SERVER_OPTION } from '#dist/cli/memory/allocator.js';
 import { Command, kvraft, type CommandResult } from '../../support/command.ts';
 import { isAlive, ProcessCluster, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
@@ -30,7 +30,7 @@ test('commands print their usage with --help', async () => {
 test('the executable uses the same allocator settings as kvraft cluster', () => {
   const executable = join(root, 'bin', 'kvraft.js');
   const line = readFileSync(executable, 'utf8').split('\n')[1] ?? '';
-  assert.ok(line.includes(GLIBC_TUNABLES), line);
+  assert.ok(line.includes(GLIBC_TUNABLES) && line.includes(SERVER_OPTION), line);
   const { stdout, stderr } = spawnSync(executable, ['--version'], { encoding: 'utf8' });
   assert.match(stdout, /^\d+\.\d+\.\d+\n$/);
   assert.equal(stderr, '');

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFile
 import { delimiter, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { GLIBC_TUNABLES } from '#dist/cli/memory/allocator.js';
+import { GLIBC_TUNABLES, SERVER_OPTION } from '#dist/cli/memory/allocator.js';
 import { run } from '../../support/installed.ts';
 import { nodes, skipWithout } from '../../support/platforms.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -19,7 +19,7 @@ const PROBE = `
   const tag = cachedDataVersionTag();
   if (require('node:worker_threads').isMainThread && process.argv[2] !== 'cluster')
     process.on('exit', () => {
-      const settings = { isHeapTuned: cachedDataVersionTag() !== tag, tunables: process.env.GLIBC_TUNABLES };
+      const settings = { isHeapTuned: cachedDataVersionTag() !== tag, tunables: process.env.GLIBC_TUNABLES, option: process.execArgv.find((each) => each.startsWith('--v8')) };
       require('node:fs').writeFileSync(__dirname + '/settings.json', JSON.stringify(settings));
     });`;
 
@@ -60,7 +60,10 @@ for (const { name, file: node } of [{ name: 'this Node.js', file: process.execPa
         child.kill('SIGTERM');
       }
       assert.deepEqual(await exit, [0, null]);
-      const expected = { isHeapTuned: true, ...(hasTunables && { tunables: GLIBC_TUNABLES }) };
+      const expected = {
+        isHeapTuned: true,
+        ...(hasTunables && { tunables: GLIBC_TUNABLES, option: SERVER_OPTION }),
+      };
       assert.deepEqual(settingsIn(cluster.folder), expected, `${executable} ${command}`);
     }
   });
