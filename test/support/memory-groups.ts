@@ -4,7 +4,7 @@ import { accessSync, constants, existsSync, mkdirSync, mkdtempSync, readFileSync
 import { rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { serverEnvironment } from '#dist/cli/memory/allocator.js';
+import { SERVER_OPTION, serverEnvironment } from '#dist/cli/memory/allocator.js';
 import { freePorts } from './ports.ts';
 import { ProcessCluster } from './processes.ts';
 
@@ -75,7 +75,8 @@ export async function limitedCluster(
     const group = createGroup(limitBytes, isInherited);
     groups.push(group);
     const allocator = `GLIBC_TUNABLES=${serverEnvironment()['GLIBC_TUNABLES']}`;
-    const enter = ['sh', '-ec', 'echo $$ > "$0/cgroup.procs"; exec "$@"', group.leaf];
+    const option = `NODE_OPTIONS="$NODE_OPTIONS ${SERVER_OPTION}"`;
+    const enter = ['sh', '-ec', `echo $$ > "$0/cgroup.procs"; ${option} exec "$@"`, group.leaf];
     cluster.launchers.set(id, [...enter, 'env', allocator]);
   };
   for (const id of cluster.ids) limit(id, bytes);

@@ -8,7 +8,7 @@ export const GLIBC_TUNABLES =
   'glibc.malloc.mmap_threshold=262144:glibc.malloc.trim_threshold=16777216:glibc.malloc.arena_max=1:glibc.malloc.hugetlb=1';
 
 /**
- * The option of Node.js for a server, also in `bin/kvraft.js`. V8 would collect garbage and compile on four threads, and on a
+ * The option of Node.js for a server, which `bin/kvraft.js` gives to every command. V8 would collect garbage and compile on four threads, and on a
  * small machine the event loop would wait for a processor meanwhile. Unlike a V8 flag, this keeps code caches valid.
  */
 export const SERVER_OPTION = '--v8-pool-size=1';
