@@ -132,6 +132,25 @@ for (const [name, size] of [
     file.close();
   });
 
+test('a file system that refuses direct writes still gets a preallocated file', async (context) => {
+  const { open } = fs;
+  const { mock } = context.mock.method(fs, 'open', (path: string, flags: number, ...rest: [never]) =>
+    open((flags & constants.O_DIRECT) === 0 ? path : `${path}/refused`, flags, ...rest),
+  );
+  syncBuiltinESMExports();
+  try {
+    const path = `${directoryOf(context)}/file`;
+    const file = await new Promise<VfsFile | null>((resolve) =>
+      nodeVfs.createPreallocated(path, 65_536, (_error, made) => resolve(made)),
+    );
+    assert.equal(file?.size(), 65_536);
+    file.close();
+  } finally {
+    mock.restore();
+    syncBuiltinESMExports();
+  }
+});
+
 /** Returns the open flags of this process's descriptors for `path`. */
 function flagsOf(path: string): number[] {
   const descriptors = readdirSync('/proc/self/fd').filter((descriptor) => {

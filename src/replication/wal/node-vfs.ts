@@ -3,6 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { remainder } from '../../base/remainder.ts';
+import { BLOCK_BYTES } from './format.ts';
 import { freeBytes } from './free-space.ts';
 import type { Done, FileReader, Vfs, VfsFile, VfsDirectory } from './vfs.ts';
 
@@ -181,12 +182,17 @@ function checkSpace(directory: string, size: number, done: Done): void {
  * Bypasses the page cache where the file system allows that. Linux would cache each chunk as one unit, which it writes
  * only once at a time, so the log's writes could not overlap.
  */
-function createZeroed(path: string, size: number, done: Done, directFlag = DIRECT_FLAG): void {
+function createZeroed(
+  path: string,
+  size: number,
+  done: Done,
+  directFlag = size % BLOCK_BYTES === 0 ? DIRECT_FLAG : 0,
+): void {
   const { O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
   const end: Done = (error) => {
-    const isUnsupported = directFlag !== 0 && error !== null && 'code' in error && error.code === 'EINVAL';
-    if (isUnsupported) createZeroed(path, size, done, 0);
-    else done(error);
+    const isFinal = error === null || directFlag === 0 || ('code' in error && error.code === 'ENOSPC');
+    if (isFinal) done(error);
+    else createZeroed(path, size, done, 0);
   };
   fs.open(path, O_RDWR | O_CREAT | O_TRUNC | directFlag, PRIVATE_FILE, (error, descriptor) => {
     if (error !== null) return end(error);
@@ -310,7 +316,7 @@ class BulkFile extends NodeFile {
 
 /** A file that was opened with `LOG_FLAGS`. */
 class LogFile extends NodeFile {
-  readonly blockBytes = 4_096;
+  readonly blockBytes = BLOCK_BYTES;
 
   override sync(done: Done): void {
     if (WRITES_ARE_DURABLE) nodeClock.defer(() => done(null));
