@@ -87,6 +87,14 @@ test("a checkpoint is forced when the store's dirty bytes exceed the replica's l
   assert.deepEqual(stepsOf({ last: 1, replayMs: 60_000 }), ['checkpoint']);
 });
 
+test('a follower or a continuous backup lags once it needs a noticeable part of the log', () => {
+  const lags = (change: Partial<Parameters<typeof serverWith>[0]>): boolean =>
+    serverWith({ last: 100, ...change }).compaction.hasLaggingReader;
+  const follower = (matchIndex: number) => ({ follower: { matchIndex, recentActive: false } });
+  assert.deepEqual([{}, follower(90), { archived: 90 }].map(lags), [false, false, false]);
+  assert.deepEqual([follower(70), { archived: 70 }].map(lags), [true, true]);
+});
+
 test('only the end of the log stays in memory, however large its limit is', () => {
   const { compaction, node } = serverWith({ last: 1, logBytesMax: 16_384 * MIB });
   compaction.evict();

@@ -56,6 +56,9 @@ const IDLE_CUT_BYTES_MIN = 4 * 1024 * 1024;
  */
 const IDLE_SHARE_MAX = 1 / 256;
 
+/** A reader lags if the entries that it needs take more than this share of `logBytesMax`. */
+const LAGGING_SHARE = 1 / 32;
+
 /** Scripts can do much work and change little. A restart should not have to repeat more of it than this. */
 const REPLAY_MS_MAX = 5_000;
 
@@ -84,6 +87,11 @@ export class LogCompaction {
   get logBytes(): number {
     const { node, wal } = this.#parts;
     return wal.entries.bytesAfter(node.firstIndex - 1);
+  }
+
+  /** Whether a follower or a continuous backup is well behind, and depends on how long the log lasts. */
+  get hasLaggingReader(): boolean {
+    return this.#parts.wal.entries.bytesAfter(this.#neededAfter()) > LAGGING_SHARE * this.bytesMax;
   }
 
   /** Frees the memory of old entries, which stay on disk. */

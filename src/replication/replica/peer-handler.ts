@@ -172,7 +172,7 @@ export class PeerHandler<Result> implements TransportHandler {
     const concernsOnlyCore = isAcknowledgement(message)
       ? !loop.requests.hasWaitingFollowers
       : loop.ticks.isIdle;
-    if (!concernsOnlyCore || this.#parts.node.hasReady()) loop.schedule();
+    if (!concernsOnlyCore || this.#parts.node.hasReady() || loop.engine.needsTurn === true) loop.schedule();
   }
 }
 

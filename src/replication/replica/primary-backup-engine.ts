@@ -97,8 +97,12 @@ export class PrimaryBackupEngine implements ReplicaEngine {
     return viewRole === 'backup' && this.members.some((member) => member !== leaderId && isBetter(member));
   }
 
+  get needsTurn(): boolean {
+    return this.#pinger.hasChanged;
+  }
+
   beginTurn(): void {
-    this.#pinger.pingIfChanged();
+    if (this.#pinger.hasChanged) this.#pinger.ping();
     if (this.node.role === 'leader' && this.#isBlank) this.#loop.release.begin();
   }
 
@@ -282,10 +286,10 @@ class Pinger {
     this.ping();
   }
 
-  /** Pings immediately if a field that the view service acts on has changed. */
-  pingIfChanged(): void {
+  /** Whether a field that the view service acts on has changed since the last ping. */
+  get hasChanged(): boolean {
     const { acknowledged, inSync, unreachable } = this.#parts.node.ping();
-    if (this.#lastReported !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`) this.ping();
+    return this.#lastReported !== `${acknowledged} ${inSync} ${unreachable} ${this.#leaves}`;
   }
 
   /** Whether to ask to be replaced. */

@@ -76,6 +76,8 @@ export interface ReplicaEngine {
   poll?(nowMs: number): void;
   /** Called at the start of each turn, before proposals and reads are sent. */
   beginTurn(): void;
+  /** True if `beginTurn` has work to do even though the core has no Ready. */
+  readonly needsTurn?: boolean;
   /**
    * Sends heartbeats so that peers do not presume this server dead. Called while an entry is being applied,
    * so it must not change any state.

@@ -565,11 +565,12 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   }
 
   #servingPoll(nowMs: number): number {
-    const { options, space } = this.#parts;
+    const { options, space, wal } = this.#parts;
     // Schedule the turn first, so that the leader's heartbeats are flushed together with the other messages sent here.
     if (this.isLeader) this.#schedule();
     space.tick();
     this.#reserve.tick(nowMs);
+    wal.allowGaps(supports(this.#release.current, 'logGaps') && !this.#compaction.hasLaggingReader);
     this.#timeBroadcaster.tick(nowMs);
     this.#longWork.tick(nowMs, isFull(this.#parts));
     this.#requests.tick(nowMs, this.leaderContact.allowanceMs);
@@ -624,7 +625,6 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     const { clock } = this.#parts;
     const needs = releaseNeededBy(entries);
     if (needs !== null) this.#release.need(needs);
-    if (supports(this.#release.current, 'logGaps')) this.#parts.wal.allowGaps();
     this.engine.appended?.(entries);
     this.#writer.write(ready, messages.length > 0, () => {
       if (this.#isHalted) return;
@@ -641,7 +641,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
         );
       }
       // The leader's own write rarely completes a quorum, and otherwise leaves nothing to do.
-      if (!this.isLeader || this.#node.hasReady()) this.#schedule();
+      if (!this.isLeader || this.#node.hasReady() || this.engine.needsTurn === true) this.#schedule();
     });
   }
 

@@ -46,7 +46,7 @@ test('with overlapping writes, the log also recovers everything that was durable
         faults: { writeMsMax: 2, syncMsMin: 1, syncMsMax: 4 },
       });
       for (let incarnation = 0; incarnation < 6; incarnation++) {
-        bench.wal.allowGaps();
+        bench.wal.allowGaps(true);
         runIncarnation(bench, 150);
         gaps += [...dumpWal(bench.disk.peek(), DIRECTORY)].filter(startsBlock).length;
       }

@@ -88,8 +88,7 @@ interface Started extends Cycle {
   readonly isSecond: boolean;
   readonly end: number;
   readonly state: Wal['synced'];
-  /** Null until its sync has completed. */
-  tookMs: number | null;
+  isSynced: boolean;
 }
 
 /**
@@ -126,8 +125,8 @@ export class DiskWal implements Wal {
   #unsynced = false;
   /** The cycles in flight, oldest first. */
   readonly #started: Started[] = [];
-  /** Null unless gaps are allowed. */
-  #overlap: WriteOverlap | null = null;
+  readonly #overlap = new WriteOverlap();
+  #allowsGaps = false;
   /** Another handle of the current segment. The kernel reports an error once per handle, so two writes must not share one. */
   #secondFile: VfsFile | null = null;
   readonly syncDurations: Durations = new Durations();
@@ -225,8 +224,8 @@ export class DiskWal implements Wal {
     this.#enqueue({ records, mustSync, keepsIndex: first - 1, done });
   }
 
-  allowGaps(): void {
-    this.#overlap ??= new WriteOverlap();
+  allowGaps(isOn: boolean): void {
+    this.#allowsGaps = isOn;
   }
 
   reset(index: number, term: number, hardState: HardState, done: () => void): void {
@@ -362,6 +361,7 @@ export class DiskWal implements Wal {
     const file = first.file === segment.file ? this.#openSecondFile(segment) : segment.file;
     if (file === null) return;
     this.entries.addGap(position - segment.end);
+    this.#sizes.wrote(position - segment.end, this.#clock.monotonicMs());
     segment.end = position;
     const cycle = this.#gather(segment, this.#extendsLog);
     assert(cycle !== null, 'the next record fits after the gap');
@@ -374,7 +374,7 @@ export class DiskWal implements Wal {
   #canOverlap({ mustSync }: Started): boolean {
     if (this.#started.length > 1 || !mustSync || this.#cut !== null) return false;
     const hasSpace = !this.#isDiskFull && !this.#reserver.conservesSpace;
-    return hasSpace && this.#overlap?.pays(this.#clock.monotonicMs()) === true;
+    return this.#allowsGaps && hasSpace && this.#overlap.pays(this.#clock.monotonicMs());
   }
 
   /** Returns null if the file cannot be opened, for example for lack of file descriptors. The write then waits. */
@@ -485,7 +485,7 @@ export class DiskWal implements Wal {
       isSecond: this.#started.length > 0,
       end: segment.end,
       state: { hardState, lastIndex },
-      tookMs: null,
+      isSynced: false,
     };
     this.#started.push(started);
     if (bytes > 0) {
@@ -508,21 +508,21 @@ export class DiskWal implements Wal {
     cycle.file.sync(
       this.#unlessFailed(() => {
         const nowMs = this.#clock.monotonicMs();
-        cycle.tookMs = nowMs - cycle.sinceMs;
-        this.#overlap?.wrote(cycle.tookMs, cycle.isSecond, nowMs);
-        if (cycle === this.#started[0]) this.#onDurable(cycle, cycle.tookMs);
+        cycle.isSynced = true;
+        this.#overlap.wrote(nowMs - cycle.sinceMs, cycle.isSecond, nowMs);
+        if (cycle === this.#started[0]) this.#onDurable(cycle, nowMs);
       }),
     );
   }
 
   /** Called when a cycle and all earlier ones are synced. */
-  #onDurable(cycle: Started, tookMs: number): void {
+  #onDurable(cycle: Started, nowMs: number): void {
     const { sequence } = cycle.segment;
     const { lastIndex, hardState } = cycle.state;
     const { baseIndex } = this.#state;
-    this.lastSyncMs = tookMs;
+    this.lastSyncMs = nowMs - cycle.sinceMs;
     this.syncCount++;
-    this.syncDurations.add(tookMs);
+    this.syncDurations.add(this.lastSyncMs);
     this.#unsynced = this.#started.length > 1;
     this.#durable = { segment: sequence, offset: cycle.end };
     this.#synced = cycle.state;
@@ -544,11 +544,10 @@ export class DiskWal implements Wal {
   #complete({ finished }: Started): void {
     this.#started.shift();
     const [second] = this.#started;
-    const secondMs = second?.tookMs ?? null;
-    if (secondMs === null) this.#pump();
+    if (second?.isSynced !== true) this.#pump();
     for (const { done } of finished) done();
-    if (second !== undefined && secondMs !== null && this.#failed === null)
-      return this.#onDurable(second, secondMs);
+    if (second?.isSynced === true && this.#failed === null)
+      return this.#onDurable(second, this.#clock.monotonicMs());
     this.#removeObsolete();
     this.#mark();
     this.#closeIfDone();

@@ -23,7 +23,7 @@ const KNOWN = 20;
 function onSlowDisk({ syncMs = SYNC_MS, allowsGaps = true } = {}): WalBench {
   const faults = { writeMsMin: 0, writeMsMax: 0, syncMsMin: syncMs, syncMsMax: syncMs };
   const bench = new WalBench({ segmentBytes: 2 ** 21, blockBytes: BLOCK_BYTES, faults });
-  if (allowsGaps) bench.wal.allowGaps();
+  bench.wal.allowGaps(allowsGaps);
   for (let index = 1; index <= KNOWN; index++) bench.append([entry(index)]);
   bench.rest();
   return bench;
@@ -83,6 +83,17 @@ test('a write that finishes first is not acknowledged before the earlier one', (
   assert.equal(Math.round(bench.wal.stalledMs), 10 * SYNC_MS);
   bench.until(() => durable.length === 2);
   assert.deepEqual(durable, [KNOWN + 1, KNOWN + 2]);
+  assert.ok(bench.wal.lastSyncMs >= bench.disk.faults.stallMs, 'the stall is not hidden by the quick write');
+});
+
+test('gaps count towards the write rate that the size of segments follows', () => {
+  const bench = onSlowDisk();
+  const before = bench.wal.newSegmentBytes;
+  for (let index = KNOWN + 1; index < KNOWN + 200; index++) {
+    bench.wal.append(batch([entry(index)]), () => undefined);
+    bench.scheduler.runFor(0.6 * SYNC_MS);
+  }
+  assert.ok(bench.wal.newSegmentBytes > before);
 });
 
 test('two writes in flight use different handles, and one waits if there is no second handle', (t) => {
@@ -104,7 +115,7 @@ test('after a power loss with two writes in flight, the second survives only wit
   for (const survivors of [[], [0], [1], [0, 1]]) {
     const bench = onSlowDisk();
     const model = new LogModel(bench.killed());
-    bench.wal.allowGaps();
+    bench.wal.allowGaps(true);
     const append = (): void => {
       const list = [model.makeEntry(model.lastIndex + 1, 1, 8)];
       model.append(list, null);

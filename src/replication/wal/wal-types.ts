@@ -69,8 +69,8 @@ export interface Wal {
    * next one.
    */
   append(batch: WalBatch, done: () => void): void;
-  /** Lets writes overlap from now on. That leaves gaps between records, which earlier releases cannot read. */
-  allowGaps(): void;
+  /** While this is on, writes can overlap. That leaves gaps between records, which take space and which earlier releases cannot read. */
+  allowGaps(isOn: boolean): void;
   /** Removes the segments that hold no entry above `index`. `term` is the term of the entry at `index`. */
   compact(index: number, term: number): void;
   /** True until the segments that a compaction has freed are removed, or kept as spare files. */
