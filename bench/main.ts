@@ -75,7 +75,7 @@ function readOptions(): Options {
       words,
       [],
     )
-    .option('--clients', 'measure only the rows of Redis and etcd clients, which docs/performance.md shows')
+    .option('--clients', 'measure only the rows of Redis and etcd clients')
     .option('--curves', 'also measure the curves for the plots (implied by --html)')
     .option('--long', 'also run the long rows, such as the large store and the endurance run')
     .option('--against <checkout>', 'compare with the build in another checkout instead of other stores')
@@ -96,7 +96,7 @@ function writeFiles(report: Report, { json, markdown, html }: Options): void {
 }
 
 async function run(options: Options): Promise<number> {
-  const { seconds, warmUp, minutes, historyMib, backlogJobs, storeKeys } = options;
+  const { seconds, warmUp, minutes, tailSeconds, historyMib, backlogJobs, storeKeys } = options;
   const baseline = options.baseline && resolve(options.baseline);
   const [node, ...otherNodes] = options.node.map(nodeProgram);
   const variants = variantsOf(baseline, otherNodes);
@@ -122,7 +122,7 @@ async function run(options: Options): Promise<number> {
     measureMs: seconds * 1000,
     warmUpMs: warmUp * 1000,
     enduranceMs: minutes * 60_000,
-    tailMs: options.tailSeconds * 1000,
+    tailMs: tailSeconds * 1000,
     backlogJobs,
     storeKeys,
   };
@@ -153,7 +153,7 @@ async function run(options: Options): Promise<number> {
       ]),
     ),
   };
-  const settings = { rounds, seconds, warmUp, historyMib };
+  const settings = { rounds, seconds, warmUp, tailSeconds, historyMib };
   const reportOf = (results: readonly RowResult[]): Report => ({ machine, versions, settings, results });
   const results = await runRows(rows, {
     ...{ setup, systems, variants, effort, say },

@@ -12,6 +12,7 @@ export interface Report {
     readonly rounds: number;
     readonly seconds: number;
     readonly warmUp: number;
+    readonly tailSeconds?: number;
     readonly historyMib?: number | undefined;
   };
   readonly results: readonly RowResult[];
