@@ -66,25 +66,33 @@ static void resume(__u64 id) {
   if (ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &response) < 0 && errno != ENOENT) err(1, "resume");
 }
 
-static void *resume_later(void *id) {
-  long start_us = now_us(), left_us;
-  while ((left_us = start_us + 1000 * delay_ms() - now_us()) > 0) usleep(left_us < POLL_US ? left_us : POLL_US);
-  resume((__u64)id);
-  return NULL;
+static _Noreturn void *supervise(void *unused);
+
+/* Sleeps while another thread receives calls. Threads are reused, which saves processor time. */
+static void delay(long ms) {
+  static _Atomic int threads_awake = 1;
+  long start_us = now_us();
+  if (--threads_awake == 0) {
+    threads_awake++;
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, supervise, NULL) != 0) errx(1, "no thread");
+  }
+  for (long left_us; (left_us = start_us + 1000 * ms - now_us()) > 0; ms = delay_ms())
+    usleep(left_us < POLL_US ? left_us : POLL_US);
+  threads_awake++;
 }
 
-static _Noreturn void supervise(void) {
+static _Noreturn void *supervise(void *unused) {
+  (void)unused;
   for (;;) {
     struct seccomp_notif call = {0};
     if (ioctl(listener, SECCOMP_IOCTL_NOTIF_RECV, &call) < 0) {
       if (errno != ENOENT && errno != EINTR) err(1, "receive");
-    } else if (delay_ms() > 0 && is_sync(&call)) {
-      pthread_t thread;
-      if (pthread_create(&thread, NULL, resume_later, (void *)call.id) != 0) errx(1, "no thread");
-      pthread_detach(thread);
-    } else {
-      resume(call.id);
+      continue;
     }
+    long ms = delay_ms();
+    if (ms > 0 && is_sync(&call)) delay(ms);
+    resume(call.id);
   }
 }
 
@@ -115,7 +123,7 @@ int main(int count, char **arguments) {
   if (child == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != program) return 0;
-    supervise();
+    supervise(NULL);
   }
   execvp(arguments[2], arguments + 2);
   err(1, "%s", arguments[2]);
