@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Op } from '#dist/api/ops.js';
-import { supports } from '#dist/common/releases.js';
+import { releaseOf } from '#dist/common/releases.js';
 import { decodeCommand } from '#dist/state/commands.js';
-import { finalReleases } from '../support/released.ts';
-import { CHECKOUT, readRecord, type Step } from './behavior/file.ts';
+import { CHECKOUT, isRecorded, readRecord, type Step } from './behavior/file.ts';
 import { isSuccess, observe, type Outcome } from './behavior/observer.ts';
 
 const open = await observe(CHECKOUT);
@@ -40,7 +39,7 @@ function firstDifference(step: Step, release: number, actual: Outcome): string |
   return actual.hash === step.hash ? null : differs('the state hash', actual.hash, step.hash);
 }
 
-for (const { release } of finalReleases.filter((each) => supports(each.release, 'redis'))) {
+for (let release = releaseOf('redis'); isRecorded(release); release++) {
   const { commands, logs } = readRecord(release);
 
   for (const [name, steps] of Object.entries(logs))

@@ -1,8 +1,9 @@
 /** The record is JSON, compressed with Brotli. It contains the encoded log commands, so checking it needs no generator. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
+import { RELEASE } from '#dist/common/releases.js';
 import type { Outcome } from './observer.ts';
 
 export interface Step extends Outcome {
@@ -26,6 +27,9 @@ export const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url));
 
 const pathOf = (release: number): string =>
   join(CHECKOUT, 'test', 'released', String(release), 'redis-behavior.json.br');
+
+/** A release is recorded before its commit is known, so the newest record counts as soon as it exists. */
+export const isRecorded = (release: number): boolean => release < RELEASE || existsSync(pathOf(release));
 
 export const readRecord = (release: number): BehaviorRecord =>
   JSON.parse(brotliDecompressSync(readFileSync(pathOf(release))).toString()) as BehaviorRecord;

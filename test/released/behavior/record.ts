@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import type { Op } from '#dist/api/ops.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import { supports } from '#dist/common/releases.js';
 import type * as Table from '#dist/state/redis/table.js';
 import { RedisCommands, type RedisProfile } from '#dist/verification/generators/redis-commands.js';
 import { moduleOf } from '../../support/built-module.ts';
 import { writeRecord, type Step } from './file.ts';
 import { ORIGIN, RecordedLog } from './log.ts';
 import { isSuccess, observe } from './observer.ts';
-import { scenarios } from './scenarios.ts';
+import { scenariosOf } from './scenarios.ts';
 
 const [directory, releaseText] = process.argv.slice(2);
 assert(directory !== undefined && releaseText !== undefined, 'usage: record.js <built checkout> <release>');
@@ -146,11 +145,10 @@ for (const [group, rows] of Object.entries(commandGroups))
     for (const row of rows) log.cover(row.name);
     logs[`${group} commands with ${name} collections`] = log.steps;
   }
-if (supports(release, 'clusterClock'))
-  for (const [name, write] of Object.entries(scenarios)) {
-    const log = new RecordedLog(open(release), release, () => 1);
-    write(log);
-    logs[name] = log.steps;
-  }
+for (const [name, write] of Object.entries(scenariosOf(release))) {
+  const log = new RecordedLog(open(release), release, () => 1);
+  write(log);
+  logs[name] = log.steps;
+}
 const commands = Object.values(commandGroups).flatMap((rows) => rows.map(({ name }) => name));
 writeRecord(release, { commands, logs });

@@ -1,16 +1,20 @@
-/** Logs for the features of release 4 that generated commands do not reach. */
+/** Logs for the features of releases 4 and 5 that generated commands do not reach. */
 import assert from 'node:assert/strict';
 import type { AccessChange } from '#dist/api/access-change.js';
 import type { Op } from '#dist/api/ops.js';
 import { IMPORT } from '#dist/api/redis/import.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
+import { supports } from '#dist/common/releases.js';
 import { SERVER } from '#dist/state/commands.js';
-import { cursorsCommand } from '#dist/state/redis/commands/pubsub.js';
+import { countsCommand, cursorsCommand } from '#dist/state/redis/commands/pubsub.js';
+import { cursorFields, KEEP_CURSORS } from '#dist/state/redis/cursors/stored.js';
+import { CHANNEL, PATTERN, SHARD_CHANNEL, SUBSCRIPTIONS_TTL_MS } from '#dist/state/redis/pubsub.js';
 import { ORIGIN, type RecordedLog } from './log.ts';
 
 type Words = readonly (string | number)[];
 
 const HOUR_MS = 3_600_000;
+const MIB = 1024 * 1024;
 
 const request = (commands: readonly Words[], more: Partial<RedisRequest> = {}): Op => ({
   op: 'redis',
@@ -225,8 +229,181 @@ function denyCommands(log: RecordedLog): void {
     }
 }
 
-/** By the subject of their test's name. */
-export const scenarios: Readonly<Record<string, (log: RecordedLog) => void>> = {
+const versionIn = (reply = ''): number => Number(reply.split(' ')[1]);
+
+function setClockBack(log: RecordedLog): void {
+  const move = (hours: number, isAfterDowntime: boolean): string => {
+    log.setClock(hours * HOUR_MS, isAfterDowntime);
+    expire(log);
+    return run(log, 'time; pexpiretime capped; pexpiretime relative; pttl relative; exists relative');
+  };
+  run(log, ['set', 'relative', 'a', 'px', 5 * HOUR_MS], 'set capped a px 9007199254740991');
+  // The move forward only corrects the step back. The same move after the setback is forgotten is downtime.
+  for (const isAfterDowntime of [false, true]) {
+    move(-10, isAfterDowntime);
+    assert.match(move(0, true), /:1/);
+  }
+  assert.match(move(10, true), /:0/);
+  assert.match(run(log, 'pexpiretime capped'), /:9007199254740991/);
+  move(0, true);
+  log.stampMs += 7 * 24 * HOUR_MS;
+  // The session has expired meanwhile, so only the state hash shows the effect.
+  log.setClock(10 * HOUR_MS, true);
+}
+
+function evictKeys(log: RecordedLog): void {
+  const write = (key: string, more?: object) =>
+    [`redis/0/${key}`, versionIn(log.batch([put(`redis/0/${key}`, more)])[0])] as const;
+  log.batch([{ op: 'lease-grant', ttlMs: HOUR_MS }]);
+  for (const evict of ['allkeys-lru', 'volatile-ttl'] as const) {
+    const victims = [write('lasting'), write('expiring', { ttlMs: HOUR_MS }), write('leased', { lease: 1 })];
+    log.batch([block(repeat(300, "redis.call('rpush', 'l', i)"), ['pexpire', 'l', HOUR_MS])]);
+    const rewritten = write('rewritten', { ttlMs: HOUR_MS });
+    // The reply to a Redis request has no version.
+    const list = ['redis/0/l', rewritten[1] - 1] as const;
+    change(log, { action: 'set-quota', prefix: 'redis/', keys: 1, bytes: 10_000, evict });
+    expire(log);
+    write('rewritten');
+    run(log, 'set beyond a; object freq beyond', ['set', 'larger than the quota', '.'.repeat(10_000)]);
+    log.append({ command: 'expire', victims: [...victims, rewritten, list] });
+    expire(log);
+    assert.match(run(log, 'exists expiring l'), /:0/);
+    assert.match(run(log, 'exists leased rewritten'), /:2/);
+    assert.match(run(log, 'exists lasting'), evict === 'volatile-ttl' ? /:1/ : /:0/);
+    run(log, ['eval', "return redis.call('info', 'memory')", 0]);
+    change(log, { action: 'remove-quota', prefix: 'redis/' });
+  }
+}
+
+function scanInScripts(log: RecordedLog): void {
+  const scan = (cursor: string, part: string): string =>
+    run(log, ['eval', `return redis.call('scan', tonumber(ARGV[1]), 'count', 2)${part}`, 0, cursor]);
+  // The position of a short key is its own cursor, and is not stored.
+  run(log, ['mset', ...'abcdefg'.split('').flatMap((letter) => [`${letter} long name`, 1])]);
+  let cursor = '0';
+  for (const first of 'ce') {
+    cursor = /\d{14}/.exec(scan(cursor, '[1]'))?.[0] ?? assert.fail('the cursor does not have 14 digits');
+    assert.match(scan(cursor, '[2][1]'), new RegExp(`\n${first} `));
+  }
+  // The cursor of a Redis port is unknown to scripts until its server has stored it.
+  const [foreign, unused] = [`${Number(cursor) + 1_000}`, `${Number(cursor) + 2_000}`];
+  scan(foreign, '');
+  const point = { position: '1102', database: null };
+  const fields = cursorFields('', 'latest', [
+    [foreign, point],
+    [unused, point],
+  ]);
+  log.batch([request([[KEEP_CURSORS, ...fields]])]);
+  assert.match(scan(foreign, '[2][1]'), /\nf /);
+  // Each scan has more cursors than a request can store, and together they overfill the pool of unused cursors.
+  const scanMany = "for i = 1, 1100 do redis.call('scan', 0, 'match', i .. ' *', 'count', 1) end";
+  for (let database = 1; database <= 9; database++)
+    log.batch([
+      request([repeat(1_100, "redis.call('mset', i .. ' first', '', i .. ' second', '')")], { database }),
+      request([['eval', scanMany, 0]], { database }),
+    ]);
+  assert.match(scan(foreign, '[2][1]'), /\nf /);
+  assert.doesNotMatch(scan(unused, '[2][1]'), /\nf /);
+}
+
+function countSubscribers(log: RecordedLog): void {
+  const report = (server: number, isComplete: boolean, ...topics: string[]): unknown =>
+    log.batch([
+      request([
+        countsCommand(
+          server,
+          isComplete,
+          topics.map((topic) => [topic, 2]),
+        ),
+      ]),
+    ]);
+  const inScript = (command: string): string =>
+    run(log, ['eval', 'return redis.pcall(unpack(ARGV))', 0, ...command.split(' ')]);
+  report(0, true, `${CHANNEL}news`, `${PATTERN}n*`, `${SHARD_CHANNEL}shard`);
+  report(0, true, `${CHANNEL}later`);
+  report(1, true, `${CHANNEL}news`);
+  assert.match(inScript('pubsub numsub news'), /:4/);
+  const commands =
+    'info; info server cluster; bgsave; pubsub channels; pubsub channels n*; pubsub numpat; pubsub shardchannels; pubsub shardnumsub shard';
+  for (const command of commands.split('; ')) inScript(command);
+
+  // Matching these patterns takes more work than the budget allows, and removing them takes several updates.
+  const patterns = Array.from({ length: 700 }, (_, i) => `${PATTERN}*${'a'.repeat(1_000)}${i}`);
+  report(1, false, ...patterns);
+  change(log, { action: 'set-settings', settings: { redisWorkMsBase: 10 } });
+  assert.match(run(log, 'publish news a', ['publish', 'a'.repeat(2_000), 'a']), /:0/);
+  log.stampMs += SUBSCRIPTIONS_TTL_MS;
+  for (let i = 0; i < 3; i++) report(0, i === 1, `${CHANNEL}news`);
+  assert.match(inScript('pubsub numpat'), /:0/);
+}
+
+function limitMemory(log: RecordedLog): void {
+  const allocate = (): string =>
+    run(log, ['eval', "return #string.rep(string.rep('a', 1024), 20 * 1024)", 0]);
+  change(log, { action: 'set-settings', settings: { redisWorkMsBase: 10_000 } });
+  for (const [server, bytes] of [256 * MIB, 16 * MIB].entries())
+    log.append({ command: 'note-memory', server, bytes });
+  assert.match(allocate(), /^ok \d+ -/);
+  change(log, { action: 'set-settings', settings: { redisRequestMemoryBytesMax: 256 * MIB } });
+  assert.match(allocate(), /^ok \d+ :/);
+  change(log, { action: 'set-settings', settings: { redisRequestMemoryBytesMax: null } });
+  log.append({ command: 'note-memory', server: 1, bytes: 0 });
+  assert.match(allocate(), /^ok \d+ :/);
+  // The settings of the configuration files limit nothing in the state machine.
+  change(log, { action: 'set-settings', settings: { keyBytesMax: 1, valueBytesMax: 1, redisIdleMsMax: 1 } });
+  assert.match(log.batch([put('plain')])[0] ?? '', /^ok/);
+}
+
+function boundReplies(log: RecordedLog): void {
+  const read = (session: number, number: number, more: object = {}): string => {
+    const ops = [request([['mget', 'large', 'large', 'large']])];
+    return log.append({ command: 'batch', session, number, lowest: 1, atomic: false, ops, ...more })[0] ?? '';
+  };
+  run(log, ['setrange', 'large', 1_000_000, 'a']);
+  const [silent, waiting, server] = [2, 3, 4];
+  for (let i = 0; i < 3; i++) log.append({ command: 'register' });
+  // Three replies fill the large pool.
+  for (const number of [1, 2, 3]) assert.match(read(silent, number), /^ok/);
+  for (const number of [1, 1]) assert.match(read(waiting, number), /^deferred/);
+  assert.match(read(server, 1, { isServer: true }), /^ok/);
+  assert.doesNotMatch(read(server, 1, { isServer: true }), /^ok/);
+  log.append({ command: 'keep-alive', session: silent, lowest: 2 });
+  assert.match(read(waiting, 2), /^ok/);
+  assert.match(read(waiting, 3), /^deferred/);
+  log.stampMs += 5_000;
+  assert.match(read(waiting, 4), /^ok/);
+  assert.doesNotMatch(read(silent, 2, { lowest: 2 }), /^ok/);
+}
+
+/** These commands have no reply, so the state hashes pin them. */
+function noteTokensAndBackups(log: RecordedLog): void {
+  for (const topic of ['period', 'garbage', 'verification'] as const)
+    for (const [number, text] of [
+      [1_000, ''],
+      [2_000, 'a text'],
+      [0, 'a text'],
+    ] as const)
+      assert.deepEqual(log.append({ command: 'note-backups', topic, number, text }), ['noted']);
+  change(log, { action: 'set-user', user: 'ada', roles: [] });
+  log.access = { user: SERVER, version: 1 };
+  change(log, { action: 'add-token', user: 'ada', token: 'a', hash: 'aGFzaA==', ttlMs: 0, label: 'mailer' });
+  for (const tokens of [['a'], ['unknown', 'a']])
+    assert.deepEqual(log.append({ command: 'note-token-use', tokens }), ['noted']);
+}
+
+type Scenarios = Readonly<Record<string, (log: RecordedLog) => void>>;
+
+const ofRelease5: Scenarios = {
+  'commands after a clock that was set back': setClockBack,
+  'writes under quotas that evict': evictKeys,
+  'the SCAN cursors of scripts': scanInScripts,
+  'subscription counts, and INFO and PUBSUB in scripts': countSubscribers,
+  'requests that exceed the memory of the smallest member': limitMemory,
+  'batches whose replies fill their pool': boundReplies,
+  'the uses of tokens and the notes of backups': noteTokensAndBackups,
+};
+
+const ofRelease4: Scenarios = {
   'commands around moves of the clock': moveClock,
   'requests that exceed replicated settings': exhaustBudgets,
   'commands on paged strings, dense HyperLogLogs and trimmed collections': changeLargeValues,
@@ -235,3 +412,9 @@ export const scenarios: Readonly<Record<string, (log: RecordedLog) => void>> = {
   'the requests of a live import': importLive,
   'scripts of a user with denied commands': denyCommands,
 };
+
+/** The scenarios that a release supports, by the subject of their test's name. */
+export const scenariosOf = (release: number): Scenarios => ({
+  ...(supports(release, 'clusterClock') && ofRelease4),
+  ...(supports(release, 'eviction') && ofRelease5),
+});

@@ -2,6 +2,8 @@
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { supports } from '#dist/common/releases.js';
 import type { AccessChange } from '#dist/api/access-change.js';
+import { BACKUP_TOPICS } from '#dist/api/backup-notes.js';
+import { EVICTION_POLICIES } from '#dist/api/eviction-policies.js';
 import { encodeCommand, SERVER, type Command } from '#dist/state/commands.js';
 import { EXPIRED } from '#dist/api/fields.js';
 import { drawOp, type Draws } from '#dist/verification/generators/op-draws.js';
@@ -16,6 +18,7 @@ import type { Twins } from './twins.ts';
 
 const KEYS = ['a', 'a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'];
 const PREFIXES = ['', 'a', 'a/', 'b/'];
+const TOKENS = ['first', 'second'];
 const EPOCH_MS = 1_800_000_000_000;
 
 /** Limits that a few small values reach. */
@@ -29,6 +32,12 @@ export function drawOptions(prng: Prng): Partial<KvOptions> {
     leasesMax: 4,
     expiredKeysMax: 1 + prng.below(3),
     purgedRecordsMax: 1 + prng.below(3),
+    // Earlier releases have no pools. A reply counts 256 bytes, 32 for each operation, and its values.
+    ...(prng.chance(0.5) && {
+      pooledReplyBytesMax: [400, 500],
+      replyPoolBytes: [4_000, 400, 400],
+      replySparedMs: 20,
+    }),
   };
 }
 
@@ -89,6 +98,7 @@ export class RandomLog {
   #command(): Uint8Array {
     const prng = this.#prng;
     if (this.#hasRelease4 && prng.chance(0.04)) return encodeCommand(this.#commandOfRelease4());
+    if (this.#hasRelease5 && prng.chance(0.06)) return encodeCommand(this.#commandOfRelease5());
     if (prng.chance(0.07)) return this.#twins.machine.deadlineCommand(this.#stampMs);
     if (prng.chance(0.01)) return encodeCommand({ command: 'compact', version: this.#version() });
     if (prng.chance(0.05) && this.#lastBatch !== null) return this.#lastBatch;
@@ -135,6 +145,45 @@ export class RandomLog {
     ]);
   }
 
+  get #hasRelease5(): boolean {
+    return supports(this.#twins.release, 'eviction');
+  }
+
+  #commandOfRelease5(): Command {
+    const prng = this.#prng;
+    const { machine } = this.#twins;
+    const managing = machine.access.version > 0 ? { access: machine.access.version } : {};
+    const victims = KEYS.filter((key) => key === 'a/1' || prng.chance(0.5)).map(
+      (key) => [key, machine.stored(key)?.version ?? 1] as const,
+    );
+    const epochMs = EPOCH_MS - prng.below(3) * 1_000;
+    const note = {
+      topic: this.#pick(BACKUP_TOPICS),
+      number: prng.below(3),
+      text: this.#pick(['', 'a text']),
+    };
+    return this.#pick<Command>([
+      { command: 'expire', victims },
+      { command: 'clock', epochMsMin: epochMs, epochMsMax: epochMs, isAfterDowntime: prng.chance(0.5) },
+      { command: 'note-memory', server: prng.below(2), bytes: this.#pick([0, 2 ** 24, 2 ** 28]) },
+      { command: 'note-token-use', tokens: [this.#pick(TOKENS)] },
+      { command: 'note-backups', ...note, ...managing },
+      { command: 'keep-alive', session: this.#session, lowest: this.#number + prng.below(2) },
+      { ...this.#batch(), isServer: true },
+    ]);
+  }
+
+  #changeOfRelease5(): AccessChange {
+    const evict = this.#pick(EVICTION_POLICIES);
+    const token = { token: this.#pick(TOKENS), hash: 'aGFzaA==', ttlMs: 0, label: 'mailer' };
+    return this.#pick<AccessChange>([
+      { action: 'set-quota', prefix: this.#pick(PREFIXES), keys: 1 + this.#prng.below(3), evict },
+      { action: 'set-quota', prefix: this.#pick(PREFIXES), bytes: this.#prng.below(300), evict },
+      { action: 'add-token', user: 'ann', ...token },
+      { action: 'set-settings', settings: { valueBytesMax: this.#pick([1, null]), redisIdleMsMax: 1_000 } },
+    ]);
+  }
+
   #batch(): BatchCommand {
     const prng = this.#prng;
     const { machine } = this.#twins;
@@ -178,6 +227,7 @@ export class RandomLog {
   #change(): AccessChange | null {
     const prng = this.#prng;
     if (this.#hasRelease4 && prng.chance(0.25)) return this.#changeOfRelease4();
+    if (this.#hasRelease5 && prng.chance(0.3)) return this.#changeOfRelease5();
     const prefix = this.#pick(PREFIXES);
     return this.#pick<AccessChange | null>([
       { action: 'set-quota', prefix, keys: 1 + prng.below(5) },
