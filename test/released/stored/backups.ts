@@ -1,9 +1,10 @@
-/** Checks the backups of release 4: encrypted ones, and continuous ones, which restore to a point in time. */
+/** Checks the backups from release 4 on: encrypted ones, continuous ones, and locations that several clusters share. */
 import assert from 'node:assert/strict';
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from 'kvraft';
-import { commandIn } from '../../support/command.ts';
+import { commandIn, kvraftIn } from '../../support/command.ts';
+import { lost } from '../interfaces/releases.ts';
 import { observeData, type Read } from './cluster-state.ts';
 import { ServedFolders, type Ports } from './served.ts';
 import { sha256 } from './shown.ts';
@@ -23,6 +24,8 @@ export interface RestorePoint {
 export interface SavedBackups {
   readonly recordedAtMs: number;
   readonly points: readonly RestorePoint[];
+  /** A location whose clusters have run side by side, and what `kvraft backup --list` has reported. From release 5. */
+  readonly shared?: { readonly location: string; readonly listing: object };
 }
 
 /** What a full restore preserves. */
@@ -33,13 +36,33 @@ export async function observeRestored(client: Client, ports: Ports, reads: reado
   return { ...data, versions: sha256(JSON.stringify(versions)) };
 }
 
-export async function checkBackups(directory: string, { recordedAtMs, points }: SavedBackups): Promise<void> {
+/** The clusters of a location, and the cluster of each backup. */
+export async function listClusters(cwd: string, location: string): Promise<object> {
+  const { code, stdout, stderr } = await kvraftIn({ cwd }, 'backup', '--list', location, '--json');
+  assert.equal(code, 0, stderr);
+  const { clusters, backups } = JSON.parse(stdout) as {
+    clusters: object[];
+    backups: { clusterId: string }[];
+  };
+  return { clusters, backups: backups.map(({ clusterId }) => clusterId) };
+}
+
+export async function checkBackups(
+  directory: string,
+  { recordedAtMs, points, shared }: SavedBackups,
+): Promise<void> {
+  if (shared !== undefined)
+    assert.deepEqual(lost(shared.listing, await listClusters(directory, shared.location)), []);
   using _ = setWallClock(recordedAtMs);
   const check = async (args: readonly string[], { reads, data }: RestorePoint): Promise<void> => {
     const root = mkdtempSync(join(directory, 'cluster-'));
     await using cluster = await ServedFolders.start(root, { servers: [{ Id: 0 }] }, [0]);
     const ports = cluster.ports(0);
     const options = ['--servers', `127.0.0.1:${ports.client}`, '--timeout', '60s'];
+    if (shared !== undefined) {
+      const { stderr } = await kvraftIn({ cwd: directory }, 'restore', shared.location, ...options);
+      assert.match(stderr, /--from-cluster/);
+    }
     const command = commandIn({ cwd: directory }, 'restore', ...args, ...options);
     const { code, stderr } = await command.ended(RESTORE_MS_MAX);
     assert.equal(code, 0, stderr);

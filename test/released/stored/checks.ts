@@ -49,15 +49,23 @@ export async function checkWatch(client: Client, { changes }: KeyState): Promise
   }
 }
 
-/** Checks that a retried batch returns its original results instead of being applied again. */
+/** Checks that a retried batch returns its original results instead of being applied again, and fails if they were evicted. */
 export async function checkSessions(port: number, { sessions }: KeyState): Promise<void> {
   using batches = await NumberedBatches.connect(port);
-  for (const { id, lowest, replies } of sessions) {
+  const ops = [{ op: 'delete', key: 'executed twice', version: 0 }] as const;
+  for (const { id, lowest, evictedThrough, replies } of sessions) {
+    if (evictedThrough >= lowest && evictedThrough > 0)
+      await assert.rejects(
+        batches.execute({ session: id, number: evictedThrough, lowest }, ops),
+        /verdict|SESSION_EXPIRED/,
+      );
     for (const [number, results] of replies) {
       // A server's batch can be recorded without its results.
       if (results === null) continue;
       const position = { session: id, number, lowest };
-      const again = await batches.execute(position, [{ op: 'delete', key: 'executed twice', version: 0 }]);
+      const again = await batches.execute(position, ops);
+      // From release 5, a batch whose operations were all deferred is recorded without them.
+      if (results.length === 0 && again[0]?.status === 'deferred') continue;
       assert.deepEqual(
         again.map((result) => result && describeResult(result)),
         results.map(describeResult),

@@ -1,5 +1,5 @@
 /**
- * Checks data directories that use the features of release 4: the cluster's clock, replicated settings, alarms, imports, the
+ * Checks data directories that use the features of release 4 and later: the cluster's clock, replicated settings, alarms, imports, the
  * history of Redis keys and recoveries. The recorder runs `examine` too, so the expected values are those of the released build.
  */
 import assert from 'node:assert/strict';
@@ -11,6 +11,7 @@ import { KvraftError } from '#dist/common/errors.js';
 import { RELEASE } from '#dist/common/releases.js';
 import { redisOf } from '#dist/client/collections.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
+import { until } from '../../support/processes.ts';
 import { RedisConnection, textOf } from '../interfaces/redis-connection.ts';
 import { fetchJson, observeCopied } from './collections.ts';
 import { ADMIN, BACKUP_FILE, observeChanges } from './features.ts';
@@ -96,9 +97,18 @@ export async function observeData(client: Client, ports: Ports, probes: Probes):
   const { users, roles } = await client.access.list();
   const [imports] = await sendRedis(client, 0, [[IMPORT.status]]);
   const { following, switched, checkpoint } = JSON.parse(imports as string) as Record<string, unknown>;
+  const tokens = users
+    .flatMap((user) => user.tokens)
+    .filter(({ label }) => label !== null)
+    .map(({ id, label, createdAt, lastUsedAt }) => ({ id, label, createdAt, lastUsedAt }));
+  const caches = (await client.quotas.list()).flatMap(({ prefix, eviction }) =>
+    eviction === undefined ? [] : { prefix, policy: eviction.policy, evicted: eviction.evicted },
+  );
   using redis = new RedisConnection(ports.redis);
   return {
     ...copied,
+    ...(tokens.length > 0 && { tokens }),
+    ...(caches.length > 0 && { caches }),
     settings: Object.fromEntries(settings.map(({ name, value }) => [name, value])),
     users: users.map(({ name, roles }) => ({ name, roles })),
     roles: roles.map(({ name, write, backup = false, deny = [] }) => ({ name, write, backup, deny })),
@@ -116,6 +126,8 @@ function observeStatus(cluster: ServedFolders): object {
   return {
     ...{ clusterId, formerClusterIds, voters, alarms, importedDatabases, lastBackupAt },
     backupSchedule: { takenAtMs, everyMs },
+    ...(status.backupReport && { backupReport: status.backupReport }),
+    ...(status.restoredFrom && { restoredFrom: status.restoredFrom }),
     hasContinuousBackup: typeof status.backupLagMs === 'number',
   };
 }
@@ -139,6 +151,19 @@ async function observeRefusals(cluster: ServedFolders, client: Client): Promise<
     imported.push(await redis.ask('SET', 'written since', 'a'));
   }
   return { put, imported };
+}
+
+/** Each quota that evicts must accept a write beyond its limit, and then evict one more key. */
+async function checkEviction(client: Client): Promise<void> {
+  for (const { prefix, eviction } of await client.quotas.list()) {
+    if (eviction === undefined) continue;
+    await client.put(`${prefix}written since`, 'a');
+    const hasEvicted = async (): Promise<boolean> =>
+      (await client.quotas.list()).some(
+        (each) => each.prefix === prefix && each.eviction?.evicted === eviction.evicted + 1,
+      );
+    await until(`a key of ${prefix} is evicted`, hasEvicted);
+  }
 }
 
 /** Enables authentication for as long as it takes to check that the roles are enforced. */
@@ -198,6 +223,7 @@ export async function examine(unpacked: () => string, recording: StateRecording)
     const status = observeStatus(cluster);
     if (cluster.status(0).release !== RELEASE) await succeed(cluster, 'upgrade', '--finish');
     const refusals = await observeRefusals(cluster, client);
+    await checkEviction(client);
     if ((await client.access.list()).users.length > 0) await checkRoles(cluster, root);
     using redis = new RedisConnection(ports.redis);
     await rewriteCollections(redis);

@@ -92,6 +92,7 @@ export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: n
 /** Omits what has its default value. */
 function describeMetadata(machine: KvStateMachine, timeMs: number): object {
   const { epochMs, downtimeMs, backupSchedule, archived, importedDatabases, alarms, isNearlyFull } = machine;
+  const { memory, backupReport, restoredFrom } = machine;
   const settings = Object.entries(machine.settings).filter(
     ([name, value]) => name in machine.chosenSettings && value !== DEFAULT_SETTINGS[name as StateSettingName],
   );
@@ -111,6 +112,9 @@ function describeMetadata(machine: KvStateMachine, timeMs: number): object {
     ...(importedDatabases.length > 0 && { importedDatabases }),
     ...(alarms.active.length > 0 && { alarms: alarms.active }),
     ...(isNearlyFull && { isNearlyFull }),
+    ...(Number.isFinite(memory.smallestBytes) && { smallestMemoryBytes: memory.smallestBytes }),
+    ...(backupReport !== null && { backupReport }),
+    ...(restoredFrom !== null && { restoredFrom }),
   };
 }
 
@@ -140,15 +144,20 @@ export const describeKeys = (state: KeyState): object => ({
     hadGrace,
     clientName,
   })),
-  sessions: listed(state.sessions, ({ id, lastActivityMs, lowest, replies }) => ({
-    id,
-    lastActivityMs,
-    lowest,
-    replies: replies.map(([number, results]) => ({
-      number,
-      results: results && listed(results, describeResult),
-    })),
-  })),
+  sessions: listed(
+    state.sessions,
+    ({ id, lastActivityMs, lowest, acknowledgedMs, evictedThrough, replies }) => ({
+      id,
+      lastActivityMs,
+      lowest,
+      ...(acknowledgedMs > 0 && { acknowledgedMs }),
+      ...(evictedThrough > 0 && { evictedThrough }),
+      replies: replies.map(([number, results]) => ({
+        number,
+        results: results && listed(results, describeResult),
+      })),
+    }),
+  ),
   changes: listed(state.changes, ({ version, type, key, record }) => ({
     version,
     [type]: shown(Buffer.from(key, 'latin1')),

@@ -15,6 +15,8 @@ import { describeEntries, describeHistories } from './files.ts';
 import { readFolders } from './folders.ts';
 import type { KeyState } from './keys.ts';
 import { Ledger } from './ledger.ts';
+import { entriesAfterGaps } from './log-gaps.ts';
+import { checkVolume } from './redis-volume.ts';
 import type { Saved, SavedFolders } from './saved.ts';
 import { ServedFolders } from './served.ts';
 import { kvraft } from '../../support/command.ts';
@@ -46,6 +48,7 @@ export function testStoredData(release: string, includes = (name: string) => !is
       return root;
     };
     test(`release ${release}, ${name}: ${saved.about}`, async () => {
+      if (name === 'log-gaps') assert.notDeepEqual(entriesAfterGaps(unpacked()), []);
       if ('entries' in saved) await checkExport(unpacked(), saved.entries);
       else if ('histories' in saved) assert.deepEqual(describeHistories(unpacked()), saved.histories);
       else if ('restored' in saved) await checkBackup(unpacked(), saved);
@@ -54,6 +57,7 @@ export function testStoredData(release: string, includes = (name: string) => !is
       else if ('copied' in saved) await checkCopies(unpacked, saved);
       else if ('examined' in saved) assert.deepEqual(await examine(unpacked, saved), saved.examined);
       else if ('points' in saved) await checkBackups(unpacked(), saved);
+      else if ('volume' in saved) await checkVolume(unpacked(), saved);
       else await checkFolders(unpacked, saved);
     });
   }

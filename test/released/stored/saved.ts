@@ -3,6 +3,7 @@ import type { SavedState } from './cluster-state.ts';
 import type { SavedCollections, SavedCopies } from './collections.ts';
 import type { SavedBackup, SavedFeatures } from './features.ts';
 import type { ClusterContents } from './folders.ts';
+import type { SavedVolume } from './redis-volume.ts';
 import type { SavedConfig } from './served.ts';
 
 interface About {
@@ -26,6 +27,7 @@ export type Saved =
         | SavedCopies
         | SavedState
         | SavedBackups
+        | SavedVolume
         | { readonly entries: object }
         | { readonly histories: object }
       ));

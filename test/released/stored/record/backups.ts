@@ -52,6 +52,8 @@ export async function recordBackups(file: string): Promise<void> {
     await addPoint(probes, [PLAIN, '--to', `${(await client.status()).version}`]);
 
     await runAllCommands(ports);
+    // The cluster keeps its log for only one location, so a compaction could overtake the other.
+    await stored();
     await succeeds('compact', '--yes', '--config', cluster.configFile);
     await client.put('before the mistake', 'a');
     const timeMs = Date.now() + MARGIN_MS;

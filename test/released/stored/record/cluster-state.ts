@@ -32,7 +32,7 @@ import { putLaterRedisKeys, putRedisKeys, run } from './redis-keys.ts';
 import { LONG_MS, packWithLog, saveJson, stateStored } from './save.ts';
 
 const MIB = 1024 * 1024;
-const NO_PROBES: Probes = { reads: [], changed: [] };
+export const NO_PROBES: Probes = { reads: [], changed: [] };
 /** The databases of a completed import and of one in progress. */
 const [SWITCHED, FOLLOWING] = [4, 3];
 
@@ -53,7 +53,11 @@ interface Description {
 }
 
 /** Describes the archive of a stopped cluster, which the caller has packed. */
-async function describe(file: string, cluster: ProcessCluster, { about, probes, data }: Description) {
+export async function describe(
+  file: string,
+  cluster: ProcessCluster,
+  { about, probes, data }: Description,
+): Promise<SavedState['examined']> {
   const config = { servers: cluster.ids.map((Id) => ({ Id })) };
   const recording = { config, recordedAtMs: Date.now(), probes };
   const examined = await examine(() => {
@@ -63,6 +67,7 @@ async function describe(file: string, cluster: ProcessCluster, { about, probes, 
   }, recording);
   if (data !== undefined) assert.deepEqual(examined.data, data);
   await saveJson(file, { about, ...({ ...recording, examined } satisfies SavedState) });
+  return examined;
 }
 
 async function save(file: string, cluster: ProcessCluster, description: Description): Promise<void> {

@@ -23,8 +23,16 @@ import {
 } from './collections.ts';
 import { recordExport, recordHistories } from './files.ts';
 import { recordFlushBegun, recordFlushedKeys, recordFlushHalfDone } from './flushes.ts';
-import { recordLargeReply } from './large-reply.ts';
+import { recordBoundedReplies, recordLargeReply } from './large-reply.ts';
 import { recordLibrary } from './library.ts';
+import { recordLogGaps } from './log-gaps.ts';
+import {
+  recordClockSetback,
+  recordOperations,
+  recordRedisVolume,
+  recordSharedLocation,
+  recordSkipBegun,
+} from './operations.ts';
 import { recordPrimaryBackup } from './primary-backup.ts';
 import { recordSnapshotHalfReceived, recordSnapshotSwitched } from './snapshots.ts';
 
@@ -50,6 +58,13 @@ const recordings: Readonly<Record<string, (file: string) => Promise<void>>> = {
   'recovery-begun': recordRecoveryBegun,
   upgraded: recordUpgraded,
   backups: recordBackups,
+  operations: recordOperations,
+  'clock-setback': recordClockSetback,
+  'bounded-replies': recordBoundedReplies,
+  'skip-begun': recordSkipBegun,
+  'log-gaps': recordLogGaps,
+  'shared-location': recordSharedLocation,
+  'redis-volume': recordRedisVolume,
   library: recordLibrary,
   export: recordExport,
   histories: recordHistories,
