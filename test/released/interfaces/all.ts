@@ -1,5 +1,6 @@
 import { administration } from './administration.ts';
 import { backups } from './backups.ts';
+import { caches } from './caches.ts';
 import { chartObjects } from './chart-objects.ts';
 import { chartValues } from './chart-values.ts';
 import { collections } from './collections.ts';
@@ -16,12 +17,14 @@ import { image } from './image.ts';
 import type { Interface } from './interface.ts';
 import { checkedHistories } from './histories.ts';
 import { log } from './log.ts';
+import { managedCluster } from './managed-cluster.ts';
 import { memcachedProtocol } from './memcached-protocol.ts';
 import { monitorStatus } from './monitor-status.ts';
 import { openApi } from './openapi.ts';
 import { peerMessages } from './peer-messages.ts';
 import { recovery } from './recovery.ts';
 import { redisMigration } from './redis-migration.ts';
+import { redisDirectives, redisServer } from './redis-server.ts';
 import { redisResp2, redisResp3 } from './redis.ts';
 import { rpc } from './rpc.ts';
 import { secureCluster } from './secure-cluster.ts';
@@ -59,10 +62,14 @@ export const interfaces = [
   checkedHistories,
   log,
   diagnosis,
+  caches,
   backups,
   redisMigration,
+  redisDirectives,
+  redisServer,
   sentinelPort,
   secureCluster,
+  managedCluster,
   recovery,
   chartValues,
   chartObjects,

@@ -8,7 +8,13 @@ const RECIPIENT = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8
 const COUNTS = ['dryRun', 'restored', 'missing', 'changed', 'same', 'expired'];
 
 const steps: readonly Step[] = [
-  ...via(machine, { mkdir: 'snapshots' }, { mkdir: 'scheduled' }, { mkdir: 'archive' }),
+  ...via(
+    machine,
+    { mkdir: 'snapshots' },
+    { mkdir: 'scheduled' },
+    { mkdir: 'archive' },
+    { mkdir: 'encrypted' },
+  ),
   ...via(
     commands,
     run('put app/a old'),
@@ -17,6 +23,9 @@ const steps: readonly Step[] = [
     runForJson('backup --list snapshots', 'backups[].empty'),
     run(`backup encrypted.kvb.age --recipient ${RECIPIENT}`, 'code'),
     run('backup --verify encrypted.kvb.age --json', 'json'),
+    run(`backup encrypted --recipient ${RECIPIENT}`, 'code'),
+    run('backup encrypted', 'code'),
+    run('backup encrypted --unencrypted', 'code'),
     runForJson('restore snapshots --prefix app/ --into copy/', ...COUNTS),
     run('put app/a new'),
     runForJson('restore snapshots --prefix app/ --dry-run', ...COUNTS),
@@ -25,8 +34,11 @@ const steps: readonly Step[] = [
     run('backup --every 1h scheduled', undefined, { background: 'start' }),
     { ...runForJson('status'), until: '"backupSchedule":{' },
     interrupt,
-    run('backup --continuous archive', undefined, { background: 'start' }),
+    run('backup --continuous archive --upload-every 1s --verify-every 1h', undefined, {
+      background: 'start',
+    }),
     run('backup --list archive --json', 'fields', { until: '"lastVersion"' }),
+    { ...runForJson('status'), until: '"passedAtMs":1' },
     run('put redis/0/job queued'),
     run('redis FLUSHALL'),
     {
@@ -38,11 +50,14 @@ const steps: readonly Step[] = [
     runForJson('backup --verify archive'),
     runForJson('restore archive --to #4 --prefix redis/', ...COUNTS),
     run('get redis/0/job'),
+    runForJson('restore archive --to #4 --db 0 --into-db 9', ...COUNTS),
+    run('get job --db 9'),
     run('restore archive --to 2000-01-01T00:00:00Z --prefix redis/ --json', 'json'),
     run('delete --all', 'code'),
     runForJson('restore snapshots --dry-run', 'dryRun', 'restored'),
     runForJson('restore archive --to #4', 'dryRun', 'restored'),
     run('range'),
+    { ...runForJson('status'), until: '"restoredFrom"' },
   ),
 ];
 

@@ -161,7 +161,8 @@ function start(subject: Subject, { arguments: words, input = '', environment }: 
   const filled = words
     .map(String)
     .map((word) => word.replace(/^\$(leader|follower)$/, (_, role: Role) => String(subject.server(role).id)));
-  const env = { KVRAFT_SERVERS: `127.0.0.1:${subject.port('kvraft')}`, ...environment };
+  // Commands keep contexts and the addresses of members in the home directory.
+  const env = { HOME: cwd, KVRAFT_SERVERS: `127.0.0.1:${subject.port('kvraft')}`, ...environment };
   return new Program(executableOf(subject.build), filled, { cwd, env, input });
 }
 
@@ -174,7 +175,8 @@ function finish(subject: Subject, call: Call): Promise<CommandResult> {
   return until(`the command prints ${text}`, attempt, TIMEOUT_MS);
 }
 
-function comparable(call: Call, { code, stdout, stderr }: CommandResult, versions: Versions): object {
+/** The part of a command's result that must stay compatible. */
+export function comparable(call: Call, { code, stdout, stderr }: CommandResult, versions: Versions): object {
   const { arguments: words, compare, values } = call;
   if (compare === 'code' || words[0] === 'load') return { code };
   if (compare === 'fields') {

@@ -8,6 +8,7 @@ import { log } from './log.ts';
 import { redisCalls } from './redis-commands.ts';
 import { redisResp2 } from './redis.ts';
 import { openOwnCluster, via, type Step } from './steps.ts';
+import { typedClient } from './typed-client.ts';
 
 const codesOf = async (build: string): Promise<string[]> =>
   Object.keys((await moduleOf<typeof Problems>(build, 'server/problems/problems.js')).RULES);
@@ -34,7 +35,7 @@ CLIENT SETNAME mailer; SET mail:1 a; RPUSH mail:queue a b; GET mail:1
 EVAL 'while true do end' 1 mail:1; SET mail:2 a`;
 
 const steps: readonly Step[] = [
-  ...via(commands, run('quota set redis/ --keys 2', 'code')),
+  ...via(typedClient, { call: 'quotas.set', with: ['redis/', { keys: 2 }] }),
   ...via(redisResp2, ...redisCalls(load)),
   ...via<Asked>(
     http,

@@ -38,6 +38,9 @@ export const environment: Interface<Environment> = {
       KVRAFT_REDIS_ANNOUNCE: '0=a:1,b',
       KVRAFT_SENTINEL_ANNOUNCE: 'c:2',
       KVRAFT_INITIAL_USERS_FILE: '/users.json',
+      KVRAFT_REDIS_MASTER_NAME: 'mymaster',
+      KVRAFT_PUBLIC_SENTINEL: 'true',
+      KVRAFT_LEASE_READS: 'true',
     },
   ],
   async open({ build, cluster }) {

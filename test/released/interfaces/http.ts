@@ -1,5 +1,6 @@
 import { request as httpRequest } from 'node:http';
 import { text } from 'node:stream/consumers';
+import { until } from '../../support/processes.ts';
 import { fieldsOf, setOf, statusShapeOf, type Interface } from './interface.ts';
 import { roundTime, Versions } from './versions.ts';
 
@@ -12,6 +13,8 @@ export interface Asked {
   readonly compare?: 'fields' | 'status';
   /** For a stream: disconnect after this many server-sent events. */
   readonly events?: number;
+  /** Repeat the request until the body contains this text. */
+  readonly until?: string;
 }
 
 interface Reply {
@@ -168,7 +171,10 @@ export const http: Interface<Asked> = {
         const filled = JSON.stringify(names.leases.fill(names.versions.fill(asked)))
           .replace('$token', last.token)
           .replace('$cookie', last.cookie);
-        const { status, headers, body } = await ask(subject.port('http'), JSON.parse(filled) as Asked);
+        const { status, headers, body } = await until(`the body contains ${asked.until}`, async () => {
+          const reply = await ask(subject.port('http'), JSON.parse(filled) as Asked);
+          return reply.body.includes(asked.until ?? '') && reply;
+        });
         last.token = /"token":(\d+)/.exec(body)?.[1] ?? last.token;
         last.cookie =
           /^[^=]+=[^;]+/.exec((headers['set-cookie'] as string[] | undefined)?.[0] ?? '')?.[0] ?? last.cookie;
@@ -200,8 +206,8 @@ function headerOf(name: string, value: unknown, versions: Versions): unknown {
   return name === 'kvraft-ttl' ? roundTime(Number(value), 100) : value;
 }
 
-function bodyOf({ path, compare, events }: Asked, body: string, names: Names): unknown {
-  if (path.startsWith('/metrics')) return metricsOf(body);
+function bodyOf({ path, compare, events, until: awaited }: Asked, body: string, names: Names): unknown {
+  if (path.startsWith('/metrics')) return metricsOf(body, awaited !== undefined);
   if (events !== undefined) {
     return Array.from(body.matchAll(/^event: (.*)\ndata: (.*)$/gm), ([, event, data = '']) => ({
       event,
@@ -228,11 +234,12 @@ function maskJson(json: string, { versions, leases }: Names): unknown {
 /** The labels whose values are names that alerts select, and not data. */
 const NAMING_LABELS = ['kind', 'limit', 'protocol', 'reason'];
 
-/** The type of each metric, and its labels. */
-export function metricsOf(text: string): object {
+/** The type of each metric, and its labels. Problems appear in the background, so they count only if the request has waited for them. */
+export function metricsOf(all: string, withProblems = false): object {
+  const lines = withProblems ? all : all.replaceAll(/^kvraft_problem\{.*\n/gm, '');
   return Object.fromEntries(
-    Array.from(text.matchAll(/^# TYPE (\S+) (\S+)$/gm), ([, name = '', type]) => {
-      const samples = text.matchAll(new RegExp(`^(${name}(?:_\\w+)?)(?:{(.*)})? `, 'gm'));
+    Array.from(lines.matchAll(/^# TYPE (\S+) (\S+)$/gm), ([, name = '', type]) => {
+      const samples = lines.matchAll(new RegExp(`^(${name}(?:_\\w+)?)(?:{(.*)})? `, 'gm'));
       const named = [...samples].flatMap(([, sample, labels]) =>
         labels === undefined ? [sample] : labelsOf(labels).map((label) => `${sample} by ${label}`),
       );

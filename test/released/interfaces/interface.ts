@@ -39,7 +39,16 @@ export function shapeOf(value: unknown): unknown {
 }
 
 /** The fields of a status whose type, or whose number of items, depends on the time or the machine. */
-const VARYING_FIELDS = ['clockSkewMs', 'failures', 'lastScrubAt', 'problems', 'recentRefusals'];
+const VARYING_FIELDS = [
+  'clockSkewMs',
+  'failures',
+  'handover',
+  'lastScrubAt',
+  'lowResources',
+  'problems',
+  'recentRefusals',
+  'slowdown',
+];
 
 /** Like `shapeOf`, for JSON that contains the status of a server. */
 export const statusShapeOf = (json: string): unknown =>
@@ -71,8 +80,12 @@ export function fieldsIn(value: unknown, path = ''): [path: string, value: unkno
   });
 }
 
+/** The details of a status that exist only after a delay or a retry. */
+const TRANSIENT_PATH = /\b(?:(?:failedLogins|failures|lowResources)\[\]|handover)\./;
+
 /** The paths of all fields in a JSON value. Use it where values and list lengths vary. */
-export const fieldsOf = (value: unknown): object => setOf(fieldsIn(value).map(([path]) => path));
+export const fieldsOf = (value: unknown): object =>
+  setOf(fieldsIn(value).flatMap(([path]) => (TRANSIENT_PATH.test(path) ? [] : path)));
 
 /** The set of values at each of these paths. */
 export function valuesOf(value: unknown, paths: readonly string[]): object {

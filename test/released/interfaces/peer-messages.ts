@@ -29,7 +29,7 @@ export const peerMessages: Interface<Frame> = {
   name: 'peer-messages',
   users: 'rolling upgrades',
   async requests({ build }) {
-    const { encodeHello, encodeWelcome, encodeRefusal } = await moduleOf<typeof Handshake>(
+    const { encodeHello, encodeProcess, encodeWelcome, encodeRefusal } = await moduleOf<typeof Handshake>(
       build,
       'replication/net/handshake.js',
     );
@@ -48,6 +48,8 @@ export const peerMessages: Interface<Frame> = {
       { answer: hex(encodeWelcome(identity)) },
       { answer: hex(encodeWelcome(draft)) },
       { answer: hex(encodeRefusal('a reason')) },
+      { answer: hex(encodeRefusal('a reason', 3, 'cloned')) },
+      { answer: hex(encodeProcess({ id: '0123456789abcdef', pid: 7 }, { ...identity, isClone: true })) },
       ...messageTypes.map((type) => {
         const messages = fc.sample(messageOfType(type), { seed: 1, numRuns: 100 });
         const frames = messages.map((message) => hex(...new MessageEncoder().encode(message)));
@@ -57,9 +59,8 @@ export const peerMessages: Interface<Frame> = {
     ];
   },
   async open({ build }) {
-    const { decodeAnswer, decodeHello, encodeHello, encodeRefusal, encodeWelcome, isSpoken } = await moduleOf<
-      typeof Handshake
-    >(build, 'replication/net/handshake.js');
+    const { decodeAnswer, decodeHello, encodeHello, encodeProcess, encodeRefusal, encodeWelcome, isSpoken } =
+      await moduleOf<typeof Handshake>(build, 'replication/net/handshake.js');
     const { decodeMessage, MessageEncoder } = await moduleOf<typeof PeerCodec>(
       build,
       'replication/net/peer-codec.js',
@@ -80,9 +81,14 @@ export const peerMessages: Interface<Frame> = {
           if (!isSpoken(version)) return { kind, sent: false };
           if (kind === 'welcome')
             return { kind, sent: sentAs(frame.answer, encodeWelcome(answer.identity, version)) };
+          if (kind === 'process') {
+            const sender = { ...identity, isClone: answer.isClone };
+            return { kind, sent: sentAs(frame.answer, encodeProcess(answer.process, sender)) };
+          }
+          const isRefusal = kind === 'refused' || kind === 'cloned';
           return {
             kind,
-            sent: kind === 'refused' && sentAs(frame.answer, encodeRefusal(answer.reason, version)),
+            sent: isRefusal && sentAs(frame.answer, encodeRefusal(answer.reason, version, kind)),
           };
         }
         const message = decodeMessage(payloadOf(frame.message));

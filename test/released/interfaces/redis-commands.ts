@@ -166,6 +166,11 @@ CLIENT LIST TYPE normal # names; CLIENT KILL USER default MAXAGE 1000000; READON
 SENTINEL GET-PRIMARY-ADDR-BY-NAME kvraft # types; SENTINEL PRIMARY kvraft # fields; SENTINEL PRIMARIES # fields
 SENTINEL CKQUORUM kvraft # types; SENTINEL PENDING-SCRIPTS; INFO sentinel # names; CLUSTER INFO`;
 
+const serverInScripts = `
+EVAL 'return redis.call("INFO")' 0 # names; EVAL 'return redis.call("PUBSUB", "NUMSUB", "none")' 0
+MSET scan:first a scan:second a; EVAL_RO 'return string.len(redis.call("SCAN", 0, "MATCH", "scan:*", "COUNT", 1)[1])' 0
+CONFIG SET stop-writes-on-bgsave-error no tcp-keepalive 60 lua-time-limit 1000 repl-timeout 60`;
+
 const pubSub = `
 sub> SUBSCRIBE news; sub> PSUBSCRIBE n?; sub> SSUBSCRIBE shard; sub> PING; sub> GET none
 PUBLISH news a; sub>; PUBLISH no b; sub>; SPUBLISH shard c; sub>; PUBLISH other d
@@ -193,5 +198,5 @@ export const allCalls: readonly RedisCall[] = [
   ...[hyperLogLogs, geo, objects].flatMap(redisCalls),
   ...restores,
   ...redisCalls('GET restored; EXPIRETIME restored # types'),
-  ...[blocking, caching, pubSub, introspection, server, diagnosis].flatMap(redisCalls),
+  ...[blocking, caching, serverInScripts, pubSub, introspection, server, diagnosis].flatMap(redisCalls),
 ];

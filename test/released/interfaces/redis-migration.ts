@@ -18,6 +18,12 @@ const redis = (lines: string): Step[] => via(redisResp2, ...redisCalls(lines));
 const steps: readonly Step[] = [
   ...real('SET a a', 'RPUSH jobs a b'),
   ...via(commands, run('import redis $redis --check', 'code'), run('import redis $redis', 'code')),
+  ...via(
+    commands,
+    run('import redis $redis --map-db 0:5', 'code'),
+    run('get a --db 5'),
+    run('delete --all --db 5', 'code'),
+  ),
   ...redis('LRANGE jobs 0 -1; SET extra a'),
   ...via(
     commands,

@@ -21,6 +21,7 @@ const HISTORY = 25;
 const BACKUP_SNAPSHOT = 29;
 const BACKUP_LOG = 30;
 const ADMIN = 32;
+const BACKUP_NOTE = 33;
 /** The features of a client that accepts every reply format. */
 const ALL_FEATURES = 127;
 
@@ -140,12 +141,19 @@ const requests: readonly Message[] = [
   [5, false, ['g'], '#14', false, true],
   [BACKUP, false],
   [19, '$backup'],
-  // A continuous backup. The last request clears its progress and the schedule.
+  // An acknowledged reply is no longer recorded.
+  [2, '$session', 2],
+  batch(1, [set('t')]),
+  // A restore that names the cluster of its backup, into a store that is not empty.
+  [21, { text: '0'.repeat(32) }, 1, 1, 1, 1_700_000_000_000, { text: '1'.repeat(32) }],
+  // A continuous backup. The last request clears its progress, its notes and the schedule.
   [BACKUP_SNAPSHOT],
   [BACKUP_NEXT, '$backup'],
   [19, '$backup'],
   [BACKUP_LOG],
   [20, 1_700_000_000_000, 3_600_000],
+  [BACKUP_NOTE, 0, 1_700_000_000_000, { text: 's3://bucket/kvraft/' }],
+  [BACKUP_NOTE, 99, 0, { text: '' }],
   [31, 0, 0],
 ];
 

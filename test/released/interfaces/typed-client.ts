@@ -123,10 +123,19 @@ export const typedClient: Interface<Call> = {
   },
 };
 
+/** The values of these settings follow the machine's memory or disk. */
+const AUTOMATIC_SETTINGS = ['redisRequestMemoryBytesMax', 'historyBytesMax', 'logBytesMax'];
+
 /** Later releases can add settings, and reword their descriptions. */
 const byName = (settings: readonly Library.SettingInfo[]): object =>
   Object.fromEntries(
-    settings.map(({ name, description, ...rest }) => [name, { description: shapeOf(description), ...rest }]),
+    settings.map(({ name, description, ...rest }) => {
+      const { value, safeMax } = rest;
+      const automatic = AUTOMATIC_SETTINGS.includes(name)
+        ? (shapeOf({ value, ...(safeMax && { safeMax }) }) as object)
+        : {};
+      return [name, { description: shapeOf(description), ...rest, ...automatic }];
+    }),
   );
 
 /** Calls a method without type checking, because some calls are intentionally invalid. */
