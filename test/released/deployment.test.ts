@@ -30,6 +30,8 @@ test('the comparison detects planted breaks of the image', async () => {
     ['"--", "kvraft"]', '"--", "kvraft", "server"]', /ENTRYPOINT/],
     ['CMD ["server"]', 'CMD server', /"CMD"/],
     ['\nHEALTHCHECK ', '\n# HEALTHCHECK ', /HEALTHCHECK/],
+    ['KVRAFT_PATH=/data/kvraft', 'KVRAFT_PATH=/data', /redis ENV.*KVRAFT_PATH/],
+    ['CMD ["redis-server"]', 'CMD ["valkey-server"]', /redis CMD/],
   ] as const)
     assert.match(await firstBreakAfter(image, ['Dockerfile', from, to]), fault);
 });
