@@ -38,6 +38,12 @@ const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const entriesOf = ({ storage }: Opened, range: { start: string; end: string }): string[] =>
   [...storage.range(range)].map(([key, value]) => `${JSON.stringify(key)} ${hex(value)}`);
 
+/** Leaves out the victims of eviction, which the leader chooses from what it has seen, and writes to the log. */
+const deadlineOf = ({ machine }: Opened, stampMs: number): object => ({
+  ...(decodeCommand(machine.deadlineCommand(stampMs)) ?? assert.fail('the expire command is malformed')),
+  victims: null,
+});
+
 export class Twins {
   /** The kinds of results seen, as `<batch kind> <operation> <status>`, and the statuses of other replies. */
   readonly seen = new Set<string>();
@@ -73,7 +79,7 @@ export class Twins {
       this.seen.add(reply.status);
     }
     this.#compare(prefixRange(namespaces.record));
-    assert.equal(hex(this.machine.deadlineCommand(stampMs)), hex(this.#old.machine.deadlineCommand(stampMs)));
+    assert.deepEqual(deadlineOf(this.#today, stampMs), deadlineOf(this.#old, stampMs));
     return reply;
   }
 
