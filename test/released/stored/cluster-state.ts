@@ -157,6 +157,7 @@ async function observeRefusals(cluster: ServedFolders, client: Client): Promise<
 async function checkEviction(client: Client): Promise<void> {
   for (const { prefix, eviction } of await client.quotas.list()) {
     if (eviction === undefined) continue;
+    assert.ok(typeof prefix === 'string');
     await client.put(`${prefix}written since`, 'a');
     const hasEvicted = async (): Promise<boolean> =>
       (await client.quotas.list()).some(
