@@ -154,7 +154,7 @@ test('an export of a database can be resumed, and loaded into another', async ()
   const withoutVersions = (text: string): string => text.replaceAll(/"version":\d+/g, '');
   assert.equal(withoutVersions(await ok('export --db 6')), withoutVersions(exported));
   await fails('export five.rdb --format rdb --db 5 --prefix user:', 0, /exported 1 Redis key /);
-  await fails('load five.rdb --db 6', 2, /names its databases/);
+  await fails('load five.rdb --db 6', 2, /use --map-db/);
   await fails('export --db 5,6', 2, /only one database/);
 });
 
