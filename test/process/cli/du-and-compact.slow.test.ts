@@ -216,6 +216,13 @@ test('compact keeps the history that a running scan reads, unless it is given a 
   assert.equal((await json<Compaction>(cluster, {}, `compact --to ${later} --yes`)).oldestAfter, later);
 });
 
+/** A running server would free space while the disk fills, and the filling would take that too. */
+function fillAtOnce(cluster: ProcessCluster, disk: SmallDisk): void {
+  cluster.signal('SIGSTOP', 0);
+  disk.fill();
+  cluster.signal('SIGCONT', 0);
+}
+
 for (const command of ['compact', 'Defragment'])
   test(
     `${command} succeeds although its checkpoint needs space on a full disk`,
@@ -229,7 +236,7 @@ for (const command of ['compact', 'Defragment'])
       await json<Compaction>(cluster, {}, 'compact --yes');
       // Scattered deletes need new pages, and free none.
       await Promise.all(Array.from({ length: 200 }, (_, at) => client.delete(`small/${100 * at}`)));
-      disk.fill();
+      fillAtOnce(cluster, disk);
       if (command === 'compact') await json<Compaction>(cluster, {}, 'compact --keep-history');
       else {
         const url = `http://127.0.0.1:${EtcdPort}/v3/maintenance/defragment`;
@@ -249,7 +256,7 @@ test('compact frees a disk that another program has filled', { skip: cannotMount
   await json<Compaction>(cluster, {}, 'compact --keep-history');
   await client.deletePrefix('large/');
   await cluster.converged();
-  disk.fill();
+  fillAtOnce(cluster, disk);
   const { servers } = await json<Compaction>(cluster, {}, 'compact --yes');
   assert(disk.freeBytes > 35 * MIB, JSON.stringify(servers));
   assert.equal(servers[0]?.after.historyBytes, 0);
