@@ -195,7 +195,11 @@ for (const remedy of ['rebuilds itself', 'can be recovered']) {
     fs.cpSync(cluster.path(id), copy, { recursive: true, filter: (path) => !fs.statSync(path).isSocket() });
     servers.start(id);
     await using db = await cluster.connect([leader]);
+    await cluster.whole();
+    // Only an entry that the server has acknowledged proves later that the copy is old.
+    servers.signal('SIGSTOP', other);
     await db.put('after', '1');
+    servers.signal('SIGCONT', other);
     await cluster.whole();
     await servers.kill('SIGTERM', id);
     fs.rmSync(cluster.path(id), { recursive: true });
