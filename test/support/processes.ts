@@ -287,7 +287,8 @@ export class ProcessCluster {
       const rows = await Promise.all(this.running.map((id) => this.status(id)));
       if (rows.includes(null) && performance.now() < startedByMs) return null;
       const leader = rows.find((row) => row?.role === 'leader');
-      if (leader === undefined || leader === null) return null;
+      // The first leader refuses RPC clients until it has founded the cluster.
+      if (leader === undefined || leader === null || leader.clusterId === '') return null;
       const followers = rows.filter((row) => row?.leaderId === leader.id && row.term === leader.term);
       return followers.length * 2 > this.servers.length ? { id: leader.id } : null;
     }).then(

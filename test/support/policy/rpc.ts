@@ -45,13 +45,22 @@ export class RpcConnection {
   session = 0;
   readonly #socket: Socket;
   readonly #waiting = new Map<number, (payload: Buffer) => void>();
+  /** Rejects when the server closes the connection. */
+  readonly #lost: Promise<never>;
+  #isDisposed = false;
   #id = 0;
   #number = 0;
 
   constructor(port: number, features = allClientFeatures) {
     const frames = new FrameDecoder(rpcLimits.frameBytesMax);
     let isWelcomed = false;
-    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => undefined);
+    this.#socket = connect({ port, host: '127.0.0.1', noDelay: true });
+    this.#lost = new Promise((_, reject) => {
+      this.#socket.on('error', reject).on('close', () => {
+        if (!this.#isDisposed) reject(new Error('the server has closed the connection'));
+      });
+    });
+    this.#lost.catch(() => undefined);
     this.#socket.write(RPC_PREAMBLE);
     this.#socket.write(encodeHello({ version: RPC_VERSION, features, clusterId: '' }));
     this.#socket.on('data', (chunk) => {
@@ -125,13 +134,14 @@ export class RpcConnection {
   }
 
   [Symbol.dispose](): void {
+    this.#isDisposed = true;
     this.#socket.destroy();
   }
 
   #exchange(request: RpcRequest): Promise<Buffer> {
     const id = ++this.#id;
     this.#socket.write(encodeRequest(id, request));
-    return new Promise((resolve) => this.#waiting.set(id, resolve));
+    return Promise.race([new Promise<Buffer>((resolve) => this.#waiting.set(id, resolve)), this.#lost]);
   }
 }
 
