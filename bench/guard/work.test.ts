@@ -146,10 +146,8 @@ test('the guard detects missing group commit', () => {
 });
 
 test('the guard detects an extra sync', () => {
-  assert.deepEqual(kinds(exceeded(writesOfOne, { vfs: syncTwice })).slice(0, 2), [
-    'leaderSyncs',
-    'followerSyncs',
-  ]);
+  const found = kinds(exceeded(writesOfOne, { vfs: syncTwice }));
+  assert.deepEqual(found, ['leaderSyncs', 'followerSyncs', 'timers', 'events']);
 });
 
 test('the guard detects duplicate writes', () => {
