@@ -35,6 +35,8 @@ interface PeerLoop<Result> {
   readonly damage: Damage;
   /** Whether the replica is stopped or excluded. */
   readonly isHalted: () => boolean;
+  /** Whether the core or the engine has work for a turn. */
+  readonly hasWork: () => boolean;
   /** Schedules a turn, without waking the ticks of an idle server. */
   readonly schedule: () => void;
   /** Continues in quarantine after an exception about damage, and rethrows any other. */
@@ -172,7 +174,7 @@ export class PeerHandler<Result> implements TransportHandler {
     const concernsOnlyCore = isAcknowledgement(message)
       ? !loop.requests.hasWaitingFollowers
       : loop.ticks.isIdle;
-    if (!concernsOnlyCore || this.#parts.node.hasReady() || loop.engine.needsTurn === true) loop.schedule();
+    if (!concernsOnlyCore || loop.hasWork()) loop.schedule();
   }
 }
 

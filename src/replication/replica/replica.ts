@@ -224,6 +224,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       stalls: this.stalls,
       damage: this.damage,
       isHalted: () => this.#isHalted,
+      hasWork: () => this.#hasWork(),
       schedule: () => this.#schedule(),
       contain: (error) => this.#contain(error),
       onProgress: () => this.onProgress(),
@@ -454,6 +455,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
 
   // One turn of the loop.
 
+  #hasWork(): boolean {
+    return this.#node.hasReady() || this.engine.needsTurn === true;
+  }
+
   #schedule(): void {
     if (this.#turnIsDue || this.#isHalted) return;
     this.#turnIsDue = true;
@@ -641,7 +646,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
         );
       }
       // The leader's own write rarely completes a quorum, and otherwise leaves nothing to do.
-      if (!this.isLeader || this.#node.hasReady() || this.engine.needsTurn === true) this.#schedule();
+      if (!this.isLeader || this.#hasWork()) this.#schedule();
     });
   }
 
