@@ -75,8 +75,10 @@ export class EntryTree {
   get(key: StateKey): Uint8Array | undefined {
     const leaf = this.#absent.has(key) ? null : this.leafOf(key);
     if (leaf === null) return undefined;
-    const index = this.find(leaf, key, this.#absent);
-    return index >= 0 ? this.value(leaf, index, key) : undefined;
+    const found = this.find(leaf, key);
+    if (typeof found === 'number') return this.value(leaf, found, key);
+    this.#absent.add(found.low, found.high);
+    return undefined;
   }
 
   /** Returns the leaf to which a key belongs, or null if the tree is empty. */
@@ -103,14 +105,11 @@ export class EntryTree {
     return other && this.#verify(this.#read(other, direction > 0 ? 0 : other.page.count - 1));
   }
 
-  /** Returns the index of a key in its leaf, whose entry the caller must verify, or -1 if the key is certainly absent. */
-  find(leaf: TreePage, key: StateKey, absent?: AbsentRanges): number {
+  /** Returns the index of a key in its leaf, whose entry the caller must verify. For an absent key, returns its verified neighbors. */
+  find(leaf: TreePage, key: StateKey): number | { readonly low: StateKey; readonly high: StateKey } {
     const index = leaf.page.search(key);
     if (index >= 0 && leaf.page.compare(index, key) === 0) return index;
-    const low = this.verifyKey(leaf, index);
-    const high = this.verifyKey(leaf, index + 1);
-    absent?.add(low ?? '', high ?? LAST_KEY);
-    return -1;
+    return { low: this.verifyKey(leaf, index) ?? '', high: this.verifyKey(leaf, index + 1) ?? LAST_KEY };
   }
 
   /**

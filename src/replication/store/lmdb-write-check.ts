@@ -1,7 +1,5 @@
 import type { StoredRecord } from './batch-format.ts';
-import type { Page } from './lmdb-page.ts';
 import { endOf, type Direction, type EntryTree, type TreePage } from './lmdb-tree.ts';
-import type { StateKey } from './store.ts';
 
 /** LMDB refills a leaf from its siblings when a deletion leaves it less than a quarter full. This adds a margin. */
 const FILL_MIN = 1 / 3;
@@ -34,9 +32,11 @@ export function verifyBeforeWrite(tree: EntryTree, records: readonly StoredRecor
     }
     let index = -1;
     if (key >= absentUntil) {
-      index = tree.find(leaf, key);
-      if (index >= 0) tree.verifyKey(leaf, index, key);
-      else absentUntil = keyAfter(page, key) ?? end;
+      const found = tree.find(leaf, key);
+      if (typeof found === 'number') {
+        index = found;
+        tree.verifyKey(leaf, index, key);
+      } else absentUntil = found.high;
     }
     start = key;
     // A put can split the leaf into parts of any size.
@@ -49,11 +49,6 @@ export function verifyBeforeWrite(tree: EntryTree, records: readonly StoredRecor
       verifySiblings(tree, leaf, 1, sorted);
     }
   }
-}
-
-function keyAfter(page: Page, key: StateKey): StateKey | null {
-  const index = page.search(key) + 1;
-  return index < page.count ? page.key(index) : null;
 }
 
 interface LeafChange {
