@@ -45,6 +45,15 @@ test('wake counts the elapsed ticks immediately, and the next tick is on time', 
   assert.equal(state.passed, 15);
 });
 
+test('a woken server is granted only the ticks until its timer, so that a pause shows', () => {
+  const { ticks, state, run } = setUp();
+  state.coming = 10;
+  run(44);
+  assert.equal(ticks.granted, 10);
+  ticks.wake();
+  assert.equal(ticks.granted, 4);
+});
+
 test('an idle server that restarts its timer at each heartbeat never wakes up for the timer', () => {
   const { ticks, state, run } = setUp();
   state.coming = 10;

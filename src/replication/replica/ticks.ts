@@ -21,7 +21,7 @@ export class Ticks {
   /** The number of ticks that end when the timer fires. The first of them started at `#sinceMs`. */
   #coming = 1;
   #sinceMs = 0;
-  /** The number of ticks that the last `poll` allowed to be coalesced. */
+  /** The number of ticks from the last `poll` until the timer is due. */
   #granted = 1;
 
   constructor(clock: Clock, tickMs: number, work: TickWork) {
@@ -35,7 +35,7 @@ export class Ticks {
     return this.#coming > 1;
   }
 
-  /** The number of ticks that were allowed to pass since the last `poll`. */
+  /** The number of ticks that were allowed to pass since the last `poll`. Any time beyond them was a pause. */
   get granted(): number {
     return this.#granted;
   }
@@ -56,6 +56,7 @@ export class Ticks {
     if (this.#coming === 1) return;
     this.catchUp();
     if (this.#coming === 1) return;
+    this.#granted -= this.#coming - 1;
     this.#coming = 1;
     this.#wait(this.#sinceMs + this.#tickMs - this.#clock.monotonicMs());
   }
