@@ -54,7 +54,7 @@ const DESCRIPTIONS: Record<Resource, Description> = {
   },
   watches: {
     noun: 'watches',
-    nextStep: 'close unused watches, subscriptions and blocked commands, or spread them over more servers',
+    nextStep: 'close unused watches and blocked commands, or spread them over more servers',
   },
   scans: { noun: 'concurrent scans', nextStep: 'make the clients finish or close the ranges that they open' },
 };

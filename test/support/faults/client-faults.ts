@@ -139,11 +139,11 @@ export const CLIENT_FAULTS: readonly Fault[] = [
     size: 1,
     code: 'resource-low',
     summary: /out of watches/,
-    advice: /^close unused watches, subscriptions/,
+    advice: /^close unused watches and blocked commands/,
     async plant(cluster) {
       await cluster.start();
-      const subscribe = `SUBSCRIBE ${times(256, String).join(' ')}\r\n`;
-      const sockets = await Promise.all(times(limits.watchesMax / 256, () => openRedis(cluster, subscribe)));
+      const wait = `BLPOP ${times(256, String).join(' ')} 0\r\n`;
+      const sockets = await Promise.all(times(limits.watchesMax / 256, () => openRedis(cluster, wait)));
       return { blamed: [0], follow: () => closeAll(sockets) };
     },
   },
