@@ -42,8 +42,8 @@ export async function runRows(rows: readonly Row[], options: RunnerOptions): Pro
   }
   for (const row of runnable.filter(({ ownSystems }) => ownSystems !== undefined))
     record(
-      await runRounds(row, options, (name, variant) =>
-        measureOwn(row, name, setupOf(options, row.id, variant), options.effort),
+      await runRounds(row, options, ({ name, variant }, effort) =>
+        measureOwn(row, name, setupOf(options, row.id, variant), effort),
       ),
     );
   return inOrder();
@@ -102,9 +102,9 @@ async function runSharing(
       }
     }
     for (const row of rows) {
-      const result = await runRounds(row, options, (name, variant) => {
+      const result = await runRounds(row, options, ({ name, variant }, turnEffort) => {
         const system = (systems.get(variant) as Systems).byName(name);
-        return turn(system, () => row.measure(system, effort));
+        return turn(system, () => row.measure(system, turnEffort));
       });
       record(result);
       // Reading the keys back is a pause in the writes, so it follows only a crash and the last row.
@@ -131,11 +131,16 @@ async function measureOwn(
   return row.measure(system, effort).finally(() => system.stop());
 }
 
+interface Turn {
+  readonly name: SystemName;
+  readonly variant: Variant | undefined;
+}
+
 /** A failed measurement is recorded, and the run continues. */
 async function runRounds(
   row: Row,
   options: RunnerOptions,
-  measure: (name: SystemName, variant?: Variant) => Promise<Sample>,
+  measure: (turn: Turn, effort: Effort) => Promise<Sample>,
 ): Promise<RowResult> {
   const { say, effort } = options;
   const turns = [undefined, ...options.variants].flatMap((variant) =>
@@ -144,20 +149,27 @@ async function runRounds(
   const [first] = row.metrics;
   const rounds: Round[] = [];
   const failures: string[] = [];
+  const take = (turn: Turn, turnEffort: Effort): Promise<Sample | null> =>
+    measure(turn, turnEffort).catch((error: unknown) => {
+      failures.push(
+        `${row.id} failed on ${contenderOf(turn.name, turn.variant)}: ${(error as Error).message}`,
+      );
+      say(failures.at(-1) ?? '');
+      return null;
+    });
+  if (row.firstWarmUps !== undefined)
+    for (const turn of turns.filter(({ name }) => name.startsWith('kvraft')))
+      await take(turn, { ...effort, measureMs: row.firstWarmUps * effort.warmUpMs });
   while (rounds.length < (row.rounds ?? effort.rounds)) {
     const round: Round = {};
     rounds.push(round);
-    for (const { name, variant } of turns) {
-      const contender = contenderOf(name, variant);
-      try {
-        const sample = await measure(name, variant);
-        round[contender] = sample;
-        const figure = sample.values[first?.key ?? '']?.toFixed(first?.digits);
-        say(`${row.id} ${rounds.length}: ${contender} ${figure ?? '–'} ${first?.label}`);
-      } catch (error) {
-        failures.push(`${row.id} failed on ${contender}: ${(error as Error).message}`);
-        say(failures.at(-1) ?? '');
-      }
+    for (const turn of turns) {
+      const sample = await take(turn, effort);
+      if (sample === null) continue;
+      const contender = contenderOf(turn.name, turn.variant);
+      round[contender] = sample;
+      const figure = sample.values[first?.key ?? '']?.toFixed(first?.digits);
+      say(`${row.id} ${rounds.length}: ${contender} ${figure ?? '–'} ${first?.label}`);
     }
   }
   return { row, rounds, audits: {}, failures };

@@ -15,6 +15,7 @@ import { standard } from './standard.ts';
 const ONE_ZONE: Conditions = { syncMs: 2, roundTripMs: 0 };
 const THREE_ZONES: Conditions = { ...ONE_ZONE, roundTripMs: 1 };
 
+const ORDINARY = '1,000 requests/s, 20% writes';
 const RATE = 1_000;
 const WRITE_SHARE = 0.2;
 const INTERVAL_MS = 1_000;
@@ -81,8 +82,8 @@ const noPause = (kvraft: SystemName): Goal => ({
 });
 
 const ordinaryRow = (id: string, title: string, goals: Goal[]): Row => ({
-  ...{ id, title: `1,000 requests/s, 20% writes${title}`, systems, goals },
-  ...{ keys: standard.keys, group: 'long', metrics: ordinaryMetrics },
+  ...{ id, title: `${ORDINARY}${title}`, systems, goals },
+  ...{ keys: standard.keys, group: 'long', metrics: ordinaryMetrics, firstWarmUps: 20 },
   measure: async (system, { warmUpMs, measureMs }) => ({
     values: ordinaryValues(await runOrdinary(system, warmUpMs, measureMs)),
   }),
@@ -90,8 +91,9 @@ const ordinaryRow = (id: string, title: string, goals: Goal[]): Row => ({
 
 /** One long turn, which includes checkpoints and scrubs. Probes detect stalls of the machine itself. */
 const tailRow: Row = {
-  ...ordinaryRow('cloud-tail', ', one long turn', [noPause('kvraft-redis'), noPause('kvraft-leases')]),
-  rounds: 1,
+  ...{ id: 'cloud-tail', title: `${ORDINARY}, one long turn`, systems },
+  ...{ keys: standard.keys, group: 'long', rounds: 1 },
+  goals: [noPause('kvraft-redis'), noPause('kvraft-leases')],
   metrics: [...ordinaryMetrics, { key: 'calmMaxMs', label: 'max outside machine stalls', digits: 1 }],
   async measure(system, { warmUpMs, tailMs }) {
     const disk = await DiskProbe.start(system.folder);

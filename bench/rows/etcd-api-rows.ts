@@ -33,6 +33,7 @@ const requestRow = (work: H2loadShape['work'], connections: number, bound: numbe
   title: `${work === 'write' ? 'Put' : 'Range'}, ${connections} connection${connections === 1 ? '' : 's'}`,
   keys: standard.keys,
   metrics: clientMetrics,
+  firstWarmUps: 5,
   goals: [atLeast(bound, 'etcd', 'kvraft-etcd')],
   measure: (system, effort) => measureH2load(system, { work, connections, depth: 1 }, effort),
 });

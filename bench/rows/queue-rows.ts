@@ -133,6 +133,7 @@ export const queueRow: Row = {
   ...{ systems: ['kvraft-redis', 'valkey'], keys: standard.keys, group: 'goals', whySkipped },
   metrics: [...rateMetrics, ...costMetrics('processed'), ...costMetrics('added')],
   goals: [shareOfValkey('added', 0.6), shareOfValkey('processed', 0.5)],
+  firstWarmUps: 40,
   async measure(system, { warmUpMs, measureMs }) {
     // Processing a job takes about twice as long as adding it.
     const run = (ms: number): Promise<Phases> =>

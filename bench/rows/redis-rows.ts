@@ -52,6 +52,7 @@ function redisRow(work: string, command: readonly string[], bound: number, fill?
     ...{ systems: ['kvraft-redis', 'valkey'], keys: standard.keys, group: 'goals' },
     whySkipped: whyNoRedisBenchmark,
     metrics: clientMetrics,
+    firstWarmUps: 5,
     goals: [atLeast(bound, 'valkey', 'kvraft-redis')],
     async measure(system, { warmUpMs, measureMs }) {
       if (fill !== undefined) await fillOnce(system, fill);

@@ -33,6 +33,11 @@ export interface Row {
   readonly comparesVariants?: true;
   /** Overrides the number of rounds from the command line. */
   readonly rounds?: number;
+  /**
+   * If set, kvraft first takes an unrecorded turn that lasts this many warm-ups, because Node.js optimizes the code of a
+   * workload only after running it.
+   */
+  readonly firstWarmUps?: number;
   /** Set if the row kills servers. The keys are read back after it. */
   readonly kills?: true;
   /** If set, each measurement gets a new system with this setup, which `measure` must start. */
