@@ -34,7 +34,10 @@ test('the limit of a request follows the smallest member, unless it is set', { s
   limit(2, 256 * MIB, true);
   cluster.start(2);
   await limitBecomes(39);
-  await assert.rejects(drain(), new RegExp(`nothing was executed; the replicated setting ${SETTING}`));
+  await assert.rejects(
+    drain(),
+    new RegExp(`nothing was executed: request less at once; the replicated setting ${SETTING}`),
+  );
   assert.equal(await redis.llen('jobs'), 60);
 
   await done('settings', 'set', SETTING, '200MiB', ...config);
@@ -73,7 +76,7 @@ test(
     const keys = Array.from({ length: 600_000 }, (_, at) => `session:${at}`);
     await assert.rejects(
       redis.del(keys),
-      /exceeds the limit of \d+ bytes \(the server's memory is too small/,
+      /exceeds the limit of \d+ bytes \(this server's memory is too small/,
     );
     assert.equal(await redis.del(keys.slice(0, 100_000).concat('large:0')), 1);
     await cluster.converged();
