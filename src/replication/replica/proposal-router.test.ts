@@ -18,6 +18,7 @@ function leader(): {
     notifiedIndex: number;
     notifications: number;
     backlog: number;
+    entryBytesMax: number;
     isConnected: boolean;
     /** How many bytes of a sliced command have been applied. */
     arrivedBytes: number;
@@ -31,6 +32,7 @@ function leader(): {
     notifiedIndex: 0,
     notifications: 0,
     backlog: 0,
+    entryBytesMax: Infinity,
     isConnected: true,
     arrivedBytes: 0,
   };
@@ -58,6 +60,7 @@ function leader(): {
     entryBytes: 1_000,
     logTimeMs: () => 0,
     backlog: () => state.backlog,
+    sizeRefusal: (entryBytes) => (entryBytes > state.entryBytesMax ? 'too large' : ''),
     schedule: () => undefined,
     wholeBytesMax: 100,
     sliceBytes: 100,
@@ -95,6 +98,18 @@ test('a forward with the same number from a restarted sender is not a duplicate'
   assert.equal(state.proposed, 2);
   router.onForward(2, forward(2, 8), false);
   assert.deepEqual(sent, [{ type: 'ForwardRefused', proposal: 2, reason: 'overloaded', detail: '' }]);
+});
+
+test('an entry that is too large for the disk is not appended, whether it is forwarded or local', () => {
+  const { router, sent, state } = leader();
+  state.entryBytesMax = 1;
+  const logged: string[] = [];
+  router.add(Uint8Array.of(1), 1_000, (outcome) => logged.push(outcome.ok ? 'done' : outcome.error.message));
+  router.send(true, state.nowMs);
+  router.onForward(2, forward(1), true);
+  assert.equal(state.proposed, 0);
+  assert.deepEqual(logged, ["the leader's disk is not accepting writes: too large"]);
+  assert.deepEqual(sent, [{ type: 'ForwardRefused', proposal: 1, reason: 'no-space', detail: 'too large' }]);
 });
 
 test("the leader's disk error reaches proposers on the leader and on followers", () => {

@@ -37,6 +37,8 @@ export interface ProposalRouterOptions {
   readonly logTimeMs: () => number;
   /** The store's dirty bytes as a share of their limit. Above 1, no more entries are applied. */
   readonly backlog: () => number;
+  /** Why the disk cannot take an entry of this size although it accepts smaller ones, or empty. */
+  readonly sizeRefusal: (entryBytes: number) => string;
   /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
   readonly traces?: Traces;
@@ -193,14 +195,14 @@ export class ProposalRouter<Result> {
 
   onForward(from: MemberId, forward: Forward, mayPropose: boolean): void {
     const { node, transport, logTimeMs } = this.#options;
-    const refuse = (reason: ForwardRefused['reason']): void => {
-      const detail = reason === 'no-space' ? this.refusal : '';
+    const refuse = (reason: ForwardRefused['reason'], detail = ''): void => {
       transport.send(from, { type: 'ForwardRefused', proposal: forward.proposal, reason, detail });
     };
     const boot = bootOf(forward.data);
     if (boot !== null && this.#taken.has(from, boot, forward.proposal)) return;
     if (node.role !== 'leader') return refuse('not-leader');
-    if (this.refusal !== '') return refuse('no-space');
+    const refusal = this.#refusalOf(forward.data);
+    if (refusal !== '') return refuse('no-space', refusal);
     if (!mayPropose || boot === null) return refuse('overloaded');
     const index = node.propose(forward.data, logTimeMs());
     if (typeof index !== 'number') return refuse(index === 'overloaded' ? 'overloaded' : 'not-leader');
@@ -293,13 +295,18 @@ export class ProposalRouter<Result> {
   }
 
   #append(data: Uint8Array, ids: readonly number[], offset: number | null): boolean {
-    if (this.refusal !== '') {
-      this.#refuse(ids, this.refusal);
+    const refusal = this.#refusalOf(data);
+    if (refusal !== '') {
+      this.#refuse(ids, refusal);
       return false;
     }
     const index = this.#options.node.propose(data, this.#options.logTimeMs());
     if (typeof index !== 'number') this.#retry(ids, offset);
     return typeof index === 'number';
+  }
+
+  #refusalOf(data: Uint8Array): string {
+    return this.refusal || this.#options.sizeRefusal(data.length);
   }
 
   #forward(data: Uint8Array, ids: readonly number[], offset: number | null): boolean {

@@ -146,6 +146,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests = new Requests(parts, {
       ...{ sliced, stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
       voters: () => this.engine.voters,
+      sizeRefusal: (entryBytes) => this.#reserve.sizeRefusal(entryBytes),
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
     const save = store.beforeFreeze;

@@ -14,7 +14,7 @@ import type { ProposalObserver } from './entry-applier.ts';
 import type { Proposal, Slice } from './envelope.ts';
 import { Deadlines, type DeadlineParts, type LogTime } from './log-time.ts';
 import type { ReplicaOptions } from './options.ts';
-import { ProposalRouter, type ProposalNode } from './proposal-router.ts';
+import { ProposalRouter, type ProposalNode, type ProposalRouterOptions } from './proposal-router.ts';
 import { Reads } from './reads.ts';
 import type { ProposeOutcome, ReadOutcome, ReadRefusal, Sender } from './replicator.ts';
 import type { SlicedCommands } from './sliced-commands.ts';
@@ -70,6 +70,7 @@ interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithout
   readonly traces: Traces;
   /** Whether this server is the leader and accepts proposals. */
   readonly mayPropose: () => boolean;
+  readonly sizeRefusal: ProposalRouterOptions['sizeRefusal'];
   /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
   /** Returns the cluster version. */
@@ -113,6 +114,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
       sliced: () => (supports(release(), 'slicedCommands') ? hooks.sliced : null),
       logTimeMs: () => logTime.nowMs(),
       backlog: () => store.dirtyBytes / options.dirtyBytesMax,
+      sizeRefusal: hooks.sizeRefusal,
       schedule,
       traces,
     });

@@ -147,6 +147,24 @@ test(
   },
 );
 
+test('on a full disk, a removal that does not fit into the log blocks no smaller one', { skip }, async () => {
+  const [RedisPort = 0] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, settings, () => ({ RedisPort }));
+  using disk = mountFor(cluster, 0);
+  cluster.startAll();
+  await cluster.leader();
+  using redis = new RawRedis(RedisPort);
+  await redis.expect(['MSET a 1 b 2', '+OK']);
+  await writeUntilRefused(cluster, 0, [disk]);
+  const keys = Array.from({ length: 5_000 }, (_, at) => String(at).padEnd(200, '.'));
+  await until('the large removal is refused', async () => {
+    const reply = await redis.call(['DEL', ...keys]);
+    assert.match(reply, /^:0$|^-OOM .*send fewer keys/);
+    return reply !== ':0';
+  });
+  await redis.expect(['DEL a b', ':2']);
+});
+
 test(
   'a cluster whose disks are all full recovers and converges once space is freed',
   { skip: skipLong },
