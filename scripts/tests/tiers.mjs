@@ -24,6 +24,7 @@ const SLOW_IN_GATE = [
 /** The longest files of their passes. If one of them started late, it would still run when all others have finished. */
 const STARTS_FIRST = [
   'dist/test/process/cluster/damage.slow.test.js',
+  'dist/test/process/cluster/memory-limits.slow.test.js',
   'dist/test/process/packaging/image.slow.test.js',
   'dist/test/process/packaging/image-redis.slow.test.js',
   'dist/test/process/packaging/package.slow.test.js',
@@ -41,6 +42,13 @@ const SLOW_WHEN_DEPLOYED = [
   'dist/test/process/protocols/http.slow.test.js',
 ];
 
+/** These run a dozen servers or more. Beside other tests, their idle work alone takes their share of the processors. */
+const NEEDS_MACHINE = [
+  'dist/test/process/docs/aging.slow.test.js',
+  'dist/test/process/docs/kubernetes-doc.slow.test.js',
+  'dist/test/process/packaging/kubernetes.slow.test.js',
+];
+
 const BACKLOGS = 'dist/test/third-party/redis/backlogs.slow.test.js';
 
 /** In the soak, these files work on a million elements or 200,000 jobs. */
@@ -51,7 +59,13 @@ const PRODUCTION_SIZE = [
 ];
 
 /** Every file that is named above. A test checks that they exist, because a renamed one would silently leave its pass. */
-export const NAMED_FILES = [...SLOW_IN_GATE, ...STARTS_FIRST, ...SLOW_WHEN_DEPLOYED, ...PRODUCTION_SIZE];
+export const NAMED_FILES = [
+  ...SLOW_IN_GATE,
+  ...STARTS_FIRST,
+  ...SLOW_WHEN_DEPLOYED,
+  ...NEEDS_MACHINE,
+  ...PRODUCTION_SIZE,
+];
 
 /** Parts of a layer whose quick tests take long enough for a process of their own. The first match applies. */
 const LARGE_AREAS = [
@@ -76,7 +90,7 @@ const textOf = (file) => readFileSync(join(root, file), 'utf8');
 const contains = (file, text) => textOf(file).includes(text);
 
 /** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
-const runsAlone = (file) => contains(file, 'useProductionTimeouts(');
+const runsAlone = (file) => contains(file, 'useProductionTimeouts(') || NEEDS_MACHINE.includes(file);
 
 /** Whether a file imports one of these switches of test/support/full.ts. */
 const imports = (file, switches) =>
