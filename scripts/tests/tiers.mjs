@@ -28,6 +28,7 @@ const STARTS_FIRST = [
   'dist/test/process/packaging/image.slow.test.js',
   'dist/test/process/packaging/image-redis.slow.test.js',
   'dist/test/process/packaging/package.slow.test.js',
+  'dist/test/released/interfaces.slow.test.js',
   'dist/test/third-party/redis/round-trip.slow.test.js',
   'dist/verification/sim/sim.slow.test.js',
   'dist/test/process/access/policy-matrix.slow.test.js',
