@@ -95,10 +95,9 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       const request = ['XADD', 'jobs\u001b[2J', `${POISON}-1`, ...Array(12).fill('x'.repeat(120_000))];
       const pids = (): string => servers.ids.map((id) => servers.pid(id)).join();
       const before = pids();
-      {
-        using _client = commandIn({ cwd, env: asAdmin }, 'redis', '--timeout', '2m', ...request);
-        await until('the request has crashed a server', async () => pids() !== before, 90_000);
-      }
+      using client = commandIn({ cwd, env: asAdmin }, 'redis', '--timeout', '2m', ...request);
+      await until('the request has crashed a server', async () => pids() !== before, 90_000);
+      client.process.kill('SIGKILL');
       await untilStopped(servers);
       const named = /request \d+:1:1 \(xadd, key "redis\/0\/jobs\\x1b\[2J", user "ada"\)/;
       const login = ['--servers', `127.0.0.1:${servers.address(0).ClientPort}`, '--ca', cluster.ca];
