@@ -19,6 +19,7 @@ function leader(): {
     notifications: number;
     backlog: number;
     entryBytesMax: number;
+    uncommittedBytes: number;
     isConnected: boolean;
     /** How many bytes of a sliced command have been applied. */
     arrivedBytes: number;
@@ -33,6 +34,7 @@ function leader(): {
     notifications: 0,
     backlog: 0,
     entryBytesMax: Infinity,
+    uncommittedBytes: 0,
     isConnected: true,
     arrivedBytes: 0,
   };
@@ -42,7 +44,13 @@ function leader(): {
     get role() {
       return state.role;
     },
-    propose: () => ++state.proposed,
+    get uncommittedBytes() {
+      return state.uncommittedBytes;
+    },
+    propose: (data: Uint8Array) => {
+      state.uncommittedBytes += data.length;
+      return ++state.proposed;
+    },
     sendCommit: () => {
       state.notifications++;
       return state.notifiedIndex;
@@ -110,6 +118,16 @@ test('an entry that is too large for the disk is not appended, whether it is for
   assert.equal(state.proposed, 0);
   assert.deepEqual(logged, ["the leader's disk is not accepting writes: too large"]);
   assert.deepEqual(sent, [{ type: 'ForwardRefused', proposal: 1, reason: 'no-space', detail: 'too large' }]);
+});
+
+test('entries that fit on the disk only one at a time are refused until the earlier ones commit', () => {
+  const { router, sent, state } = leader();
+  state.entryBytesMax = forward(1).data.length;
+  for (const proposal of [1, 2]) router.onForward(2, forward(proposal), true);
+  assert.deepEqual(sent, [{ type: 'ForwardRefused', proposal: 2, reason: 'no-space', detail: 'too large' }]);
+  state.uncommittedBytes = 0;
+  router.onForward(2, forward(3), true);
+  assert.equal(state.proposed, 2);
 });
 
 test("the leader's disk error reaches proposers on the leader and on followers", () => {

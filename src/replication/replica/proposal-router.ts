@@ -23,7 +23,7 @@ const REMEMBERED = 1_024;
 /** The part of a replication core that orders proposals. */
 export type ProposalNode = Pick<
   CoreNode,
-  'id' | 'role' | 'leaderId' | 'sendCommit' | 'propose' | 'lastIndex' | 'appliedIndex'
+  'id' | 'role' | 'leaderId' | 'sendCommit' | 'propose' | 'lastIndex' | 'appliedIndex' | 'uncommittedBytes'
 >;
 
 export interface ProposalRouterOptions {
@@ -37,8 +37,8 @@ export interface ProposalRouterOptions {
   readonly logTimeMs: () => number;
   /** The store's dirty bytes as a share of their limit. Above 1, no more entries are applied. */
   readonly backlog: () => number;
-  /** Why the disk cannot take an entry of this size although it accepts smaller ones, or empty. */
-  readonly sizeRefusal: (entryBytes: number) => string;
+  /** Why the disk cannot take this many bytes of entries although it accepts fewer, or empty. */
+  readonly sizeRefusal: (bytes: number) => string;
   /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
   readonly traces?: Traces;
@@ -306,7 +306,9 @@ export class ProposalRouter<Result> {
   }
 
   #refusalOf(data: Uint8Array): string {
-    return this.refusal || this.#options.sizeRefusal(data.length);
+    const { node, sizeRefusal } = this.#options;
+    // Earlier entries may still be waiting for their space in the log.
+    return this.refusal || sizeRefusal(node.uncommittedBytes + data.length);
   }
 
   #forward(data: Uint8Array, ids: readonly number[], offset: number | null): boolean {

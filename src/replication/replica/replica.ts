@@ -146,7 +146,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     this.#requests = new Requests(parts, {
       ...{ sliced, stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
       voters: () => this.engine.voters,
-      sizeRefusal: (entryBytes) => this.#reserve.sizeRefusal(entryBytes),
+      sizeRefusal: (bytes) => this.#reserve.sizeRefusal(bytes),
       onCheckWithoutCommand: () => this.onClockCheck(),
     });
     const save = store.beforeFreeze;

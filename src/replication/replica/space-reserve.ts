@@ -197,13 +197,13 @@ export class SpaceReserve {
     return this.acceptsOnlyRemovals && space.isFull && this.#hasLogSpace ? '' : space.refusal;
   }
 
-  /** Why an entry of this size is rejected, or empty. A removal that does not fit into the log of a full disk would block all later ones. */
-  sizeRefusal(entryBytes: number): string {
+  /** Why this many bytes of entries are rejected, or empty. A removal that does not fit into the log of a full disk would block all later ones. */
+  sizeRefusal(bytes: number): string {
     if (!this.acceptsOnlyRemovals) return '';
     // The logs of the other servers may have less space.
     const bytesMax = Math.floor(Math.max(this.#parts.wal.unusedBytes, REMOVAL_LOG_BYTES_MIN) / 2);
-    return entryBytes > bytesMax
-      ? `it is full, and takes at most ${bytesMax} bytes of requests at once; send fewer keys in each`
+    return bytes > bytesMax
+      ? `it is full, and takes at most ${bytesMax} bytes of requests at once; send fewer keys at a time`
       : '';
   }
 
