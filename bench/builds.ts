@@ -3,14 +3,11 @@ import { join, resolve } from 'node:path';
 import { pairedTable, type Pair } from './report/paired.ts';
 import { plainText } from './report/table.ts';
 import { prepare } from './rows/fill.ts';
-import type { Effort, Row } from './rows/row.ts';
+import { firstTurnOf, type Effort, type Row } from './rows/row.ts';
 import { loadMetrics } from './rows/load-rows.ts';
 import { standard } from './rows/standard.ts';
 import { Kvraft } from './systems/kvraft.ts';
 import type { SystemSetup } from './systems/system.ts';
-
-/** Warm-up before the first measurement, so that V8 has optimized the servers' code. */
-const FIRST_WARM_UP_MS = 8_000;
 
 export interface BuildsOptions {
   readonly setup: Omit<SystemSetup, 'keysMax'>;
@@ -51,7 +48,7 @@ export async function compareBuilds(
   try {
     for (const build of builds) {
       await build.start();
-      await prepare(build, standard.keys, effort, (step) => say(`${build.name}: ${step}`));
+      await prepare(build, standard.keys, (step) => say(`${build.name}: ${step}`));
       await build.pause();
     }
     const tables: string[] = [];
@@ -78,7 +75,8 @@ async function takeTurns(
     await build.pause();
     return values;
   };
-  for (const build of [own, other]) await turn(build, { ...effort, measureMs: FIRST_WARM_UP_MS });
+  const firstTurn = firstTurnOf(row, effort);
+  if (firstTurn !== null) for (const build of [own, other]) await turn(build, firstTurn);
   const pairs: Pair[] = [];
   while (pairs.length < effort.rounds) {
     if (pairs.length % 2 === 0) {

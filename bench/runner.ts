@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { SystemName } from './load/job.ts';
 import type { RowResult } from './report/results.ts';
 import { audit, prepare } from './rows/fill.ts';
-import type { Effort, Row } from './rows/row.ts';
+import { firstTurnOf, type Effort, type Row } from './rows/row.ts';
 import type { Round, Sample } from './rows/sample.ts';
 import { startSimulated } from './rows/simulation.ts';
 import { createSystem, createSystems, versionOf, type Systems } from './systems/installed.ts';
@@ -74,7 +74,7 @@ async function runSharing(
   options: RunnerOptions,
   record: (result: RowResult) => void,
 ): Promise<void> {
-  const { effort, say } = options;
+  const { say } = options;
   const systems = new Map<Variant | undefined, Systems>();
   const owners = new Map<Contender, System>();
   // Empty systems are measured while idle, so they keep running.
@@ -95,8 +95,7 @@ async function runSharing(
           await system.start();
           continue;
         }
-        const fill = (): Promise<void> =>
-          prepare(system, keys, effort, (step) => say(`${contender}: ${step}`));
+        const fill = (): Promise<void> => prepare(system, keys, (step) => say(`${contender}: ${step}`));
         await (conditions ? startSimulated(system, conditions, fill) : system.start().then(fill));
         await system.pause();
       }
@@ -157,9 +156,9 @@ async function runRounds(
       say(failures.at(-1) ?? '');
       return null;
     });
-  if (row.firstWarmUps !== undefined)
-    for (const turn of turns.filter(({ name }) => name.startsWith('kvraft')))
-      await take(turn, { ...effort, measureMs: row.firstWarmUps * effort.warmUpMs });
+  const firstTurn = firstTurnOf(row, effort);
+  if (firstTurn !== null)
+    for (const turn of turns.filter(({ name }) => name.startsWith('kvraft'))) await take(turn, firstTurn);
   while (rounds.length < (row.rounds ?? effort.rounds)) {
     const round: Round = {};
     rounds.push(round);

@@ -1,27 +1,10 @@
 import { memoryUse } from '#test/support/process-usage.js';
-import { firstAnswer } from '../systems/first-answer.ts';
-import type { System } from '../systems/system.ts';
-import { wires } from '../wires/wires.ts';
+import { restartFollower } from './restart.ts';
 import type { Row } from './row.ts';
 import { ratio, value } from './sample.ts';
 import { standard } from './standard.ts';
 
 const KEYS = 1_000_000;
-
-/** Kills a follower with SIGKILL and restarts it. Returns the milliseconds until it responds to a read of `key`. */
-export async function restartFollower(system: System, key: number): Promise<number> {
-  const follower = ((await system.leader()) + 1) % system.servers.length;
-  const server = system.servers[follower];
-  if (server === undefined) throw new Error('there is no follower');
-  await server.kill('SIGKILL');
-  const startMs = performance.now();
-  server.start();
-  const found = await firstAnswer(system.ports[follower] ?? 0, wires[system.name], key);
-  const firstAnswerMs = performance.now() - startMs;
-  if (!found) throw new Error(`${system.name} lost a key over a restart`);
-  await system.leader();
-  return firstAnswerMs;
-}
 
 export const restartRow: Row = {
   id: 'restart',

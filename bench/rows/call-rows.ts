@@ -47,6 +47,7 @@ const callRow = (work: Work, title: string): Row => ({
   systems: ['kvraft', 'nats'],
   keys: standard.keys,
   group: 'goals',
+  firstWarmUps: 5,
   metrics: [
     { key: 'perSecond', label: 'per second', digits: 0 },
     { key: 'p50Ms', label: 'p50 ms', digits: 2 },

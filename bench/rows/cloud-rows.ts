@@ -91,9 +91,8 @@ const ordinaryRow = (id: string, title: string, goals: Goal[]): Row => ({
 
 /** One long turn, which includes checkpoints and scrubs. Probes detect stalls of the machine itself. */
 const tailRow: Row = {
-  ...{ id: 'cloud-tail', title: `${ORDINARY}, one long turn`, systems },
-  ...{ keys: standard.keys, group: 'long', rounds: 1 },
-  goals: [noPause('kvraft-redis'), noPause('kvraft-leases')],
+  ...ordinaryRow('cloud-tail', ', one long turn', [noPause('kvraft-redis'), noPause('kvraft-leases')]),
+  rounds: 1,
   metrics: [...ordinaryMetrics, { key: 'calmMaxMs', label: 'max outside machine stalls', digits: 1 }],
   async measure(system, { warmUpMs, tailMs }) {
     const disk = await DiskProbe.start(system.folder);

@@ -4,13 +4,10 @@ import type { SweepJob } from '../load/job.ts';
 import type { Violation } from '../load/ledger.ts';
 import { Kvraft } from '../systems/kvraft.ts';
 import type { System } from '../systems/system.ts';
-import type { Effort } from './row.ts';
 import { standard } from './standard.ts';
 
 /** With more keys than this, only a sample is read back. */
 const CHECKED_MAX = 200_000;
-/** The initial warm-up, as a multiple of the usual one. Without it, the first row would measure the JIT compiler. */
-const FIRST_WARM_UP_TIMES = 5;
 const HISTORY_VALUE_BYTES = 256 * 1_024;
 /** The writes between two checks for a compaction. */
 const HISTORY_WRITES = 16;
@@ -40,24 +37,14 @@ export async function fill(
   await system.run({ ...job, kind: 'sweep', work: 'write', stride: 1 }, protocol);
 }
 
-/** Brings a new system to its steady state: all keys exist, the code is optimized, and the history is full. */
-export async function prepare(
-  system: System,
-  keys: number,
-  { warmUpMs }: Effort,
-  say: (line: string) => void,
-): Promise<void> {
+/** Brings a new system to its steady state: all keys exist, and the history is full. */
+export async function prepare(system: System, keys: number, say: (line: string) => void): Promise<void> {
   if (system.name === 'nats') return;
   say(`writing ${keys} keys …`);
   await fill(system, keys);
-  if (keys !== standard.keys) return;
-  if (system instanceof Kvraft) {
-    say('filling the history …');
-    await fillHistory(system);
-  }
-  const job = await bulk(system, keys, standard.valueBytes);
-  const measureMs = FIRST_WARM_UP_TIMES * warmUpMs;
-  await system.run({ ...job, kind: 'closed', work: 'write', depth: 1, warmUpMs: 0, measureMs });
+  if (keys !== standard.keys || !(system instanceof Kvraft)) return;
+  say('filling the history …');
+  await fillHistory(system);
 }
 
 /**

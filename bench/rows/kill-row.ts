@@ -1,6 +1,5 @@
-import { firstAnswer } from '../systems/first-answer.ts';
 import type { System } from '../systems/system.ts';
-import { wires } from '../wires/wires.ts';
+import { startAgain } from './restart.ts';
 import type { Row } from './row.ts';
 import { ratio, value, type Sample } from './sample.ts';
 import { standard } from './standard.ts';
@@ -47,10 +46,8 @@ async function measure(system: System): Promise<Sample> {
     kill: { pid: server.pid, afterMs: KILL_AFTER_MS },
   });
   await server.ended();
-  server.start();
   // The next kill needs this server for a quorum, so it must have caught up.
-  await firstAnswer(system.ports[leader] ?? 0, wires[system.name], 0);
-  await system.leader();
+  await startAgain(system, leader, 0);
   if (result.kill?.toNextMs == null)
     throw new Error(`${system.name} acknowledged nothing after its leader was killed`);
   return {

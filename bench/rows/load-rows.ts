@@ -104,6 +104,7 @@ export function loadRow(
 ): Row {
   return {
     ...{ id, title, systems, goals, keys: standard.keys, metrics: loadMetrics, group: 'goals' as const },
+    firstWarmUps: 5,
     measure: (system, effort) => measureLoad(system, shape, effort),
   };
 }
@@ -175,6 +176,7 @@ export const followersRow: Row = {
   systems: ['kvraft', 'etcd'],
   keys: standard.keys,
   group: 'long',
+  firstWarmUps: 5,
   metrics: [
     { key: 'perSecond', label: 'all, per second', digits: 0 },
     { key: 'leaderPerSecond', label: 'leader only', digits: 0 },

@@ -46,3 +46,10 @@ export interface Row {
   readonly whySkipped?: () => string | false;
   measure(system: System, effort: Effort): Promise<Sample>;
 }
+
+/** The effort of kvraft's unrecorded first turn, or null if the row has none. */
+export function firstTurnOf({ firstWarmUps }: Row, effort: Effort): Effort | null {
+  if (firstWarmUps === undefined) return null;
+  const ms = firstWarmUps * effort.warmUpMs;
+  return { ...effort, measureMs: ms, tailMs: ms };
+}

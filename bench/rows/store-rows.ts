@@ -8,9 +8,9 @@ import { directoryBytes } from '../systems/directory-bytes.ts';
 import { Kvraft } from '../systems/kvraft.ts';
 import { rest } from '../systems/rest.ts';
 import { until } from '../systems/system.ts';
-import { restartFollower } from './big-rows.ts';
 import { audit, fill } from './fill.ts';
 import { measureLoad } from './load-rows.ts';
+import { restartFollower } from './restart.ts';
 import type { Effort, Row } from './row.ts';
 
 /** Ten million values of this size are 12 GB. */
