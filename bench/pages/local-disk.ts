@@ -74,7 +74,7 @@ const ratesTable = (run: Run, peer: string, rates: readonly Comparison[]): strin
 function waitingSetText(run: Run): string {
   const [own, peer, quotient] = comparisonCells(run, waitingSet);
   return `With \`WAITAOF 1 1 0\` after each SET, Valkey also waits until a replica has synced the write. It then handles
-    ${peer} SETs per second from the benchmark's own client, and kvraft ${own}: a ratio of ${quotient}.`;
+    ${peer} SETs per second from the benchmark's own client, and kvraft ${own}. The median ratio of their turns is ${quotient}.`;
 }
 
 function coldReadsTable(run: Run): string {

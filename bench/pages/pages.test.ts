@@ -86,7 +86,7 @@ test('the tables derive ratios and capacities from the samples, and mark missing
     '| BullMQ jobs added | 3,000 | 12,000 | 0.25 | 100; 50 | 20; 10 |',
     '| BullMQ jobs, added and processed | 750 | 2,000 |',
     '| GET | – | – | – | –; – | –; – |',
-    'and kvraft 100: a ratio of 0.50',
+    'and kvraft 100. The median ratio of their turns is 0.50',
   );
 });
 

@@ -35,7 +35,8 @@ export function readmeSection({ local, cloud }: Runs): string {
   const cores = ofBoth(({ machine }) => machine.cores);
   return joined([
     `Three servers and the client share ${cores} cores, on Node.js ${ofBoth((run) => versionIn(run, 'node'))}. The same
-      client drives both stores. ${simulation}`,
+      client drives both stores. They take turns, and a ratio is the median over the turns, so it can differ from the
+      quotient of the two medians. ${simulation}`,
     markdown([['Workload', 'kvraft', 'Other store', 'Ratio'], ...lines]),
     `A queue must both add and process each job, so plan with **about ${jobsPerSecondText(local)} BullMQ jobs per second**
       for one cluster on such a machine with a local disk.`,
