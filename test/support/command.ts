@@ -56,7 +56,7 @@ export class Program {
 
   async ended(timeoutMs = TIMEOUT_MS): Promise<CommandResult> {
     // Kill a command that hangs, so that its test fails instead of blocking.
-    const timeout = setTimeout(() => this.process.kill('SIGKILL'), timeoutMs);
+    const timeout = setTimeout(() => this[Symbol.dispose](), timeoutMs);
     const [code, signal] = (await this.#exit) as [number | null, NodeJS.Signals | null];
     clearTimeout(timeout);
     return { code, signal, stdout: this.stdout, stderr: this.stderr };
@@ -64,6 +64,9 @@ export class Program {
 
   [Symbol.dispose](): void {
     this.process.kill('SIGKILL');
+    // A child of the program can keep the pipes open, and the test with them.
+    this.process.stdout?.destroy();
+    this.process.stderr?.destroy();
   }
 }
 
