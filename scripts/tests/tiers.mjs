@@ -140,7 +140,8 @@ const byKind = (accepts, conditions = {}) =>
     ...conditions,
   }));
 
-const FULL = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' }, timeoutMinutes: 30 };
+/** The timeout only ends hangs. On a slow processor, the longest file takes half of it beside three others. */
+const FULL = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' }, timeoutMinutes: 60 };
 const SOAK = { isOnDisk: true, env: { KVRAFT_TEST_SOAK: '1' }, timeoutMinutes: 240 };
 
 export const FULL_MINUTES_MAX = 90;
