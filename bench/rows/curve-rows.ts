@@ -34,7 +34,7 @@ function curve(
           group: 'curves',
         },
         keys: shape.keys ?? standard.keys,
-        ...(x === xs[0] && { firstWarmUps: 5 }),
+        firstWarmUps: 5,
         measure: (system, effort) => measureLoad(system, shape, effort),
       };
       return { x, row };
