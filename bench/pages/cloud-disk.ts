@@ -115,8 +115,8 @@ function longTurn(run: Run): string[] {
       includes kvraft's checkpoints and scrubs.`,
     latencyTable(run, 'cloud-tail'),
     `Probes detect when the real disk or the whole machine stalls for more than 20 ms. Outside those seconds, the
-      slowest request took ${calm('kvraft-redis')}, ${calm('kvraft-leases')} and ${calm('valkey-async')}. The probes cannot tell
-      whether the store's own writes made the disk stall.`,
+      slowest request took ${calm('kvraft-redis')}, ${calm('kvraft-leases')} and ${calm('valkey-async')}. The probes do not
+      distinguish stalls that the store's own writes cause from others.`,
   ];
 }
 
