@@ -33,8 +33,8 @@ const counts = [
 ];
 
 /** Starts one server with one client thread. */
-async function startWithThread(): Promise<ProcessCluster> {
-  const cluster = await ProcessCluster.create(1, { clientThreads: 1 });
+async function startWithThread(ports = {}): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.create(1, { clientThreads: 1 }, () => ports);
   cluster.startAll();
   await cluster.leader();
   return cluster;
@@ -126,14 +126,15 @@ test('a server that shuts down under load answers its pending requests and reset
 });
 
 test('clients that do not read delay no other client, and get all replies when they resume', async () => {
-  await using cluster = await startWithThread();
+  const [HttpPort = 0] = await freePorts(1);
+  await using cluster = await startWithThread({ HttpPort });
   const { ClientPort } = cluster.address(0);
   using writer = await RawSocket.connect(ClientPort);
   const value = 'v'.repeat(1_000_000);
   await writer.send(`set long 0 ${value.length}\r\n${value}\r\n`);
   await until('the value is stored', async () => writer.text.startsWith('OK'));
   const reply = `VALUE ${value.length}\r\n${value}\r\n`;
-  const answers = 20;
+  const answers = 100;
   const slow = Array.from({ length: 10 }, () => connectSocket({ port: ClientPort, host: '127.0.0.1' }));
   for (const socket of slow) socket.pause().write('get long\r\n'.repeat(answers));
   for (let i = 0; i < 10; i++) {
@@ -141,21 +142,24 @@ test('clients that do not read delay no other client, and get all replies when t
     await writer.send('get short\r\n');
     await until('another client is served', async () => writer.text.length > before);
   }
-  const rss = (await cluster.status(0))?.rssBytes ?? 0;
-  assert.ok(rss < slow.length * answers * value.length, `the server uses ${rss} bytes`);
   for (const socket of slow) {
     let bytes = 0;
     socket.on('data', (chunk) => (bytes += chunk.length)).resume();
     await until('all replies have arrived', async () => bytes === answers * reply.length);
     socket.destroy();
+    // By now the server has had time to build the replies of the clients that still do not read.
+    const metrics = await (await fetch(`http://127.0.0.1:${HttpPort}/metrics`)).text();
+    const held = Number(/^kvraft_client_bytes (\d+)$/m.exec(metrics)?.[1]);
+    assert.ok(held < slow.length * 3 * value.length, `the connections hold ${held} bytes`);
+    // This also covers the client thread, but includes sent replies until they are garbage collected.
+    const rss = (await cluster.status(0))?.rssBytes ?? NaN;
+    assert.ok(rss < (slow.length * answers * value.length) / 2, `the server uses ${rss} bytes`);
   }
 });
 
 test('HTTP values are stored intact while the main thread applies backpressure to a client thread', async () => {
   const [HttpPort = 0] = await freePorts(1);
-  await using cluster = await ProcessCluster.create(1, { clientThreads: 1 }, () => ({ HttpPort }));
-  cluster.startAll();
-  await cluster.leader();
+  await using _ = await startWithThread({ HttpPort });
   const writers = Array.from({ length: 40 }, async (_, writer) => {
     const url = `http://127.0.0.1:${HttpPort}/v1/keys/${writer}`;
     for (let round = 0; round < 4; round++) {
