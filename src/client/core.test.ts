@@ -190,6 +190,20 @@ test('the client switches from an isolated server to one that has a leader', () 
   assert(cluster.nowMs - startMs < 3_000, `left after ${cluster.nowMs - startMs} ms`);
 });
 
+test('the first calls move to the leader if the first server is far behind', () => {
+  const cluster = new FakeCluster(4);
+  cluster.server(1).isBehind = true;
+  const script = new Script(cluster, cluster.connected({ servers: cluster.addresses.slice(1, 2) }));
+  const startMs = cluster.nowMs;
+  const [write, read] = [script.append('k', 'a'), script.get('other')];
+  script.settle();
+  assert.deepEqual([write.error, read.error], [null, null]);
+  assert(cluster.nowMs - startMs < 2_000, `answered after ${cluster.nowMs - startMs} ms`);
+  const stored = script.get('k');
+  script.settle();
+  assert.equal(stored.value, 'a');
+});
+
 test('the client finds the leader from the handshake and after a NOT_LEADER error', () => {
   const cluster = new FakeCluster(5);
   cluster.leaderId = 2;

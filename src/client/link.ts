@@ -72,6 +72,7 @@ export class Link {
   /** The number of ranges and backups that depend on this connection. */
   #holds = 0;
   #isRetiring = false;
+  #retiredTicks = 0;
   /** Null if the client has no credentials or the server does not support login. */
   #login: Login | null = null;
   /** Null until the server's welcome message has arrived. */
@@ -164,7 +165,10 @@ export class Link {
     this.#closeIfRetired();
   }
 
-  /** Closes the connection once it is no longer in use, because another one has replaced it. */
+  /**
+   * Closes the connection once it is no longer in use, because another one has replaced it. Pending requests get only a short
+   * time, since a follower that is catching up can take minutes.
+   */
   retire(): void {
     this.#isRetiring = true;
     this.#closeIfRetired();
@@ -187,6 +191,8 @@ export class Link {
     if (diagnosis === 'ask') this.#ping();
     else if (diagnosis === 'dead') this.#giveUp('is not responding');
     this.#login?.tick(this.leaderlessTicks, this.#options.loginLeaderlessTicksMax);
+    if (this.#isRetiring) this.#retiredTicks++;
+    this.#closeIfRetired();
   }
 
   /** Sends a ping. The reply names the leader and updates `leaderlessTicks`. */
@@ -331,7 +337,8 @@ export class Link {
   }
 
   #closeIfRetired(): void {
-    if (!this.#isRetiring || this.#holds > 0 || !this.isIdle || this.#error !== null) return;
+    if (!this.#isRetiring || this.#holds > 0 || this.#error !== null) return;
+    if (!this.isIdle && this.#retiredTicks <= timings.retiredTicksMax) return;
     this.close(new KvraftError('CLOSED', `the connection to ${this.#name} is no longer needed`));
   }
 

@@ -17,6 +17,8 @@ export const timings = {
   bytesPerTickMin: 50 * 1024,
   /** After this long without a leader, the client switches to a server that has one. */
   leaderlessTicksMax: 5,
+  /** How long a replaced connection can take to answer its requests. The new one then repeats them. */
+  retiredTicksMax: 10,
   /**
    * How long an administrative command waits for its login on a server without a leader. Its requests work without a quorum,
    * and a busy server can take seconds to check a password.

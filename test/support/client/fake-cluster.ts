@@ -131,6 +131,8 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
   isUp = true;
   /** An isolated server knows no leader and cannot complete requests. */
   isIsolated = false;
+  /** A server that is far behind knows the leader and answers pings, but cannot complete requests. */
+  isBehind = false;
   /** A frozen server accepts data but never responds. */
   isFrozen = false;
   /** Overrides the cluster's ID unless null. */
@@ -207,6 +209,10 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
     return pipe;
   }
 
+  get #canComplete(): boolean {
+    return !this.isBehind && this.leaderServer() !== null;
+  }
+
   propose(command: Uint8Array, deadlineMs: number, done: (outcome: ProposeOutcome<Reply>) => void): void {
     const { scheduler, machine, prng } = this.#cluster;
     const refusal = this.refusal;
@@ -219,7 +225,7 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
       return;
     }
     const attempt = (): void => {
-      if (!this.isIsolated && this.#cluster.leaderId !== null) {
+      if (this.#canComplete) {
         this.#cluster.applied++;
         done({ ok: true, result: machine.apply(bytes, Math.floor(scheduler.nowMs)) });
       } else if (scheduler.nowMs >= deadlineMs) {
@@ -233,8 +239,7 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void {
     const { scheduler, prng } = this.#cluster;
     const attempt = (): void => {
-      if (!this.isIsolated && this.#cluster.leaderId !== null)
-        done({ ok: true, stampMs: Math.floor(scheduler.nowMs) });
+      if (this.#canComplete) done({ ok: true, stampMs: Math.floor(scheduler.nowMs) });
       else if (scheduler.nowMs >= deadlineMs)
         done({ ok: false, error: new KvraftError('TIMEOUT', 'no majority', { retryable: true }) });
       else scheduler.schedule(50, attempt);
