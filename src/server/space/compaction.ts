@@ -8,7 +8,7 @@ import type {
   ServerDisk,
 } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { hasCode, KvraftError } from '../../common/errors.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { supports } from '../../common/releases.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
@@ -41,15 +41,23 @@ export interface CompactionHost extends Pick<MeasuredParts, 'machine'> {
 type Outcomes = Pick<Compaction, 'servers' | 'silent'>;
 type Survey = Awaited<ReturnType<typeof survey>>;
 
-const survey = ({ directory, ask }: CompactionHost) =>
-  askAll<DiskAnswer>(
+/** A server that is too busy to answer in time is asked again for `waitMs`. */
+function survey({ directory, ask, clock }: CompactionHost, waitMs: number) {
+  const endMs = clock.monotonicMs() + waitMs;
+  const askDisk = (server: number): Promise<unknown> =>
+    ask(server, { ask: 'disk' }).catch((error: unknown) => {
+      if (hasCode(error, 'TIMEOUT') && clock.monotonicMs() < endMs) return askDisk(server);
+      throw error;
+    });
+  return askAll<DiskAnswer>(
     directory.servers.map(({ id }) => id),
-    (server) => ask(server, { ask: 'disk' }),
+    askDisk,
     'disk',
   );
+}
 
 export async function readDisks(host: CompactionHost): Promise<ClusterDisks> {
-  const { responses, silent } = await survey(host);
+  const { responses, silent } = await survey(host, 0);
   return { servers: responses.map(({ answer }) => answer.disk), silent };
 }
 
@@ -82,7 +90,7 @@ class CompactionRun {
       const message = `version ${version} does not exist yet: the current version is ${machine.version}`;
       throw new KvraftError('INVALID_ARGUMENT', message);
     }
-    const first = await survey(this.#host);
+    const first = await this.#survey();
     const disks = first.responses.map(({ answer }) => answer.disk);
     const oldestBefore = machine.oldestVersionIn('main');
     const result = (planned: number, { servers, silent }: Outcomes): Compaction => ({
@@ -108,10 +116,15 @@ class CompactionRun {
     let outcomes = await this.#reclaimAll(disks);
     // Full disks refuse the compaction until their garbage is gone.
     if (historyError !== null && disks.some(({ freeBytes }) => (freeBytes ?? 0) < FULL_BELOW_BYTES)) {
-      historyError = (await this.#catchUp()) ?? (await this.#compactHistory(await survey(this.#host)));
+      historyError = (await this.#catchUp()) ?? (await this.#compactHistory(await this.#survey()));
       if (historyError === null) outcomes = await this.#reclaimAll(disks);
     }
     return result(0, outcomes);
+  }
+
+  /** A server that is left out keeps its garbage, and its scans do not hold back the compaction. */
+  #survey(): Promise<Survey> {
+    return survey(this.#host, this.#request.isTrial === true ? 0 : SILENT_MS_MAX);
   }
 
   /** The leader goes last, so that a problem shows on a follower first. */
@@ -170,7 +183,7 @@ class CompactionRun {
         break;
       }
       await this.#pause();
-      latest = await survey(this.#host);
+      latest = await this.#survey();
     }
     return latest;
   }
