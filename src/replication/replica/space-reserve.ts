@@ -203,7 +203,7 @@ export class SpaceReserve {
     // The logs of the other servers may have less space.
     const bytesMax = Math.floor(Math.max(this.#parts.wal.unusedBytes, REMOVAL_LOG_BYTES_MIN) / 2);
     return bytes > bytesMax
-      ? `it is full, and takes at most ${bytesMax} bytes of requests at once; send fewer keys at a time`
+      ? `the disk is full, so delete data first, with at most ${bytesMax} bytes of requests at a time`
       : '';
   }
 
