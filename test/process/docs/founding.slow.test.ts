@@ -81,10 +81,13 @@ test('servers that have all lost their data admit only the newest recorded token
   const restore = await site.try('kvraft init --secure --restore 10.0.0.30 --dir outdated');
   assert.match(restore.stderr, /nothing was changed: a server is running/);
   await onAll(site, hosts, LOSE_DISK);
-  // Whichever server is elected, only one has the record.
+  // Only one server has the record. It must be running before the others decide, and must not win the election.
   await onAll(site, hosts.slice(1), 'rm /etc/kvraft/cluster-record.json');
+  await site
+    .machine('10.0.0.10')
+    .run('echo KVRAFT_ELECTION_TIMEOUT_MS=10000 >> /etc/kvraft/environment; systemctl start kvraft');
+  await site.eventually('ssh 10.0.0.10 journalctl --unit kvraft', /"electionTimeoutMs":10000.*"listening"/);
   await onAll(site, hosts.slice(1), 'systemctl start kvraft');
-  await onAll(site, hosts.slice(0, 1), 'systemctl start kvraft');
   await site.eventually('! kvraft status', /restore-awaited/);
   assert.equal((await site.try(`KVRAFT_TOKEN=${revoked} kvraft user list`)).code, 2);
 });
