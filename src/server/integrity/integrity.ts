@@ -84,7 +84,12 @@ export async function findObstacle(
   {
     fatalIndex,
     discards = false,
-  }: { readonly fatalIndex?: number | undefined; readonly discards?: boolean } = {},
+    logBytes = 0,
+  }: {
+    readonly fatalIndex?: number | undefined;
+    readonly discards?: boolean;
+    readonly logBytes?: number;
+  } = {},
 ): Promise<string> {
   const { config, serverId, logger } = setup;
   const others = otherServers(setup);
@@ -100,7 +105,7 @@ export async function findObstacle(
   try {
     return (
       repairObstacle({ serverId, address, identity, fatalIndex }, reports) ||
-      (discards ? discardObstacle(discardableSpace(directory), reports) : spaceObstacle(directory))
+      (discards ? discardObstacle(discardableSpace(directory, logBytes), reports) : spaceObstacle(directory))
     );
   } catch (error) {
     return `its disk space is unknown: ${messageOf(error)}`;
@@ -288,7 +293,11 @@ export class Integrity {
     const { identity, verdicts, replica } = this.#parts;
     const { error, fatalRequest } = replica.damage;
     const index = fatalRequest === null ? undefined : entryIndexOf(fatalRequest.position);
-    const found = await findObstacle(this.#setup, identity, { fatalIndex: index, discards: error === null });
+    const found = await findObstacle(this.#setup, identity, {
+      fatalIndex: index,
+      discards: error === null,
+      logBytes: replica.status().logBytes,
+    });
     if (found === LOG_HAS_ENTRY)
       await Promise.allSettled(
         otherServers(this.#setup).map((at) => askAt(at)({ ask: 'discard-log', index })),

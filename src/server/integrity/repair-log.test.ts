@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { replacedIn } from '../members/rebuild.ts';
-import { recordRepair, repairLimit } from './repair-log.ts';
+import { discardableSpace, recordRepair, repairLimit } from './repair-log.ts';
 
 test('repairs keep the latest damaged copy and those of manual rebuilds, and stop after three in an hour', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -23,4 +23,20 @@ test('repairs keep the latest damaged copy and those of manual rebuilds, and sto
   const later = Date.now() + 3_600_000;
   t.mock.method(Date, 'now', () => later);
   assert.equal(repairLimit(directory), '');
+});
+
+test("a discard frees the state, damaged copies and the log's entries, but not the log's files or other copies", (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const sizes = {
+    'state/data': 1,
+    'replaced-1/damage.txt': 20,
+    'replaced-2/data': 4_000,
+    'log/segment': 50_000,
+  };
+  for (const [file, bytes] of Object.entries(sizes)) {
+    mkdirSync(dirname(join(directory, file)));
+    writeFileSync(join(directory, file), Buffer.alloc(bytes));
+  }
+  assert.equal(discardableSpace(directory, 300).discardedBytes, 321);
 });

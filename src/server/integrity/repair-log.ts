@@ -54,11 +54,17 @@ export function spaceObstacle(directory: string): string {
     : `a second copy of its data needs ${Math.ceil(missing / MIB)} MiB more disk space`;
 }
 
-/** The free space of a server's disk, and what `discardWithCopies` would add to it, apart from the log. */
-export const discardableSpace = (directory: string): { freeBytes: number; discardedBytes: number } => ({
-  freeBytes: freeIn(directory),
-  discardedBytes: bytesIn([join(directory, 'state'), ...replacedIn(directory).filter(isDamagedCopy)]),
-});
+/**
+ * The free space of a server's disk, and what `discardWithCopies` would add to it. Of the log, only the `logBytes` of its entries
+ * count, because a new log allocates files too. They can take most of a disk on which checkpoints fail.
+ */
+export function discardableSpace(
+  directory: string,
+  logBytes: number,
+): { freeBytes: number; discardedBytes: number } {
+  const copies = [join(directory, 'state'), ...replacedIn(directory).filter(isDamagedCopy)];
+  return { freeBytes: freeIn(directory), discardedBytes: bytesIn(copies) + logBytes };
+}
 
 /** Deletes a lagging server's data, and the damaged copies of earlier repairs. */
 export function discardWithCopies(directory: string, logger: Logger): void {
