@@ -122,8 +122,8 @@ function imageNode() {
  * `isOnDisk`, `only` (a pattern for the names of tests) and `timeoutMinutes` (for each job, by default 15).
  */
 
-/** Tests with real servers often wait, so four of them share two cores. Simulations never wait. */
-const CONCURRENCY = { simulations: 2, clusters: 4, timing: 1, upgrades: 1 };
+/** Tests with real servers often wait, so three of them share two cores. Simulations never wait. */
+const CONCURRENCY = { simulations: 2, clusters: 3, timing: 1, upgrades: 1 };
 
 function kindOf(file) {
   if (!isOutsideSrc(file)) return 'simulations';
@@ -140,7 +140,7 @@ const byKind = (accepts, conditions = {}) =>
     ...conditions,
   }));
 
-/** The timeout only ends hangs. On a slow processor, the longest file takes half of it beside three others. */
+/** The timeout only ends hangs. On a slow processor, the longest file takes up to half of it. */
 const FULL = { isOnDisk: true, env: { KVRAFT_TEST_FULL: '1' }, timeoutMinutes: 60 };
 const SOAK = { isOnDisk: true, env: { KVRAFT_TEST_SOAK: '1' }, timeoutMinutes: 240 };
 
