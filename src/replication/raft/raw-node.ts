@@ -154,7 +154,8 @@ export class RawNode extends CoreNode<Message> {
   propose(data: Uint8Array, stampMs: number): number | Refusal {
     const raft = this.#raft;
     if (raft.role !== 'leader') return 'not-leader';
-    if (raft.transferee !== NO_MEMBER) return 'transferring';
+    // A leader that is removing itself hands over too, which needs a successor that has its whole log.
+    if (raft.transferee !== NO_MEMBER || !isVoter(raft.conf, raft.id)) return 'transferring';
     return raft.propose(data, stampMs);
   }
 

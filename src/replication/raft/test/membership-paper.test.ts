@@ -14,7 +14,7 @@ import {
 import { testTuning } from '#test/support/replication/raft/node.js';
 import { lead, ofType, soloOf } from '#test/support/replication/raft/solo.js';
 import type { Solo } from '#test/support/replication/raft/solo.js';
-import type { ConfState } from '../types.ts';
+import type { ConfState, Message } from '../types.ts';
 
 const { electionTicks } = testTuning;
 const three = [1, 2, 3];
@@ -202,6 +202,18 @@ test('§4.2.2 a leader that removes itself transfers leadership without waiting 
   assert.notEqual(cluster.leader(), null);
 });
 
+for (const steps of [['-1'], ['~1'], ['-1', '-3']])
+  test(`§4.2.2 a leader that leaves by ${steps.join(' ')} transfers leadership although proposals keep arriving`, () => {
+    const solo = leaderOf();
+    propose(solo, ...steps);
+    const sent: Message[] = [];
+    for (let index = 2; solo.raw.role === 'leader'; index++) {
+      solo.node.call((raw) => raw.propose(Uint8Array.of(index), 0));
+      for (const from of [2, 3]) sent.push(...solo.step(appended(from, 1, 1, index)));
+    }
+    assert.equal(ofType(sent, 'TimeoutNow').length, 1);
+  });
+
 test('§4.2.2 a leader that is demoted to learner steps down', () => {
   const cluster = new Cluster({ voters: three });
   cluster.elect(1);
@@ -229,8 +241,8 @@ test('§4.2.2 a server removed by an uncommitted change still campaigns, because
   const cluster = new Cluster({ voters: [1, 2] });
   cluster.elect(2);
   cluster.isolate(2);
-  cluster.changeMembers(2, '~2');
   cluster.propose(2, 'x');
+  cluster.changeMembers(2, '~2');
   cluster.tickUntil('the end of the leadership', () => cluster.leader() === null);
   cluster.heal();
   cluster.tickUntil('agreement', () => cluster.isConverged());

@@ -172,14 +172,15 @@ test('a commit index that was already sent is not sent again', () => {
 });
 
 test('§6 a departing leader sends each member the commit index up to its match, and never transfers to a learner', () => {
-  const solo = new Solo(1, initialOf([1, 2, 3, 4], { terms: [] }, [5]));
+  const solo = new Solo(1, initialOf([1, 2, 3, 4, 5], { terms: [] }));
   lead(solo);
-  for (const id of [2, 3, 4]) solo.step(appended(id, 1, 1, 1));
+  for (const id of [2, 3, 4, 5]) solo.step(appended(id, 1, 1, 1));
+  // A demoted voter stays first among the leader's peers.
+  solo.node.call((raw) => raw.proposeConfChange(change('~2'), 0));
+  for (const id of [2, 3, 4, 5]) solo.step(appended(id, 1, 1, 2));
   solo.node.call((raw) => raw.proposeConfChange(change('-1'), 0));
-  solo.node.call((raw) => raw.propose(bytes('x'), 0));
-  solo.step(appended(5, 1, 1, 3));
-  solo.step(appended(2, 1, 1, 2));
-  const sent = solo.step(appended(3, 1, 1, 2));
+  for (const id of [2, 4]) solo.step(appended(id, 1, 1, 3));
+  const sent = solo.step(appended(5, 1, 1, 3));
   assert.equal(solo.raw.role, 'follower');
   assert.deepEqual(
     ofType(sent, 'AppendEntries').map(({ to, prevLogIndex, leaderCommit }) => [
@@ -188,13 +189,16 @@ test('§6 a departing leader sends each member the commit index up to its match,
       leaderCommit,
     ]),
     [
-      [2, 2, 2],
+      [2, 3, 3],
       [3, 2, 2],
-      [4, 1, 1],
-      [5, 2, 2],
+      [4, 3, 3],
+      [5, 3, 3],
     ],
   );
-  assert.deepEqual(ofType(sent, 'TimeoutNow'), []);
+  assert.deepEqual(
+    ofType(sent, 'TimeoutNow').map(({ to }) => to),
+    [4],
+  );
 });
 
 test('uncommitted bytes from an earlier term do not count when a server leads again', () => {
