@@ -27,7 +27,7 @@ class Pair {
       stop: () => undefined,
       pressureChanged: () => undefined,
       onCapacity: () => undefined,
-      shed: () => undefined,
+      shed: () => false,
     };
     this.server = PortConnectionStream.serve(port2, () =>
       isServing ? { connection, release: () => this.#see('server: released') } : null,

@@ -10,7 +10,7 @@ test('the time for which the server is blocked does not count as a stall of its 
   const clock = { monotonicMs: () => nowMs, setTimer } as unknown as Clock;
   const admission = new Admission({ clock, inFlightBytesMax: 1_000 });
   let stalledSinceMs = -Infinity;
-  const shed = (sinceMs: number): void => void (stalledSinceMs = sinceMs);
+  const shed = (sinceMs: number): boolean => ((stalledSinceMs = sinceMs), false);
   admission.join({ pressureChanged: () => undefined, onCapacity: () => undefined, shed });
   admission.adjust(2_000, 2_000);
   let checks = 0;

@@ -26,8 +26,9 @@ export interface AdmittedConnection {
   onCapacity(): void;
   /**
    * Closes the connection if it has been waiting since `sinceMs` for its client to finish a request or to read replies.
+   * Returns true if it did.
    */
-  shed(sinceMs: number): void;
+  shed(sinceMs: number): boolean;
 }
 
 export interface AdmissionOptions {
@@ -50,12 +51,12 @@ export const refusedPart = 1 / 16;
 
 /**
  * How long a stalled client (one that neither finishes its request nor reads) can hold memory that other
- * clients need. The timeout halves each time pressure returns, so that a series of stalled clients cannot
- * block the others for the full time each.
+ * clients need. Each shortage that disconnects a client halves the timeout of the next, so that a series of
+ * stalled clients cannot block the others for the full time each.
  */
 const stallTimeoutMsMax = 3_000;
 const stallTimeoutMsMin = 500;
-/** The stall timeout resets to its maximum after this long without pressure. */
+/** The stall timeout resets to its maximum after this long without a disconnection. */
 const calmMs = 60_000;
 /**
  * The interval between checks for stalled connections. It is short, so that those that stalled later are
@@ -113,10 +114,9 @@ export class Admission {
   /** The part of `#bytes` that consists of unsent replies. */
   #unsentBytes = 0;
   #hasCapacity = true;
-  /** When the last period of pressure ended. */
-  #relievedMs = -Infinity;
+  /** When a stalled client was last disconnected, and the shorter timeout that has applied since. */
+  #lastShed = { atMs: -Infinity, nextTimeoutMs: stallTimeoutMsMax };
   #exhaustedMs = -Infinity;
-  #timeoutMs = stallTimeoutMsMax;
   #shedTimer: Timer | null = null;
 
   constructor(options: AdmissionOptions) {
@@ -233,11 +233,9 @@ export class Admission {
     const isNeeded = this.#underPressure || !this.#hasCapacity;
     if (isNeeded === (this.#shedTimer !== null)) return;
     if (isNeeded) {
-      const isCalm = this.#clock.monotonicMs() - this.#relievedMs > calmMs;
-      this.#timeoutMs = isCalm ? stallTimeoutMsMax : Math.max(stallTimeoutMsMin, this.#timeoutMs / 2);
-      this.#waitForClients();
+      const { atMs, nextTimeoutMs } = this.#lastShed;
+      this.#waitForClients(this.#clock.monotonicMs() - atMs > calmMs ? stallTimeoutMsMax : nextTimeoutMs);
     } else {
-      this.#relievedMs = this.#clock.monotonicMs();
       this.#shedTimer?.cancel();
       this.#shedTimer = null;
     }
@@ -273,15 +271,18 @@ export class Admission {
    * The stall timeout is counted in checks, because a client makes no visible progress while a long request blocks this server.
    * `checkedMs` has the times of the earlier checks, latest first.
    */
-  #waitForClients(checkedMs = [this.#clock.monotonicMs()]): void {
+  #waitForClients(timeoutMs: number, checkedMs = [this.#clock.monotonicMs()]): void {
     this.#shedTimer = this.#clock.setTimer(shedEveryMs, () => {
       const nowMs = this.#clock.monotonicMs();
       const waitedMs = shedEveryMs * checkedMs.length;
       if (waitedMs >= stallTimeoutMsMin) this.#exhaustedMs = nowMs;
-      const sinceMs = (checkedMs.at(-1) ?? nowMs) + waitedMs - this.#timeoutMs;
-      for (const connection of this.#connections.keys()) connection.shed(sinceMs);
-      const checksMax = Math.ceil(this.#timeoutMs / shedEveryMs);
-      if (this.#shedTimer !== null) this.#waitForClients([nowMs, ...checkedMs].slice(0, checksMax));
+      const sinceMs = (checkedMs.at(-1) ?? nowMs) + waitedMs - timeoutMs;
+      for (const connection of this.#connections.keys())
+        if (connection.shed(sinceMs))
+          this.#lastShed = { atMs: nowMs, nextTimeoutMs: Math.max(stallTimeoutMsMin, timeoutMs / 2) };
+      const checksMax = Math.ceil(timeoutMs / shedEveryMs);
+      if (this.#shedTimer !== null)
+        this.#waitForClients(timeoutMs, [nowMs, ...checkedMs].slice(0, checksMax));
     });
   }
 }

@@ -181,8 +181,10 @@ export class FlowControl extends HeldBytes {
   }
 
   /** See `AdmittedConnection`. */
-  shed(sinceMs: number): void {
-    if (this.isStalledSince(sinceMs)) this.#stream.destroy();
+  shed(sinceMs: number): boolean {
+    const isStalled = this.isStalledSince(sinceMs);
+    if (isStalled) this.#stream.destroy();
+    return isStalled;
   }
 
   /** Closes the connection after flushing all output. */

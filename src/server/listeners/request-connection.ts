@@ -140,8 +140,8 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
     this.progressed();
   }
 
-  shed(sinceMs: number): void {
-    this.#flow.shed(sinceMs);
+  shed(sinceMs: number): boolean {
+    return this.#flow.shed(sinceMs);
   }
 
   hasCapacity(replyBytes?: number): boolean {

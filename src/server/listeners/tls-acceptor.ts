@@ -23,7 +23,7 @@ export interface PendingHandshake {
 
 const nothing = (): void => undefined;
 /** Stands in for a connection that holds no memory yet. */
-const idle: AdmittedConnection = { pressureChanged: nothing, onCapacity: nothing, shed: nothing };
+const idle: AdmittedConnection = { pressureChanged: nothing, onCapacity: nothing, shed: () => false };
 
 /** Accepts TLS clients. They count toward the connection limit from the start of the handshake. */
 export class TlsAcceptor {

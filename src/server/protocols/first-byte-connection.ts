@@ -69,7 +69,7 @@ export class FirstByteConnection implements ClientConnection {
     this.#connection?.onCapacity();
   }
 
-  shed(sinceMs: number): void {
-    this.#connection?.shed(sinceMs);
+  shed(sinceMs: number): boolean {
+    return this.#connection?.shed(sinceMs) ?? false;
   }
 }

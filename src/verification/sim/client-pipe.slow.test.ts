@@ -87,7 +87,7 @@ class Bench {
       stop: () => undefined,
       pressureChanged: () => undefined,
       onCapacity: () => undefined,
-      shed: () => undefined,
+      shed: () => false,
     };
   }
 }

@@ -24,7 +24,7 @@ const echo = (stream: ClientStream): ClientConnection => ({
   received: (chunk) => stream.write(chunk),
   ended: () => stream.end(),
   stop: () => stream.end(),
-  ...{ drained: nothing, closed: nothing, pressureChanged: nothing, onCapacity: nothing, shed: nothing },
+  ...{ drained: nothing, closed: nothing, pressureChanged: nothing, onCapacity: nothing, shed: () => false },
 });
 
 const echoListener = (

@@ -122,8 +122,10 @@ export class HttpConnection implements AdmittedConnection {
     // HTTP requests never wait for capacity.
   }
 
-  shed(sinceMs: number): void {
-    if (this.#held.isStalledSince(sinceMs)) this.cut();
+  shed(sinceMs: number): boolean {
+    const isStalled = this.#held.isStalledSince(sinceMs);
+    if (isStalled) this.cut();
+    return isStalled;
   }
 
   readonly #answered = (): void => {

@@ -186,8 +186,8 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#run();
   }
 
-  shed(sinceMs: number): void {
-    this.#flow.shed(sinceMs);
+  shed(sinceMs: number): boolean {
+    return this.#flow.shed(sinceMs);
   }
 
   // The ListedClient interface.

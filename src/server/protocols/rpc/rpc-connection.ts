@@ -144,8 +144,8 @@ export class RpcConnection implements ClientConnection {
     this.#settle();
   }
 
-  shed(sinceMs: number): void {
-    this.#flow.shed(sinceMs);
+  shed(sinceMs: number): boolean {
+    return this.#flow.shed(sinceMs);
   }
 
   /** Consumes the preamble. Returns the rest of the chunk, or null if the client does not speak this protocol. */

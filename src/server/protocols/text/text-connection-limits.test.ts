@@ -276,29 +276,58 @@ test('small replies are sent while large ones wait for clients that do not read'
   );
 });
 
-test('each successive group of clients that do not read is disconnected sooner', () => {
+/** A server whose memory for replies is exhausted by each call of `exhaust`, which returns the clients that do not read. */
+function serverWithDeafClients() {
   const server = makeServer({}, 4_000);
-  const { clock, service } = server;
-  const writer = new TestClient(server);
-  writer.send(setOf('k', 600));
+  const { clock, service, admission } = server;
+  new TestClient(server).send(setOf('k', 600));
   service.finishAll();
-  const lastsMs = (): number => {
+  const exhaust = (): TestClient[] => {
     const deaf = Array.from({ length: 4 }, () => new TestClient(server));
     for (const client of deaf) {
       client.stream.stalled = true;
       client.send('get k\r\n');
     }
     service.finishAll();
-    assert.equal(server.admission.hasCapacity, false);
+    assert.equal(admission.hasCapacity, false);
+    return deaf;
+  };
+  const release = (deaf: readonly TestClient[]): void => {
+    for (const client of deaf) client.vanish();
+    assert.equal(admission.hasCapacity, true);
+  };
+  /** How long it takes until a new group of such clients is disconnected. */
+  const lastsMs = (): number => {
+    const deaf = exhaust();
     const sinceMs = clock.monotonicMs();
     while (!deaf.every(({ stream }) => stream.destroyed)) clock.idle(25);
-    for (const client of deaf) client.vanish();
-    assert.equal(server.admission.hasCapacity, true);
+    release(deaf);
     return clock.monotonicMs() - sinceMs;
   };
+  return { clock, exhaust, release, lastsMs };
+}
+
+test('each successive group of clients that do not read is disconnected sooner', () => {
+  const { clock, lastsMs } = serverWithDeafClients();
   assert.deepEqual([lastsMs(), lastsMs(), lastsMs(), lastsMs(), lastsMs()], [3_000, 1_500, 750, 500, 500]);
   clock.idle(61_000);
   assert.equal(lastsMs(), 3_000, 'the timeout resets after a calm period');
+});
+
+test('shortages that end without a disconnection neither shorten the stall timeout nor keep it short', () => {
+  const { clock, exhaust, release, lastsMs } = serverWithDeafClients();
+  const passShortages = (seconds: number): void => {
+    for (let second = 0; second < seconds; second++) {
+      const slow = exhaust();
+      clock.idle(1_000);
+      assert.ok(slow.every(({ stream }) => !stream.destroyed));
+      release(slow);
+    }
+  };
+  passShortages(10);
+  assert.equal(lastsMs(), 3_000);
+  passShortages(61);
+  assert.equal(lastsMs(), 3_000);
 });
 
 test('a client that stalls after the pressure began is disconnected after its own timeout', () => {

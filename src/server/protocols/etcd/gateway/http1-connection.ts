@@ -25,7 +25,7 @@ export class Http1Connection implements ClientConnection {
   readonly closed = nothing;
   readonly pressureChanged = nothing;
   readonly onCapacity = nothing;
-  readonly shed = nothing;
+  readonly shed = (): boolean => false;
 
   constructor(stream: ConnectionStream, gateway: Gateway, principals: EtcdPrincipals) {
     this.#stream = stream;

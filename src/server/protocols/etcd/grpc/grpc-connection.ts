@@ -156,8 +156,8 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     this.#settle();
   }
 
-  shed(sinceMs: number): void {
-    this.#flow.shed(sinceMs);
+  shed(sinceMs: number): boolean {
+    return this.#flow.shed(sinceMs);
   }
 
   // The `Http2Host` interface.
