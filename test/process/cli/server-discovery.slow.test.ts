@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { encodeWelcome } from '#dist/api/rpc/rpc-handshake.js';
+import { encodeWelcome, RPC_PREAMBLE } from '#dist/api/rpc/rpc-handshake.js';
 import { encodeReply } from '#dist/api/rpc/rpc-replies.js';
+import { FrameDecoder } from '#dist/common/frame.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -118,24 +119,25 @@ test('the monitors are also discovered through a server', async () => {
 
 test('status reports a server that is too old to describe itself on its client port', async () => {
   const refusal = { code: 'INVALID_ARGUMENT', message: 'there is no request of type 13' };
+  const responses = [
+    encodeWelcome({
+      features: 0,
+      clusterId: '0'.repeat(32),
+      serverId: 0,
+      leaderId: 0,
+      servers: [],
+      keyBytesMax: 250,
+      valueBytesMax: 1_000,
+    }),
+    encodeReply.error(1, { ...refusal, outcome: 'not-applied', retryable: false, leaderId: null }),
+  ];
   const old = createServer((socket) => {
-    socket.once('data', () => {
-      socket.write(
-        encodeWelcome({
-          features: 0,
-          clusterId: '0'.repeat(32),
-          serverId: 0,
-          leaderId: 0,
-          servers: [],
-          keyBytesMax: 250,
-          valueBytesMax: 1_000,
-        }),
-      );
-      socket.once('data', () =>
-        socket.write(
-          encodeReply.error(1, { ...refusal, outcome: 'not-applied', retryable: false, leaderId: null }),
-        ),
-      );
+    const frames = new FrameDecoder(1_000);
+    let [receivedBytes, answered] = [0, 0];
+    socket.on('data', (chunk) => {
+      frames.push(chunk.subarray(Math.max(0, RPC_PREAMBLE.length - receivedBytes)));
+      receivedBytes += chunk.length;
+      while (answered < responses.length && frames.next() !== null) socket.write(responses[answered++]!);
     });
   });
   await new Promise<void>((resolve) => old.listen(0, '127.0.0.1', resolve));
