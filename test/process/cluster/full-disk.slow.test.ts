@@ -159,7 +159,7 @@ test('on a full disk, a removal that does not fit into the log blocks no smaller
   const keys = Array.from({ length: 5_000 }, (_, at) => String(at).padEnd(200, '.'));
   await until('the large removal is refused', async () => {
     const reply = await redis.call(['DEL', ...keys]);
-    assert.match(reply, /^:0$|^-OOM .*at most \d+ bytes of requests/);
+    assert.match(reply, /^:0$|^-OOM .*delete data first, with at most \d+ bytes of requests/);
     return reply !== ':0';
   });
   await redis.expect(['DEL a b', ':2']);
