@@ -66,14 +66,17 @@ export async function until<T>(
 /** The path of a build's `kvraft` executable. */
 export const executableOf = (build: string): string => join(build, 'bin', 'kvraft.js');
 
-/** Whether a process with this ID exists. */
-export function isAlive(pid: number): boolean {
+/** Returns false if the process has ended. */
+export function trySignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
-    return process.kill(pid, 0);
+    return process.kill(pid, signal);
   } catch {
     return false;
   }
 }
+
+/** Whether a process with this ID exists. */
+export const isAlive = (pid: number): boolean => trySignal(pid, 0);
 
 /** A cluster of real server processes in a temporary directory. */
 export class ProcessCluster {

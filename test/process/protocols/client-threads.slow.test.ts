@@ -12,6 +12,7 @@ import { after, test } from 'node:test';
 import { connect, createServer } from 'kvraft';
 import { Authority } from '../../support/common/tls/authority.ts';
 import { openTls } from '#dist/common/tls/open-tls.js';
+import { readMetric } from '../../support/metrics.ts';
 import { nodes, skipWithout } from '../../support/platforms.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -148,8 +149,7 @@ test('clients that do not read delay no other client, and get all replies when t
     await until('all replies have arrived', async () => bytes === answers * reply.length);
     socket.destroy();
     // By now the server has had time to build the replies of the clients that still do not read.
-    const metrics = await (await fetch(`http://127.0.0.1:${HttpPort}/metrics`)).text();
-    const held = Number(/^kvraft_client_bytes (\d+)$/m.exec(metrics)?.[1]);
+    const held = await readMetric(HttpPort, 'kvraft_client_bytes');
     assert.ok(held < slow.length * 3 * value.length, `the connections hold ${held} bytes`);
     // This also covers the client thread, but includes sent replies until they are garbage collected.
     const rss = (await cluster.status(0))?.rssBytes ?? NaN;

@@ -24,6 +24,7 @@ import { parseConfig } from '#dist/server/config/config.js';
 import type { RunningServer } from '#dist/server/runtime/server.js';
 import { Service } from '#dist/server/service/service.js';
 import { startServer } from '#dist/server/runtime/start-server.js';
+import { readMetric } from '../../support/metrics.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
 import { RawSocket } from '../../support/raw-socket.ts';
@@ -195,11 +196,6 @@ const scenarios: Readonly<Record<string, readonly [port: number, request: string
   ],
 };
 
-async function metric(name: string): Promise<number> {
-  const text = await (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
-  return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1]);
-}
-
 /** Resolves when the response is complete, or the server has closed the connection. */
 async function play(port: number, request: string | Buffer, end: RegExp): Promise<'answered' | 'closed'> {
   using client = await RawSocket.connect(port);
@@ -264,9 +260,12 @@ for (const [name, scenario] of Object.entries(scenarios)) {
         spared.add(thrownIn);
       }
       assert.ok(spared.size > 0, 'exceptions were injected');
-      assert.equal(await metric('kvraft_handler_exceptions_total'), thrown);
+      assert.equal(await readMetric(httpPort, 'kvraft_handler_exceptions_total'), thrown);
       assert.match(JSON.stringify(logged[0]), /"stack":"TypeError: planted in/);
-      await until('no bytes count as in flight', async () => (await metric('kvraft_client_bytes')) === 0);
+      await until(
+        'no bytes count as in flight',
+        async () => (await readMetric(httpPort, 'kvraft_client_bytes')) === 0,
+      );
     },
   );
 }
@@ -277,7 +276,7 @@ test("exceptions in a port's periodic work are counted, and the work continues",
     isArmed = true;
     await until('a timer calls the protocol layer', async () => !isArmed);
   }
-  assert.equal(await metric('kvraft_handler_exceptions_total'), thrown);
+  assert.equal(await readMetric(httpPort, 'kvraft_handler_exceptions_total'), thrown);
 });
 
 test('damage is not treated as a bug of one connection', () => {
