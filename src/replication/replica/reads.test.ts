@@ -45,6 +45,21 @@ test("a read that sees a later write uses that write's log time, so a TTL never 
   assert.deepEqual(answered, ['a@51']);
 });
 
+test('a timeout blames the majority only if it has not confirmed the read', () => {
+  const { reads } = setUp();
+  const messages: string[] = [];
+  const add = (): void => reads.add(500, (outcome) => messages.push(outcome.ok ? '' : outcome.error.message));
+  add();
+  reads.confirm({ context: reads.ask(0), index: 7, stampMs: 0 }, 0);
+  add();
+  reads.ask(0);
+  reads.expire(500);
+  assert.deepEqual(messages, [
+    'a majority of the servers did not confirm the read within the request timeout',
+    'this server did not catch up with the others within the request timeout',
+  ]);
+});
+
 test('failUnapplied fails only old confirmed reads whose index is not applied', () => {
   let nowMs = 0;
   const reads = new Reads(1_000, { monotonicMs: () => nowMs });

@@ -186,11 +186,12 @@ export class Reads {
   }
 
   expire(nowMs: number): void {
-    const message = 'a majority of the servers did not confirm the read within the request timeout';
-    const keep = this.#failing(
-      ({ deadlineMs }) => deadlineMs <= nowMs,
-      () => new KvraftError('TIMEOUT', message, { retryable: true }),
-    );
+    const expiring = (what: string) =>
+      this.#failing(
+        ({ deadlineMs }) => deadlineMs <= nowMs,
+        () => new KvraftError('TIMEOUT', `${what} within the request timeout`, { retryable: true }),
+      );
+    const keep = expiring('a majority of the servers did not confirm the read');
     // The callback of a failed read can queue another one.
     const kept = keep(this.#unasked.splice(0));
     this.#unasked = kept.concat(this.#unasked);
@@ -199,7 +200,7 @@ export class Reads {
       if (reads.length === 0) this.#asked.delete(context);
       else this.#asked.set(context, { ...group, reads });
     }
-    this.#replaceConfirmed(keep);
+    this.#replaceConfirmed(expiring('this server did not catch up with the others'));
   }
 
   /** Fails the confirmed reads added before `beforeMs` that are still waiting for their index to be applied. */
