@@ -40,6 +40,16 @@ test('moving a server to its current address changes nothing, and suggests a reb
   assert.equal(planLines('kv-0', [0, 1, 2]).at(-1), 'server 0 stays at kv-0');
 });
 
+test('the advice after a removal does not name the unit of another server on the same machine', () => {
+  const adviceAt = (hosts: readonly string[]): string => {
+    const addresses = hosts.map((host, id) => ({ id, at: endpointsAt(id, host) }));
+    return planChange({ kind: 'remove', server: 2 }, { ...healthy, addresses, isSecure: true }).done([0, 1]);
+  };
+  assert.match(adviceAt(['a', 'a', 'b']), / on b with: sudo systemctl disable --now kvraft$/);
+  assert.match(adviceAt(['a', 'b', 'a']), / on a with: sudo systemctl disable --now kvraft-2 \(/);
+  assert.match(adviceAt(['a', 'b']), / on its machine with: sudo systemctl disable --now kvraft-2 \(/);
+});
+
 test('the steps for joining a cluster with TLS name the variables for its files', () => {
   const members = { ...healthy, hasTls: true };
   const plan = planChange({ kind: 'add', server: 3, place: endpointsAt(3), copy: false }, members);

@@ -118,9 +118,17 @@ function planRemoval(server: number, { addresses, voters, isSecure }: PresentMem
     done: (voters) =>
       `server ${server} is not a member of the cluster; voters: ${voters.join(', ')}. ` +
       (isSecure === true
-        ? 'If it is running, stop it with: sudo systemctl disable --now kvraft'
+        ? stopAdvice(server, addresses)
         : 'Stop it if it is running, and remove it from the configuration.'),
   };
+}
+
+/** Of several servers on one machine, the first has the unit `kvraft`, and the addresses do not show which one that is. */
+function stopAdvice(server: number, addresses: readonly KnownAddress[]): string {
+  const host = addresses.find(({ id }) => id === server)?.at?.host;
+  const isAlone = host !== undefined && addresses.every(({ id, at }) => id === server || at?.host !== host);
+  const unit = isAlone ? 'kvraft' : `kvraft-${server} (only if that unit does not exist, it is kvraft)`;
+  return `If it is running, stop it on ${host ?? 'its machine'} with: sudo systemctl disable --now ${unit}`;
 }
 
 /** Rejects conflicting ports early, before the operator confirms the change. The leader checks again. */
