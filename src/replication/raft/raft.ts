@@ -286,7 +286,9 @@ export class Raft extends CoreState<Message> {
     let best: { member: MemberId; matchIndex: number } | null = null;
     for (const { member, matchIndex } of this.tracker.peers) {
       const sentIndex = Math.min(matchIndex, this.commitIndex);
-      this.sendAppend(member, sentIndex, this.log.termAt(sentIndex) ?? 0, [], sentIndex);
+      // The entry of a lagging member may be compacted. A wrong term would look to it like a diverged log.
+      const term = this.log.termAt(sentIndex);
+      if (term !== undefined) this.sendAppend(member, sentIndex, term, [], sentIndex);
       if (this.conf.voters.includes(member) && matchIndex > (best?.matchIndex ?? -1))
         best = { member, matchIndex };
     }

@@ -19,7 +19,7 @@ test(`${SEEDS} simulations with random faults pass all checks`, () => {
 });
 
 test('seeds that once failed pass', () => {
-  for (const seed of [183, 1_270, 70_182]) assert.equal(runWorld(seed).failure, null, `seed ${seed}`);
+  for (const seed of [13, 183, 1_270, 70_182]) assert.equal(runWorld(seed).failure, null, `seed ${seed}`);
 });
 
 /** Runs simulations with these fault rates. `assertCoverage` gets a function that says how often a fault or event occurred. */

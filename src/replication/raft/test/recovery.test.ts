@@ -201,6 +201,23 @@ test('§6 a departing leader sends each member the commit index up to its match,
   );
 });
 
+test('§6 a departing leader sends nothing to a member whose last entry it has compacted', () => {
+  const solo = new Solo(1, initialOf([1, 2, 3, 4], { terms: [] }));
+  lead(solo);
+  for (const id of [2, 3, 4]) solo.step(appended(id, 1, 1, 1));
+  solo.node.call((raw) => raw.propose(bytes('x'), 0));
+  for (const id of [2, 3]) solo.step(appended(id, 1, 1, 2));
+  solo.node.storeState();
+  solo.node.compact(2);
+  solo.node.call((raw) => raw.proposeConfChange(change('-1'), 0));
+  solo.step(appended(2, 1, 1, 3));
+  const sent = ofType(solo.step(appended(3, 1, 1, 3)), 'AppendEntries');
+  assert.deepEqual(
+    sent.map(({ to }) => to),
+    [2, 3],
+  );
+});
+
 test('uncommitted bytes from an earlier term do not count when a server leads again', () => {
   const solo = soloOf(1, three, { terms: [] });
   lead(solo);
