@@ -6,6 +6,7 @@ import type { RaftConfig } from './config.ts';
 import { CoreState } from './core-state.ts';
 import { ReadLease } from './read-lease.ts';
 import { AskedReads, ReadOnly } from './read-only.ts';
+import { forceCommitTo } from './replication.ts';
 import type { Progress } from './tracker/progress.ts';
 import { Tracker } from './tracker/tracker.ts';
 import {
@@ -283,16 +284,12 @@ export class Raft extends CoreState<Message> {
 
   /** A leader that is no longer a voter sends the final commit index to the others and steps down (§6). */
   #leave(): void {
-    let best: { member: MemberId; matchIndex: number } | null = null;
-    for (const { member, matchIndex } of this.tracker.peers) {
-      const sentIndex = Math.min(matchIndex, this.commitIndex);
-      // The entry of a lagging member may be compacted. A wrong term would look to it like a diverged log.
-      const term = this.log.termAt(sentIndex);
-      if (term !== undefined) this.sendAppend(member, sentIndex, term, [], sentIndex);
-      if (this.conf.voters.includes(member) && matchIndex > (best?.matchIndex ?? -1))
-        best = { member, matchIndex };
-    }
-    if (best?.matchIndex === this.log.lastIndex) this.send({ type: 'TimeoutNow', to: best.member });
+    const peers = [...this.tracker.peers];
+    for (const peer of peers) forceCommitTo(this, peer);
+    const successor = peers.find(
+      ({ member, matchIndex }) => this.conf.voters.includes(member) && matchIndex === this.log.lastIndex,
+    );
+    if (successor !== undefined) this.send({ type: 'TimeoutNow', to: successor.member });
     this.becomeFollower(this.term, NO_MEMBER);
   }
 

@@ -62,13 +62,19 @@ function sendAppendsTo(state: CoreState, peer: Progress): void {
 }
 
 /** Sends a follower the commit index, capped at the last entry that the follower is known to have. */
-export function sendCommitTo(state: CoreState, peer: Progress): void {
+export function forceCommitTo(state: CoreState, peer: Progress): void {
   const { member, matchIndex } = peer;
-  const commitIndex = Math.min(matchIndex, state.commitIndex);
   const term = state.log.termAt(matchIndex);
-  if (peer.state !== 'replicate' || commitIndex <= peer.sentCommitIndex || term === undefined) return;
-  peer.sentCommitIndex = commitIndex;
-  state.sendAppend(member, matchIndex, term, [], commitIndex);
+  // The entry of a lagging follower may be compacted. A wrong term would look to it like a diverged log.
+  if (term === undefined) return;
+  peer.sentCommitIndex = Math.min(matchIndex, state.commitIndex);
+  state.sendAppend(member, matchIndex, term, [], peer.sentCommitIndex);
+}
+
+/** Like `forceCommitTo`, but skips a follower that is not replicating or was already sent that index. */
+export function sendCommitTo(state: CoreState, peer: Progress): void {
+  const commitIndex = Math.min(peer.matchIndex, state.commitIndex);
+  if (peer.state === 'replicate' && commitIndex > peer.sentCommitIndex) forceCommitTo(state, peer);
 }
 
 /**

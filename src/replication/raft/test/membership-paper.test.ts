@@ -208,6 +208,7 @@ for (const steps of [['-1'], ['~1'], ['-1', '-3']])
     propose(solo, ...steps);
     const sent: Message[] = [];
     for (let index = 2; solo.raw.role === 'leader'; index++) {
+      assert.ok(index < 10, 'the leader does not step down');
       solo.node.call((raw) => raw.propose(Uint8Array.of(index), 0));
       for (const from of [2, 3]) sent.push(...solo.step(appended(from, 1, 1, index)));
     }
