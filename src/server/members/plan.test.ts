@@ -40,14 +40,24 @@ test('moving a server to its current address changes nothing, and suggests a reb
   assert.equal(planLines('kv-0', [0, 1, 2]).at(-1), 'server 0 stays at kv-0');
 });
 
-test('the advice after a removal does not name the unit of another server on the same machine', () => {
-  const adviceAt = (hosts: readonly string[]): string => {
+test('the advice after a removal has commands that can be pasted, and tries the numbered unit first', () => {
+  const adviceAt = (hosts: readonly string[]): string[] => {
     const addresses = hosts.map((host, id) => ({ id, at: endpointsAt(id, host) }));
-    return planChange({ kind: 'remove', server: 2 }, { ...healthy, addresses, isSecure: true }).done([0, 1]);
+    const plan = planChange({ kind: 'remove', server: 2 }, { ...healthy, addresses, isSecure: true });
+    return plan.done([0, 1]).split('\n');
   };
-  assert.match(adviceAt(['a', 'a', 'b']), / on b with: sudo systemctl disable --now kvraft$/);
-  assert.match(adviceAt(['a', 'b', 'a']), / on a with: sudo systemctl disable --now kvraft-2 \(/);
-  assert.match(adviceAt(['a', 'b']), / on its machine with: sudo systemctl disable --now kvraft-2 \(/);
+  for (const [hosts, machine] of [
+    [['a', 'a', 'b'], 'b'],
+    [['a', 'b', 'a'], 'a'],
+    [['a', 'b'], 'its machine'],
+  ] as const) {
+    const lines = adviceAt(hosts);
+    assert.match(lines[0] ?? '', new RegExp(` on ${machine} with:$`));
+    assert.deepEqual(
+      lines.filter((line) => line.includes('systemctl')),
+      ['  sudo systemctl disable --now kvraft-2', '  sudo systemctl disable --now kvraft'],
+    );
+  }
 });
 
 test('the steps for joining a cluster with TLS name the variables for its files', () => {

@@ -123,12 +123,18 @@ function planRemoval(server: number, { addresses, voters, isSecure }: PresentMem
   };
 }
 
-/** Of several servers on one machine, the first has the unit `kvraft`, and the addresses do not show which one that is. */
+/**
+ * The server that was first on its machine has the unit `kvraft`, and today's addresses do not show which one that was.
+ * That unit comes last, because it may belong to another server.
+ */
 function stopAdvice(server: number, addresses: readonly KnownAddress[]): string {
   const host = addresses.find(({ id }) => id === server)?.at?.host;
-  const isAlone = host !== undefined && addresses.every(({ id, at }) => id === server || at?.host !== host);
-  const unit = isAlone ? 'kvraft' : `kvraft-${server} (only if that unit does not exist, it is kvraft)`;
-  return `If it is running, stop it on ${host ?? 'its machine'} with: sudo systemctl disable --now ${unit}`;
+  return [
+    `If it is running, stop it on ${host ?? 'its machine'} with:`,
+    `  sudo systemctl disable --now kvraft-${server}`,
+    'If that unit does not exist, use:',
+    '  sudo systemctl disable --now kvraft',
+  ].join('\n');
 }
 
 /** Rejects conflicting ports early, before the operator confirms the change. The leader checks again. */
