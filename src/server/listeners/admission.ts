@@ -114,7 +114,7 @@ export class Admission {
   /** The part of `#bytes` that consists of unsent replies. */
   #unsentBytes = 0;
   #hasCapacity = true;
-  /** When a stalled client was last disconnected, and the shorter timeout that has applied since. */
+  /** When a stalled client was last disconnected, and the shorter timeout for the next shortage of memory. */
   #lastShed = { atMs: -Infinity, nextTimeoutMs: stallTimeoutMsMax };
   #exhaustedMs = -Infinity;
   #shedTimer: Timer | null = null;

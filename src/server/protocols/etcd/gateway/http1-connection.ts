@@ -25,7 +25,6 @@ export class Http1Connection implements ClientConnection {
   readonly closed = nothing;
   readonly pressureChanged = nothing;
   readonly onCapacity = nothing;
-  readonly shed = (): boolean => false;
 
   constructor(stream: ConnectionStream, gateway: Gateway, principals: EtcdPrincipals) {
     this.#stream = stream;
@@ -41,6 +40,10 @@ export class Http1Connection implements ClientConnection {
       if (this.#isStopping) this.#stream.end();
     });
     this.#gateway.open(request.head, exchange, exchange);
+  }
+
+  shed(): boolean {
+    return false;
   }
 
   stop(): void {
