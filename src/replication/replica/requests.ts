@@ -9,6 +9,7 @@ import type { CoreNode } from '../raft/core-node.ts';
 import { NO_MEMBER, type MemberId, type ReadState } from '../raft/types.ts';
 import type { Wal } from '../wal/wal-types.ts';
 import { BatchScheduler } from './batch-scheduler.ts';
+import { BEHIND_MS_MAX, behindError, BlockedFollower } from './blocked-follower.ts';
 import { ClockKeeper, type ClockKeeperHooks } from './clock-keeper.ts';
 import type { ProposalObserver } from './entry-applier.ts';
 import type { Proposal, Slice } from './envelope.ts';
@@ -32,9 +33,6 @@ const WHOLE_BYTES_MAX = 1.25 * 1024 * 1024;
  * takes longer than filling them.
  */
 const SLICE_BYTES = 192 * 1024;
-
-/** How long a read waits on a server that is falling behind because its disk is full. */
-const BEHIND_MS_MAX = 1_000;
 
 /** The limit on read index requests that wait for the cluster's clock. Their senders repeat those that are dropped. */
 const HELD_READS_MAX = 1_024;
@@ -91,6 +89,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
   readonly #heldReads: (readonly [context: number, from: MemberId])[] = [];
   readonly #reads: Reads;
   readonly #batches: BatchScheduler;
+  readonly #blocked: BlockedFollower;
   #stopped = false;
   /** The error with which a running server rejects all requests, or null if it accepts them. */
   #refusal: KvraftError | null = null;
@@ -126,6 +125,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
     };
     this.clockKeeper = new ClockKeeper(parts, { ...hooks, append });
     this.#reads = new Reads(prng.below(2 ** 21) * 2 ** 32, clock, traces);
+    this.#blocked = new BlockedFollower(node);
     const { tickMs } = options;
     this.#batches = new BatchScheduler({ router: this.#router, reads: this.#reads, clock, tickMs, schedule });
   }
@@ -146,7 +146,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
     beganMs?: number,
     sender?: Sender,
   ): void {
-    const refusal = this.#refuses ?? tooLarge(command);
+    const refusal = this.#refuses ?? tooLarge(command) ?? this.#blocked.error;
     if (refusal !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refusal }));
     this.#router.add(command, deadlineMs, done, beganMs, sender);
     this.#hooks.schedule();
@@ -237,11 +237,9 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#router.tick(timeoutClockMs, electionTimeoutMs, allowanceMs);
     this.#reads.expire(timeoutClockMs);
     const { refusal } = this.#router;
-    if (refusal !== '') {
-      const message = `this server is behind the others because its disk is not accepting writes: ${refusal}; try another server`;
-      const error = new KvraftError('NO_SPACE', message, { retryable: true });
-      this.#reads.failUnapplied(nowMs - BEHIND_MS_MAX, error);
-    }
+    if (refusal !== '') this.#reads.failUnapplied(nowMs - BEHIND_MS_MAX, behindError(refusal));
+    this.#blocked.tick(nowMs, refusal, this.#router.measures.count > 0);
+    if (this.#blocked.error !== null) this.#router.failAll(this.#blocked.error);
     for (const context of this.#reads.askedBefore(nowMs - electionTimeoutMs, nowMs))
       this.#askReads(nowMs, context);
   }

@@ -212,6 +212,28 @@ test('a leader whose disk is full steps down, and catches up once space is freed
   await cluster.converged();
 });
 
+test('a follower that is behind on a full disk sends its writers elsewhere', { skip }, async () => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, settings, (id) => ({ RedisPort: ports[id] }));
+  using disk = mountFor(cluster, 0);
+  cluster.startAll();
+  await cluster.leader();
+  await fill(cluster, 0, disk);
+  let attempts = 0;
+  await until('a write is refused on the follower', async () => {
+    using redis = new RawRedis(ports[0] ?? 0);
+    for (;;) {
+      const reply = await redis.call(['SET', `key-${++attempts}`, value.toString()]);
+      if (reply !== '+OK') return /^-OOM this server is behind .*try another server/.test(reply);
+    }
+  });
+  using other = new RawRedis(ports[1] ?? 0);
+  await other.expect([`EXISTS key-${attempts}`, ':0'], ['SET elsewhere 1', '+OK']);
+  disk.free();
+  await takesWrites(cluster, 0);
+  await cluster.converged();
+});
+
 test('a snapshot that does not fit on the disk is logged and retried', { skip: skipLong }, async () => {
   await using cluster = await ProcessCluster.create(3, settings);
   using disk = mountFor(cluster, 2);
