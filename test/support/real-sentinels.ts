@@ -49,6 +49,11 @@ export class MonitoredRedis {
     await until('the replica is in sync', async () =>
       ((await replica.ask('INFO')) as string).includes('master_link_status:up'),
     );
+    // If it were promoted with an empty backlog, it would look like a master that has restarted with older data.
+    await master.ask('PUBLISH', 'setup', '');
+    await until('the replica has a backlog', async () =>
+      /^repl_backlog_histlen:[1-9]/m.test((await replica.ask('INFO')) as string),
+    );
     const sentinels = await Promise.all(
       Array.from({ length: count }, () => startSentinel(t, program, flags)),
     );
