@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
+import type { ServerStatus } from '#dist/server/status/status.js';
 import { DATA_TYPES, DiskFiller, type Clients, type DataType } from '../../support/disk-filler.ts';
 import { byTier } from '../../support/full.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -15,6 +16,26 @@ const ROUNDS = byTier(3, DATA_TYPES.length, 20);
 /** Deleting half of the data must make space for at least this much of any other type. */
 const ADDED_BYTES_MIN = 4 * MIB;
 const RETURN_MS_MAX = 120_000;
+
+/**
+ * Whether a restarted server votes, has caught up, and can store what it has applied. One that catches up from the log can
+ * apply all of it in memory while the log fills its disk. It then refuses clients until it has rebuilt itself.
+ */
+function isBack(rows: readonly (ServerStatus | null)[], id: number): boolean {
+  const server = rows.find((row) => row?.id === id);
+  return (
+    server?.refusal === '' &&
+    (server.diskSpace !== 'nearly-full' || server.unflushedBytes === 0) &&
+    rows.every(
+      (row) =>
+        row?.voters.length === 3 &&
+        row.learners.length === 0 &&
+        row.leaderId !== null &&
+        row.commitIndex === server.lastApplied &&
+        row.lastApplied === server.lastApplied,
+    )
+  );
+}
 
 test(
   'three disks are filled, a server is killed, and half of the data is deleted',
@@ -51,18 +72,7 @@ test(
       await filler.remove(clients, 1 / 2);
       await filler.fillTo(clients, next, filler.bytes + ADDED_BYTES_MIN);
       cluster.start(victim);
-      await until(
-        `server ${victim} votes again`,
-        async () =>
-          (await statuses()).every(
-            (row) =>
-              row?.voters.length === 3 &&
-              row.learners.length === 0 &&
-              row.lastApplied === row.commitIndex &&
-              row.leaderId !== null,
-          ),
-        RETURN_MS_MAX,
-      );
+      await until(`server ${victim} is back`, async () => isBack(await statuses(), victim), RETURN_MS_MAX);
       await cluster.converged(RETURN_MS_MAX);
       await filler.check(through(victim));
       t.diagnostic(`round ${round + 1}: ${type.name} filled the disks at ${fullMib} MiB of values`);
