@@ -17,23 +17,33 @@ const ROUNDS = byTier(3, DATA_TYPES.length, 20);
 const ADDED_BYTES_MIN = 4 * MIB;
 const RETURN_MS_MAX = 120_000;
 
+type Statuses = readonly (ServerStatus | null)[];
+
+/** Whether the cluster can lose a server. A follower that has filled its disk before the others may be rebuilding itself. */
+const isWhole = (rows: Statuses): boolean =>
+  rows.every(
+    (row) =>
+      row?.voters.length === 3 &&
+      row.learners.length === 0 &&
+      row.leaderId !== null &&
+      row.integrity?.lacksSpaceToCatchUp !== true &&
+      row.lastApplied === row.commitIndex &&
+      row.lastApplied === rows[0]?.lastApplied,
+  );
+
+const isSettled = (rows: Statuses): boolean =>
+  isWhole(rows) && rows.every((row) => row !== null && row.unflushedBytes < MIB);
+
 /**
- * Whether a restarted server votes, has caught up, and can store what it has applied. One that catches up from the log can
- * apply all of it in memory while the log fills its disk. It then refuses clients until it has rebuilt itself.
+ * Whether a restarted server has caught up, and can store what it has applied. One that catches up from the log can apply
+ * all of it in memory while the log fills its disk. It then refuses clients until it has rebuilt itself.
  */
-function isBack(rows: readonly (ServerStatus | null)[], id: number): boolean {
+function isBack(rows: Statuses, id: number): boolean {
   const server = rows.find((row) => row?.id === id);
   return (
+    isWhole(rows) &&
     server?.refusal === '' &&
-    (server.diskSpace !== 'nearly-full' || server.unflushedBytes === 0) &&
-    rows.every(
-      (row) =>
-        row?.voters.length === 3 &&
-        row.learners.length === 0 &&
-        row.leaderId !== null &&
-        row.commitIndex === server.lastApplied &&
-        row.lastApplied === server.lastApplied,
-    )
+    (server.diskSpace !== 'nearly-full' || server.unflushedBytes === 0)
   );
 }
 
@@ -54,7 +64,6 @@ test(
     const connections = ports.map((port) => redisClient(t, port));
     const through = (id: number): Clients => ({ client, redis: connections[id % 3] as Clients['redis'] });
     const statuses = () => Promise.all(cluster.running.map((id) => cluster.status(id)));
-    const isCheckpointed = async () => (await statuses()).every((row) => (row?.unflushedBytes ?? MIB) < MIB);
     const filler = new DiskFiller();
 
     for (let round = 0; round < ROUNDS; round++) {
@@ -65,7 +74,7 @@ test(
       const leader = await cluster.leader();
       const victim = round % 2 === 0 ? leader : (leader + 1) % 3;
       const clients = through(victim + 1);
-      await filler.fillUp(clients, type, isCheckpointed);
+      await filler.fillUp(clients, type, async () => isSettled(await statuses()));
       const fullMib = Math.round(filler.bytes / MIB);
       await cluster.kill('SIGKILL', victim);
       await cluster.leader();
