@@ -9,7 +9,6 @@ import { serverOf, type MemberId } from '../raft/types.ts';
 import type { Impairment } from './fitness/fitness.ts';
 import { refusalOf } from './members/membership.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
-import { mustWaitForStore } from './unapplied.ts';
 import type { Voters } from './voters.ts';
 
 export interface PrimaryBackupParts extends EngineParts {
@@ -177,7 +176,7 @@ export class PrimaryBackupEngine implements ReplicaEngine {
       case 'Prepare':
         // While the store catches up, drop even empty probes, because a response would make the primary
         // resend its entries.
-        if (!mustWaitForStore(this.#parts)) node.step(message);
+        if (!this.#loop.waitsForStore()) node.step(message);
         break;
       default:
         if (isServerMessage(message)) node.step(message);

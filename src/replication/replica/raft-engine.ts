@@ -12,7 +12,6 @@ import { foundingConf, membersOf, refusalOf, type Membership } from './members/m
 import { Moving } from './members/moving.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import type { Replica } from './replica.ts';
-import { mustWaitForStore } from './unapplied.ts';
 import { VoteHold } from './vote-hold.ts';
 import type { Voters } from './voters.ts';
 
@@ -230,7 +229,7 @@ export class RaftEngine implements ReplicaEngine {
       case 'AppendEntries':
         // While the store catches up, drop even empty probes, because a response would make the leader resend
         // its entries.
-        if (!mustWaitForStore(this.#parts)) node.step(message);
+        if (!this.#loop.waitsForStore()) node.step(message);
         break;
       case 'RequestVote':
         if (this.#founding.mayElect(message.lastLogIndex)) node.step(message);

@@ -46,6 +46,8 @@ export interface Loop {
   readonly release: ClusterRelease;
   readonly damage: Readonly<Pick<Damage, 'error' | 'isQuarantined'>>;
   readonly fitness: Fitness;
+  /** See `mustWaitForStore`. */
+  readonly waitsForStore: () => boolean;
   /**
    * Schedules a turn after the core was given input. The loop already does this after each of its own calls
    * to the engine.

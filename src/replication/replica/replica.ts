@@ -184,15 +184,19 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
       this.#compaction.discardThrough(lastIndex);
     };
     const diskStalledMs = (): number => this.#longWork.diskStalledMs;
-    const fitness = new Fitness(parts, {
-      release,
-      damage,
-      diskStalledMs,
-      waitsForStore: () => mustWaitForStore(parts),
-    });
+    const waitsForStore = (): boolean => mustWaitForStore(parts, this.#reserve.backlogBytesMax);
+    const fitness = new Fitness(parts, { release, damage, diskStalledMs, waitsForStore });
     this.fitness = fitness;
     this.health = new Health(parts, fitness);
-    this.engine = engineOf({ requests: this.#requests, logTime, release, damage, schedule, fitness });
+    this.engine = engineOf({
+      requests: this.#requests,
+      logTime,
+      release,
+      damage,
+      schedule,
+      fitness,
+      waitsForStore,
+    });
     this.#longWork = new LongWork(parts, {
       ...{ engine: this.engine, stalls, schedule, release: releaseNow },
       logTimeMs: () => logTime.nowMs(),

@@ -37,6 +37,8 @@ const URGENT_SHARE = 1 / 2;
 /** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
 const DIRTY_RESERVE_SHARE = 1 / 8;
 const DIRTY_SLACK_SHARE = 1 / 4;
+/** While space is short, the entries that wait to be applied may take this share of the reserve. */
+const BACKLOG_RESERVE_SHARE = 1 / 8;
 /** With less space in the log, a removal would wait there instead of being refused. */
 const REMOVAL_LOG_BYTES_MIN = 4 * 1024;
 /** A disk that is still full after this long has nothing more to free. */
@@ -219,6 +221,11 @@ export class SpaceReserve {
     if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, DIRTY_SLACK_SHARE * spareBytes))
       return true;
     return this.#isBelow(URGENT_SHARE) && machine.space?.isDefragmenting === true;
+  }
+
+  /** How much of the log may wait to be applied. It cannot be compacted, and would take the space that its removals need. */
+  get backlogBytesMax(): number {
+    return this.shortage === null ? Infinity : BACKLOG_RESERVE_SHARE * this.reserveBytes;
   }
 
   tick(nowMs: number): void {

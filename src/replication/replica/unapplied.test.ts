@@ -19,9 +19,18 @@ test('a server is full while its log or its unflushed state is far over the limi
 });
 
 test('a long uncommitted tail does not block the entry that commits it', () => {
-  assert.ok(mustWaitForStore(parts(401, 0, 9)));
+  assert.ok(mustWaitForStore(parts(401, 0, 9), Infinity));
   assert.ok(
-    !mustWaitForStore(parts(401, 0, 10)),
+    !mustWaitForStore(parts(401, 0, 10), Infinity),
     'the store has all committed entries, so waiting would not help',
   );
+});
+
+test('only the committed entries that wait to be applied count as a backlog', () => {
+  const waits = (appliedIndex: number, commitIndex: number): boolean => {
+    const base = parts(0, 0, 10);
+    const store = { ...base.store, position: { index: appliedIndex } } as typeof base.store;
+    return mustWaitForStore({ ...base, store, node: { logBytes: 0, commitIndex } }, 200);
+  };
+  assert.deepEqual([waits(7, 10), waits(8, 10), waits(1, 3), waits(1, 4)], [true, false, false, true]);
 });

@@ -76,10 +76,14 @@ export function isFull({ node, wal, store, machine, options }: StoreParts): bool
 }
 
 /**
- * Whether to ignore the leader's entries until the store has caught up. This applies only while committed
- * entries are not yet durable in the store; otherwise a long uncommitted tail would block the entry that
- * commits it.
+ * Whether to ignore the leader's entries until the store has caught up, because it is full or because the disk has no space
+ * for a backlog. Only committed entries count; otherwise a long uncommitted tail would block the entry that commits it.
  */
-export function mustWaitForStore(parts: StoreParts): boolean {
-  return isFull(parts) && parts.store.durablePosition.index < parts.node.commitIndex;
+export function mustWaitForStore(parts: StoreParts, backlogBytesMax: number): boolean {
+  const { node, store, wal } = parts;
+  if (isFull(parts) && store.durablePosition.index < node.commitIndex) return true;
+  return (
+    backlogBytesMax < Infinity &&
+    wal.entries.bytesAfter(store.position.index) - wal.entries.bytesAfter(node.commitIndex) > backlogBytesMax
+  );
 }

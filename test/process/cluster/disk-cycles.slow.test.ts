@@ -1,4 +1,5 @@
 /** Small disks fill up again and again, and the cluster needs no operator to continue. */
+import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
@@ -16,6 +17,9 @@ const ROUNDS = byTier(3, DATA_TYPES.length, 20);
 /** Deleting half of the data must make space for at least this much of any other type. */
 const ADDED_BYTES_MIN = 4 * MIB;
 const RETURN_MS_MAX = 120_000;
+
+const mountFor = (cluster: ProcessCluster, id: number, mebibytes = DISK_MIB): SmallDisk =>
+  SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), mebibytes);
 
 type Statuses = readonly (ServerStatus | null)[];
 
@@ -53,10 +57,9 @@ test(
   async (t) => {
     const ports = await freePorts(3);
     await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
-    const mount = (id: number) => SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), DISK_MIB);
-    using first = mount(0);
-    using second = mount(1);
-    using third = mount(2);
+    using first = mountFor(cluster, 0);
+    using second = mountFor(cluster, 1);
+    using third = mountFor(cluster, 2);
     cluster.startAll();
     await cluster.leader();
     const servers = cluster.servers.map(({ ClientPort }) => `127.0.0.1:${ClientPort}`);
@@ -89,5 +92,51 @@ test(
     await until('no disk is full', async () =>
       [first, second, third].every(({ freeBytes }) => freeBytes > 0),
     );
+  },
+);
+
+test(
+  'a follower that removes data slowly does not let the log fill its disk',
+  { skip: cannotMount() },
+  async (t) => {
+    const ports = await freePorts(3);
+    await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
+    using first = mountFor(cluster, 0, 4 * DISK_MIB);
+    using second = mountFor(cluster, 1, 4 * DISK_MIB);
+    using third = mountFor(cluster, 2, 4 * DISK_MIB);
+    cluster.startAll();
+    await cluster.converged();
+    const leader = await cluster.leader();
+    const [follower, absent] = [(leader + 1) % 3, (leader + 2) % 3];
+    const disk = [first, second, third][follower] as SmallDisk;
+    disk.remount(`size=${DISK_MIB}m`);
+    await cluster.kill('SIGKILL', absent);
+    await using client = await connect({ servers: [`127.0.0.1:${cluster.address(leader).ClientPort}`] });
+    const clients = { client, redis: redisClient(t, ports[leader] ?? 0) };
+    const filler = new DiskFiller();
+    const hash = DATA_TYPES.find(({ name }) => name === 'a hash') as DataType;
+    await filler.fillUp(clients, hash, async () => {
+      const server = await cluster.status(follower);
+      return server !== null && server.unflushedBytes < MIB;
+    });
+
+    // Refused writes pass through the log too, behind the removals that the follower has yet to apply.
+    const work = async (): Promise<void> => {
+      await filler.remove(clients, 1 / 2);
+      for (let added = 0; added < DISK_MIB / 4; added++) await filler.add(clients, hash);
+      await filler.fillTo(clients, hash, filler.bytes + MIB);
+    };
+    const refusals = new Set<string>();
+    let isDone = false;
+    const working = work().finally(() => (isDone = true));
+    working.catch(() => undefined);
+    await until(
+      'the writes have ended, or the disk is full',
+      async () => refusals.add((await cluster.status(follower))?.refusal ?? '').size > 1 || isDone,
+      RETURN_MS_MAX,
+    );
+    assert.deepEqual([...refusals], [''], `${disk.freeBytes} bytes are free`);
+    await working;
+    await filler.check({ client, redis: redisClient(t, ports[follower] ?? 0) });
   },
 );
