@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isFull, mustWaitForStore } from './unapplied.ts';
+import { hasBacklog, isFull, mustWaitForStore } from './unapplied.ts';
 
 const parts = (logBytes: number, dirtyBytes: number, durableIndex: number): Parameters<typeof isFull>[0] =>
   ({
@@ -30,7 +30,7 @@ test('only the committed entries that wait to be applied count as a backlog', ()
   const waits = (appliedIndex: number, commitIndex: number): boolean => {
     const base = parts(0, 0, 10);
     const store = { ...base.store, position: { index: appliedIndex } } as typeof base.store;
-    return mustWaitForStore({ ...base, store, node: { logBytes: 0, commitIndex } }, 200);
+    return hasBacklog({ ...base, store, node: { logBytes: 0, commitIndex } }, 200);
   };
   assert.deepEqual([waits(7, 10), waits(8, 10), waits(1, 3), waits(1, 4)], [true, false, false, true]);
 });

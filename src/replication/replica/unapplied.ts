@@ -75,15 +75,17 @@ export function isFull({ node, wal, store, machine, options }: StoreParts): bool
   );
 }
 
+/** Whether the committed entries that wait to be applied take more than `bytesMax` of the log. */
+export const hasBacklog = ({ node, store, wal }: StoreParts, bytesMax: number): boolean =>
+  bytesMax < Infinity &&
+  wal.entries.bytesAfter(store.position.index) - wal.entries.bytesAfter(node.commitIndex) > bytesMax;
+
 /**
- * Whether to ignore the leader's entries until the store has caught up, because it is full or because the disk has no space
- * for a backlog. Only committed entries count; otherwise a long uncommitted tail would block the entry that commits it.
+ * Whether to ignore the leader's entries until the store has caught up. This applies only while committed
+ * entries are not yet durable in the store; otherwise a long uncommitted tail would block the entry that
+ * commits it.
  */
 export function mustWaitForStore(parts: StoreParts, backlogBytesMax: number): boolean {
-  const { node, store, wal } = parts;
-  if (isFull(parts) && store.durablePosition.index < node.commitIndex) return true;
-  return (
-    backlogBytesMax < Infinity &&
-    wal.entries.bytesAfter(store.position.index) - wal.entries.bytesAfter(node.commitIndex) > backlogBytesMax
-  );
+  const isBehind = isFull(parts) || hasBacklog(parts, backlogBytesMax);
+  return isBehind && parts.store.durablePosition.index < parts.node.commitIndex;
 }

@@ -16,7 +16,10 @@ const DISK_MIB = 64;
 const ROUNDS = byTier(3, DATA_TYPES.length, 20);
 /** Deleting half of the data must make space for at least this much of any other type. */
 const ADDED_BYTES_MIN = 4 * MIB;
+/** This is more than the free space of a disk that is short. */
+const BURST_MIB = 24;
 const RETURN_MS_MAX = 120_000;
+const WORK_MS_MAX = 600_000;
 
 const mountFor = (cluster: ProcessCluster, id: number, mebibytes = DISK_MIB): SmallDisk =>
   SmallDisk.mount(join(cluster.folder, 'data', `server-${id}`), mebibytes);
@@ -95,48 +98,49 @@ test(
   },
 );
 
-test(
-  'a follower that removes data slowly does not let the log fill its disk',
-  { skip: cannotMount() },
-  async (t) => {
-    const ports = await freePorts(3);
-    await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
-    using first = mountFor(cluster, 0, 4 * DISK_MIB);
-    using second = mountFor(cluster, 1, 4 * DISK_MIB);
-    using third = mountFor(cluster, 2, 4 * DISK_MIB);
-    cluster.startAll();
-    await cluster.converged();
-    const leader = await cluster.leader();
-    const [follower, absent] = [(leader + 1) % 3, (leader + 2) % 3];
-    const disk = [first, second, third][follower] as SmallDisk;
-    disk.remount(`size=${DISK_MIB}m`);
-    await cluster.kill('SIGKILL', absent);
-    await using client = await connect({ servers: [`127.0.0.1:${cluster.address(leader).ClientPort}`] });
-    const clients = { client, redis: redisClient(t, ports[leader] ?? 0) };
-    const filler = new DiskFiller();
-    const hash = DATA_TYPES.find(({ name }) => name === 'a hash') as DataType;
-    await filler.fillUp(clients, hash, async () => {
-      const server = await cluster.status(follower);
-      return server !== null && server.unflushedBytes < MIB;
-    });
-
-    // Refused writes pass through the log too, behind the removals that the follower has yet to apply.
-    const work = async (): Promise<void> => {
-      await filler.remove(clients, 1 / 2);
-      for (let added = 0; added < DISK_MIB / 4; added++) await filler.add(clients, hash);
-      await filler.fillTo(clients, hash, filler.bytes + MIB);
-    };
-    const refusals = new Set<string>();
-    let isDone = false;
-    const working = work().finally(() => (isDone = true));
-    working.catch(() => undefined);
-    await until(
-      'the writes have ended, or the disk is full',
-      async () => refusals.add((await cluster.status(follower))?.refusal ?? '').size > 1 || isDone,
-      RETURN_MS_MAX,
-    );
-    assert.deepEqual([...refusals], [''], `${disk.freeBytes} bytes are free`);
-    await working;
-    await filler.check({ client, redis: redisClient(t, ports[follower] ?? 0) });
-  },
-);
+for (const role of ['follower', 'leader'])
+  test(
+    `a ${role} that removes data slowly does not let the log fill its disk`,
+    { skip: cannotMount() },
+    async (t) => {
+      const ports = await freePorts(3);
+      await using cluster = await ProcessCluster.create(3, {}, (id) => ({ RedisPort: ports[id] }));
+      using first = mountFor(cluster, 0, 4 * DISK_MIB);
+      using second = mountFor(cluster, 1, 4 * DISK_MIB);
+      using third = mountFor(cluster, 2, 4 * DISK_MIB);
+      cluster.startAll();
+      await cluster.converged();
+      const leader = await cluster.leader();
+      const [follower, absent] = [(leader + 1) % 3, (leader + 2) % 3];
+      const [slow, fast] = role === 'leader' ? [leader, follower] : [follower, leader];
+      const disk = [first, second, third][slow] as SmallDisk;
+      disk.remount(`size=${DISK_MIB}m`);
+      await cluster.kill('SIGKILL', absent);
+      await using client = await connect({ servers: [`127.0.0.1:${cluster.address(fast).ClientPort}`] });
+      const clients = { client, redis: redisClient(t, ports[fast] ?? 0) };
+      const filler = new DiskFiller();
+      const hash = DATA_TYPES.find(({ name }) => name === 'a hash') as DataType;
+      const isCheckpointed = async () => ((await cluster.status(slow))?.unflushedBytes ?? MIB) < MIB;
+      // In the first round, a leader can still free the log that it has kept for the absent server.
+      const work = async (): Promise<void> => {
+        for (let round = 0; round < 2; round++) {
+          await filler.fillUp(clients, hash, isCheckpointed);
+          await filler.remove(clients, 1 / 2);
+          // Refused writes pass through the log too, behind the removals that the slow server has yet to apply.
+          for (let added = 0; added < BURST_MIB; added++) await filler.add(clients, hash);
+        }
+      };
+      const refusals = new Set<string>();
+      let isDone = false;
+      const working = work().finally(() => (isDone = true));
+      working.catch(() => undefined);
+      await until(
+        'the writes have ended, or the disk is full',
+        async () => refusals.add((await cluster.status(slow))?.refusal ?? '').size > 1 || isDone,
+        WORK_MS_MAX,
+      );
+      assert.deepEqual([...refusals], [''], `${disk.freeBytes} bytes are free`);
+      await working;
+      await filler.check({ client, redis: redisClient(t, ports[slow] ?? 0) });
+    },
+  );
