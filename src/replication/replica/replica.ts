@@ -35,7 +35,7 @@ import type { StoredLog } from './stored-log.ts';
 import { Ticks } from './ticks.ts';
 import type { SlowRequest } from './traces/slow-request.ts';
 import { Traces } from './traces/traces.ts';
-import { hasBacklog, isFull, mustWaitForStore, Unapplied } from './unapplied.ts';
+import { isBehind, isFull, mustWaitForStore, Unapplied } from './unapplied.ts';
 
 /**
  * A follower normally learns of a commit with the next entry, and acknowledges that entry only after it has applied the committed one.
@@ -690,8 +690,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   /** Only the leader of a bootstrapped cluster accepts proposals, and only while its store keeps up. */
   #mayPropose(): boolean {
     const isReady = this.engine.clusterId !== '' && !this.#requests.clockKeeper.isHolding;
-    const parts = this.#parts;
-    return this.isLeader && isReady && !isFull(parts) && !hasBacklog(parts, this.#reserve.backlogBytesMax);
+    return this.isLeader && isReady && !isBehind(this.#parts, this.#reserve.backlogBytesMax);
   }
 
   #watchLeadership(): void {

@@ -80,12 +80,15 @@ export const hasBacklog = ({ node, store, wal }: StoreParts, bytesMax: number): 
   bytesMax < Infinity &&
   wal.entries.bytesAfter(store.position.index) - wal.entries.bytesAfter(node.commitIndex) > bytesMax;
 
+/** Whether the log must not grow until the store has caught up. */
+export const isBehind = (parts: StoreParts, backlogBytesMax: number): boolean =>
+  isFull(parts) || hasBacklog(parts, backlogBytesMax);
+
 /**
  * Whether to ignore the leader's entries until the store has caught up. This applies only while committed
  * entries are not yet durable in the store; otherwise a long uncommitted tail would block the entry that
  * commits it.
  */
 export function mustWaitForStore(parts: StoreParts, backlogBytesMax: number): boolean {
-  const isBehind = isFull(parts) || hasBacklog(parts, backlogBytesMax);
-  return isBehind && parts.store.durablePosition.index < parts.node.commitIndex;
+  return isBehind(parts, backlogBytesMax) && parts.store.durablePosition.index < parts.node.commitIndex;
 }
