@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { CLUSTER, ManualClock, startServer } from '#test/support/replication/net/transport.js';
+import { freePorts } from '#test/support/ports.js';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';
 import { moveAside, prepareRebuild } from './rebuild.ts';
 import { answerPeer, type Member } from '../admin/dispatch.ts';
@@ -37,6 +38,43 @@ test('a rebuild leaves the old data in place until a quorum is available, even i
   outcome = { ok: true, stampMs: 0 };
   await rebuild();
   assert.deepEqual(readdirSync(directory).sort(), ['identity.json', 'replaced-1']);
+});
+
+/** Starts the members of a rebuild. `respond` gets the number of a `serving` request, and returns undefined for silence. */
+async function othersOf(t: TestContext, running: number, respond: (turn: number) => boolean | undefined) {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-rebuild-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const turns = [0, 0];
+  const others = await Promise.all(
+    turns.map(async (_, at) => {
+      if (at >= running) return { host: '127.0.0.1', port: (await freePorts(1))[0] ?? 0 };
+      const { address } = await startServer(t, {
+        serverId: at + 1,
+        clock: new ManualClock(),
+        onAdmin(request, answer) {
+          if ((request as { ask: string }).ask === 'status')
+            return answer({ clusterId: CLUSTER, members: [0, 1, 2] });
+          const response = respond((turns[at] = (turns[at] ?? 0) + 1));
+          if (response !== undefined) answer(response);
+        },
+      });
+      return address;
+    }),
+  );
+  const identity = { serverId: 0, foundingServers: [0, 1, 2], prng: createPrng(1) };
+  return { directory, turns, rebuild: () => prepareRebuild(directory, identity, others, silentLogger) };
+}
+
+test('a rebuild waits for members that are electing a leader or are too busy to respond', async (t) => {
+  const { directory, rebuild } = await othersOf(t, 2, (turn) => (turn === 1 ? undefined : turn > 3));
+  await rebuild();
+  assert.deepEqual(readdirSync(directory), ['identity.json']);
+});
+
+test('a rebuild fails at once if too few members are running for a quorum', async (t) => {
+  const { turns, rebuild } = await othersOf(t, 1, () => false);
+  await assert.rejects(rebuild(), { code: 'UNREACHABLE', message: /the other members have no quorum/ });
+  assert.deepEqual(turns, [1, 0]);
 });
 
 test('old data is moved to a new directory even if an earlier replaced-N directory was deleted', (context) => {

@@ -8,7 +8,7 @@ import { generationOf, serverOf } from '../../replication/raft/types.ts';
 import { VERDICT_PREFIX } from '../../replication/replica/integrity/verdicts.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { majorityServes, statusesOf } from '../peers/admin-client.ts';
+import { majorityServes, statusesOf, surveyUntilQuorum } from '../peers/admin-client.ts';
 import { withoutSuperseded } from '../recovery/superseded.ts';
 import type { MonitorStatus, ServerStatus } from '../status/status.ts';
 
@@ -123,7 +123,9 @@ async function askMember(
 
 async function askOthers(others: readonly Address[], serverId: number): Promise<Known> {
   // After a recovery, some of the others may still belong to the old cluster.
-  const statuses = withoutSuperseded((await Promise.all(others.map(askMember))).flat());
+  const statuses = await surveyUntilQuorum(others, async () =>
+    withoutSuperseded((await Promise.all(others.map(askMember))).flat()),
+  );
   if (statuses.length === 0) {
     const message = 'cannot rebuild: no other member with data is responding; start the others first';
     throw new KvraftError('UNREACHABLE', message);

@@ -12,6 +12,8 @@ const ASK_EVERY_MS = 100;
 /** The timeout of a membership change: long enough for an election, or for a server to finish starting. */
 const CHANGE_MS_MAX = 5_000;
 const FINISH_MS_MAX = 15_000;
+/** How long running members may take to confirm a quorum: long enough for a stall and several elections. */
+const QUORUM_MS_MAX = 15_000;
 
 /** Sends a request to one member. Rejects as `askAdmin` does. */
 export type Ask = (message: object) => Promise<unknown>;
@@ -49,6 +51,29 @@ export const statusesOf = async <Status>(members: readonly Address[]): Promise<S
 /** Whether at least one of these members can reach a quorum. */
 export const majorityServes = async (members: readonly Address[]): Promise<boolean> =>
   (await responsesOf(members, { ask: 'serving' })).includes(true);
+
+/** Whether enough of the other members are running for a quorum. A silent one counts, because it may only be busy. */
+async function mayFormQuorum(others: readonly Address[]): Promise<boolean> {
+  const rows = await Promise.all(others.map((address, at) => statusRow(at, askAt(address))));
+  return 2 * rows.filter((row) => row.up || row.reason !== undefined).length > others.length + 1;
+}
+
+/**
+ * Repeats `survey` until it finds a member that reaches a quorum, the time is up, or too few of the others are running.
+ * Returns its last result.
+ */
+export async function surveyUntilQuorum<Member extends { readonly isServing: boolean }>(
+  others: readonly Address[],
+  survey: () => Promise<readonly Member[]>,
+): Promise<readonly Member[]> {
+  const endMs = nodeClock.monotonicMs() + QUORUM_MS_MAX;
+  for (;;) {
+    const members = await survey();
+    if (members.some(({ isServing }) => isServing)) return members;
+    if (nodeClock.monotonicMs() >= endMs || !(await mayFormQuorum(others))) return members;
+    await pause();
+  }
+}
 
 /** Describes the data of each server that responds and runs version 0.4.0 or later. */
 export const survivorsOf = async (servers: readonly Address[]): Promise<Survivor[]> =>

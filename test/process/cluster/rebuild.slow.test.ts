@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ProcessCluster, until } from '../../support/processes.ts';
@@ -44,6 +44,18 @@ test('a server that lost its data is refused, and rejoins with --rebuild under l
   for (const id of cluster.ids) await workload.verify(id);
   assert.deepEqual(workload.violations, []);
   await cluster.converged();
+});
+
+test('a rebuild gives up and keeps the data if a member that the quorum needs stays silent', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  await cluster.leader();
+  await cluster.kill('SIGKILL', 0);
+  cluster.signal('SIGSTOP', 1);
+  cluster.startRebuild(0);
+  assert.equal(await cluster.exitOf(0), 4);
+  assert.match(cluster.logs.get(0) ?? '', /the other members have no quorum/);
+  assert.ok(!existsSync(join(cluster.folder, 'data', 'server-0', 'replaced-1')));
 });
 
 test('a rebuild fails with an explanation when no other server is running', async () => {
