@@ -22,7 +22,6 @@ test('large replies reach their clients, and stay out of the state', async (t) =
   }));
   cluster.startAll();
   const leader = await cluster.leader();
-  const rebuilt = cluster.ids.find((id) => id !== leader)!;
   const redis = redisClient(t, ports[leader]!);
   await redis.set('kept', 'value');
   const fill = async (list: string) => {
@@ -58,11 +57,17 @@ test('large replies reach their clients, and stay out of the state', async (t) =
   });
 
   await t.test('snapshot', async () => {
+    // The log is so short that a follower may be receiving a snapshot, and the quorum needs that follower.
+    const { leaderId } = await cluster.converged(SNAPSHOT_MS_MAX);
+    const rebuilt = cluster.ids.find((id) => id !== leaderId)!;
     await cluster.kill('SIGKILL', rebuilt);
     cluster.startRebuild(rebuilt);
     await until(
       'the rebuilt server is a voter',
-      async () => (await cluster.status(leader))?.members.includes(65_536 + rebuilt),
+      async () => {
+        const status = await cluster.status(leaderId!);
+        return status?.members.includes(65_536 + rebuilt) && status.learners.length === 0;
+      },
       SNAPSHOT_MS_MAX,
     );
     await cluster.converged();
