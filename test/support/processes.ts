@@ -213,6 +213,11 @@ export class ProcessCluster {
     child.once('exit', () => {
       if (this.#children.get(id) === child) this.#children.delete(id);
     });
+    // Otherwise a test that waits for this server would only report a timeout.
+    child.once('close', (code) => {
+      if (code !== null && code !== 0)
+        console.error(`server ${id} exited with code ${code}: …${this.logs.get(id)?.slice(-600) ?? ''}`);
+    });
   }
 
   /** Makes the cluster stop a program that writes to its directory, such as a joined server, before it removes the directory. */
