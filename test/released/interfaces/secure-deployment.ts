@@ -16,7 +16,7 @@ import { installationOf } from '#dist/cli/install/installation.js';
 import { unitText } from '#dist/cli/install/units.js';
 import { commandIn, kvraftIn, Program, type Surroundings } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
-import { executableOf, until } from '../../support/processes.ts';
+import { executableOf, STEADY, until } from '../../support/processes.ts';
 
 const PORT = /(?<=Port": |127\.0\.0\.1:)\d+/g;
 const TIMEOUT_MS = 60_000;
@@ -90,6 +90,9 @@ export class Deployment {
     for (const [id = '', file = ''] of settings('LoadCredential').map((each) => each.split(':')))
       copyFileSync(file, join(credentials, id));
     const env = variablesOf([
+      // A rotation makes the servers reconnect, which can outlast the default election timeout beside other tests.
+      `KVRAFT_ELECTION_TIMEOUT_MS=${STEADY.electionTimeoutMs}`,
+      `KVRAFT_DISK_STALL_MS_MAX=${STEADY.diskStallMsMax}`,
       ...settings('Environment'),
       ...settings('EnvironmentFile').flatMap((file) => read(file).split('\n')),
     ]);
