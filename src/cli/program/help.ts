@@ -27,6 +27,12 @@ export const serverExitCodes: ExitCodeHelp = {
   3: 'the data directory is damaged',
 };
 
+/** The exit codes of the commands that have `--rebuild`. */
+export const rebuildExitCodes: ExitCodeHelp = {
+  ...serverExitCodes,
+  4: 'the other members are needed, as for --rebuild, but are unreachable or have no quorum',
+};
+
 /** The exit codes of the commands that contact a cluster. They apply unless a command sets its own. */
 export const clientExitCodes: ExitCodeHelp = {
   0: 'success',

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { readConfig } from '../../server/config/config.ts';
 import { startViewServer } from '../../server/runtime/view-server.ts';
-import { serverExitCodes, withExitCodes } from '../program/help.ts';
+import { rebuildExitCodes, withExitCodes } from '../program/help.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { configOption, logLevelOption, parseServerId } from '../program/options.ts';
 import { ownId } from './own-id.ts';
@@ -14,7 +14,7 @@ interface MonitorOptions {
 }
 
 export function registerMonitor(program: Command): void {
-  withExitCodes(program.command('monitor'), serverExitCodes)
+  withExitCodes(program.command('monitor'), rebuildExitCodes)
     .summary('run a view server')
     .description('run one monitor (view server) for the primary-backup engine')
     .argument('[id]', 'ID of the monitor; optional if the configuration has only one', parseServerId)

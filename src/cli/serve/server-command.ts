@@ -7,7 +7,7 @@ import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts'
 import { ALONE } from '../../server/runtime/start-alone.ts';
 import { startServer } from '../../server/runtime/start-server.ts';
 import type { TextDialectName } from '../../server/protocols/text/wire/text-dialects.ts';
-import { serverExitCodes, withExitCodes } from '../program/help.ts';
+import { rebuildExitCodes, withExitCodes } from '../program/help.ts';
 import {
   DEFAULT_CONFIG,
   hasImagePassword,
@@ -38,7 +38,7 @@ interface ServerOptions {
 }
 
 export function registerServer(program: Command): void {
-  withExitCodes(program.command('server'), serverExitCodes)
+  withExitCodes(program.command('server'), rebuildExitCodes)
     .summary('run one server')
     .description('run one server of the cluster')
     .argument(
