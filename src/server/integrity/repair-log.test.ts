@@ -38,5 +38,6 @@ test("a discard frees the state, damaged copies and the log's entries, but not t
     mkdirSync(dirname(join(directory, file)));
     writeFileSync(join(directory, file), Buffer.alloc(bytes));
   }
-  assert.equal(discardableSpace(directory, 300).discardedBytes, 321);
+  const { discardedBytes, keptBytes } = discardableSpace(directory, 300);
+  assert.deepEqual([discardedBytes, keptBytes], [321, 4_000]);
 });

@@ -9,6 +9,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { freeIn } from '../../replication/store/lmdb-failures.ts';
 import { discard, replacedIn } from '../members/rebuild.ts';
+import type { DiscardableSpace } from './repair-rules.ts';
 
 /** A disk that needs more repairs is failing, and each one costs the leader a snapshot. */
 const REPAIRS_PER_HOUR_MAX = 3;
@@ -58,12 +59,13 @@ export function spaceObstacle(directory: string): string {
  * The free space of a server's disk, and what `discardWithCopies` would add to it. Of the log, only the `logBytes` of its entries
  * count, because a new log allocates files too. They can take most of a disk on which checkpoints fail.
  */
-export function discardableSpace(
-  directory: string,
-  logBytes: number,
-): { freeBytes: number; discardedBytes: number } {
-  const copies = [join(directory, 'state'), ...replacedIn(directory).filter(isDamagedCopy)];
-  return { freeBytes: freeIn(directory), discardedBytes: bytesIn(copies) + logBytes };
+export function discardableSpace(directory: string, logBytes: number): DiscardableSpace {
+  const copies = replacedIn(directory);
+  return {
+    freeBytes: freeIn(directory),
+    discardedBytes: bytesIn([join(directory, 'state'), ...copies.filter(isDamagedCopy)]) + logBytes,
+    keptBytes: bytesIn(copies.filter((copy) => !isDamagedCopy(copy))),
+  };
 }
 
 /** Deletes a lagging server's data, and the damaged copies of earlier repairs. */

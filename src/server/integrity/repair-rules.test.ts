@@ -70,13 +70,17 @@ test('of two servers that have stopped at a request, only the first counts on th
 
 test('a lagging server discards its data only if the snapshot then fits', () => {
   const MIB = 1024 * 1024;
-  const obstacle = (free: number, discarded: number): string =>
+  const obstacle = (free: number, discarded: number, kept = 0): string =>
     discardObstacle(
-      { freeBytes: free * MIB, discardedBytes: discarded * MIB },
+      { freeBytes: free * MIB, discardedBytes: discarded * MIB, keptBytes: kept * MIB },
       reports({ stateBytes: 96 * MIB }, {}),
     );
   assert.equal(obstacle(40, 60), '');
   assert.match(obstacle(200, 60), /enough space again/);
   assert.match(obstacle(40, 50), /even one copy of the data needs 10 MiB more/);
   assert.match(obstacle(100, 0.1), /no data to discard/);
+  assert.equal(obstacle(40, 60, 96), '');
+  assert.match(obstacle(40, 50, 10), /files from before its rebuild/);
+  assert.match(obstacle(100, 0.1, 96), /files from before its rebuild/);
+  assert.match(obstacle(40, 50, 3), /even one copy of the data needs 7 MiB more/);
 });

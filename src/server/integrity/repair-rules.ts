@@ -2,7 +2,7 @@ import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
 import { isLaterIncarnation } from '../../replication/replica/members/membership.ts';
-import { HAS_SPACE_AGAIN } from '../status/status.ts';
+import { HAS_SPACE_AGAIN, OLD_COPIES_TAKE_SPACE } from '../status/status.ts';
 import type { IntegrityReport } from './report.ts';
 
 export interface DamagedServer {
@@ -63,17 +63,27 @@ const WORKING_BYTES = 4 * MIB;
 /** With this multiple of the leader's state free, the next snapshot fits however its pages are filled. */
 const AMPLE_SHARE = 2;
 
+export interface DiscardableSpace {
+  readonly freeBytes: number;
+  /** What the server can free by itself. */
+  readonly discardedBytes: number;
+  /** The data that `--rebuild` has moved aside. Only an operator deletes it, because it can hold writes that no other server has. */
+  readonly keptBytes: number;
+}
+
 /** Why discarding a lagging server's data is of no use for the leader's snapshot, or an empty string. */
 export function discardObstacle(
-  { freeBytes, discardedBytes }: { readonly freeBytes: number; readonly discardedBytes: number },
+  { freeBytes, discardedBytes, keptBytes }: DiscardableSpace,
   others: readonly IntegrityReport[],
 ): string {
   const stateBytes = others.find(({ isLeader }) => isLeader)?.stateBytes;
   if (stateBytes === undefined) return 'the leader runs an earlier version, so it needs more disk space';
   if (freeBytes >= AMPLE_SHARE * stateBytes + WORKING_BYTES) return HAS_SPACE_AGAIN;
   const missing = stateBytes + WORKING_BYTES - freeBytes - discardedBytes;
-  if (missing > 0) return `even one copy of the data needs ${Math.ceil(missing / MIB)} MiB more disk space`;
-  return discardedBytes < DISCARDED_BYTES_MIN ? 'it has no data to discard, and needs more disk space' : '';
+  if (missing > keptBytes)
+    return `even one copy of the data needs ${Math.ceil((missing - keptBytes) / MIB)} MiB more disk space`;
+  if (missing <= 0 && discardedBytes >= DISCARDED_BYTES_MIN) return '';
+  return keptBytes > 0 ? OLD_COPIES_TAKE_SPACE : 'it has no data to discard, and needs more disk space';
 }
 
 /** A rebuild would bring a removed server back, or displace the server's newer incarnation. */

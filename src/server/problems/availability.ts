@@ -169,16 +169,20 @@ export const singleCopy = perCluster(({ voters }, { engine, leader, servers, mon
   };
 });
 
+const WAITS_FOR_DATA = /^for the leader to send/;
+
 /** The next step for each reason to wait, by the start of its text. */
 const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [/^for servers? \d/, 'start the other servers, and check their Hostname and LogPort'],
-  [/^for the leader to send/, 'wait until it has caught up, and stop no other server until then'],
+  [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
 
 export const serverWaiting = perServer((server, facts) => {
   const { waiting } = server;
   if (waiting === '' || isRestoring(server) || hasLostData(server, facts)) return null;
+  // `catch-up-blocked` reports this server, and says whether waiting helps.
+  if (WAITS_FOR_DATA.test(waiting) && server.integrity?.lacksSpaceToCatchUp === true) return null;
   // Under the primary-backup engine, the servers repeat what the monitors are waiting for.
   if (facts.monitors.some((row) => row.up && row.waiting === waiting)) return null;
   return {

@@ -2,7 +2,7 @@
 import { ageText } from '../../base/age-text.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { RAISE_OPEN_FILES } from '../../common/process-limits.ts';
-import { HAS_SPACE_AGAIN, type ServerStatus } from '../status/status.ts';
+import { HAS_SPACE_AGAIN, OLD_COPIES_TAKE_SPACE, type ServerStatus } from '../status/status.ts';
 import { stepForObstacle } from './data.ts';
 import { isOutage, perCluster, perServer, type Facts } from './facts.ts';
 import { FREE_INODES } from './resources.ts';
@@ -71,6 +71,13 @@ export const catchUpBlocked = perServer(({ integrity }) => {
       severity: 'warning',
       summary,
       nextStep: 'wait until it has copied the data of the other servers',
+    };
+  if (obstacle === OLD_COPIES_TAKE_SPACE)
+    return {
+      severity: 'warning',
+      summary: `${summary}: ${obstacle}`,
+      nextStep:
+        'delete the replaced-<n> directories in its data directory, or move them to another disk if you still need them',
     };
   return {
     severity: 'warning',

@@ -7,6 +7,7 @@ import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
 import { Permissions } from '../../state/access/permissions.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
 import {
+  OLD_COPIES_TAKE_SPACE,
   visibleStatus,
   type IntegrityStatus,
   type MonitorStatus,
@@ -335,6 +336,16 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [
       cluster({}, integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'needs 9 MiB more disk space' })),
       /=> add disk space.*replaced-<n>/,
+    ],
+    [
+      cluster(
+        {},
+        {
+          waiting: "for the leader to send it the cluster's state",
+          ...integrity({ lacksSpaceToCatchUp: true, repairObstacle: OLD_COPIES_TAKE_SPACE }),
+        },
+      ),
+      /before its rebuild take the space => delete the replaced-<n>/,
     ],
   ],
   'backup-pins-space': [

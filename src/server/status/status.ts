@@ -41,6 +41,9 @@ export interface TlsStatus {
 /** The `repairObstacle` of a lagging server that no longer needs to discard its data. */
 export const HAS_SPACE_AGAIN = 'its disk has enough space again';
 
+/** The `repairObstacle` of a lagging server whose snapshot would fit without the data that `--rebuild` has moved aside. */
+export const OLD_COPIES_TAKE_SPACE = 'the files from before its rebuild take the space';
+
 /** What a server knows about damage to its data (see docs/operations.md). Times are Unix times in milliseconds. */
 export interface IntegrityStatus {
   /** The damage that awaits repair, or empty. */

@@ -1,7 +1,7 @@
 /** Servers on small disks find their own way out of a lack of space. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readdirSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, type Client } from '#dist/client/index.js';
@@ -82,6 +82,32 @@ test(
     await until('the server votes again', async () =>
       cluster.logs.get(leader)?.includes('has joined as a voter'),
     );
+  },
+);
+
+test(
+  'status gives the step that completes a rebuild on a disk that is more than half full',
+  { skip },
+  async () => {
+    await using cluster = await ProcessCluster.create(3, settings);
+    using disk = mountFor(cluster, 2);
+    cluster.start(0, 1);
+    const leader = await cluster.leader();
+    cluster.start(2);
+    await using client = await clientOf(cluster, leader);
+    await leaveBehind(cluster, client, 2);
+    cluster.startRebuild(2);
+    const text = await until('status says why the server cannot catch up', async () => {
+      const printed = await statusText(cluster);
+      return printed.includes('the files from before its rebuild take the space') && printed;
+    });
+    assert.match(text, /next: delete the replaced-<n> directories/);
+    assert.doesNotMatch(text, /wait until/);
+    rmSync(join(disk.folder, 'replaced-1'), { recursive: true });
+    const hasJoined = async () => [...cluster.logs.values()].join('').includes('has joined as a voter');
+    // After failed snapshots, the leader pauses for up to 15 s before it sends the next.
+    await until('the server votes again', hasJoined, 60_000);
+    assert.equal((await cluster.converged()).keys, DATA_MIB);
   },
 );
 
