@@ -4,6 +4,7 @@ import type { SpaceLevel } from '../../common/state-machine.ts';
 import { assess, levelOfQuorum, remedyFor, SpaceReserve, type DiskUsage } from './space-reserve.ts';
 
 const MIB = 1024 * 1024;
+const LAST_INDEX = 100;
 
 /** The level of a large disk, whose reserve is 256 MiB. All sizes are in MiB. */
 function levelAt(usage: Partial<DiskUsage>, before: SpaceLevel = 'ample'): SpaceLevel {
@@ -86,11 +87,13 @@ test('a disk that keeps becoming short is logged once, with the space that is al
     freePageBytes: 0,
     dirtyBytes: 0,
     position: { index: 0 },
+    durablePosition: { index: 0 },
     whenDurable: () => undefined,
     snapshotCount: 1,
     checkpoint: () => undefined,
   };
   const wal = {
+    entries: { bytesAfter: () => 0 },
     bytesOnDisk: 128 * MIB,
     segmentBytes: 64 * MIB,
     newSegmentBytes: 64 * MIB,
@@ -114,7 +117,8 @@ test('a disk that keeps becoming short is logged once, with the space that is al
   assert.deepEqual(lines, [{ freeBytes: 520 * MIB, pendingBytes: 16 * MIB, reserveBytes: 256 * MIB }]);
 });
 
-test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
+/** A server with a reserve of 256 MiB. `tickAt` applies an entry, and returns `mustWait` and what the reserve has started. */
+function shortServer(entryBytes = 0) {
   const calls: string[] = [];
   const disk = { freeBytes: 200 * MIB };
   const store = {
@@ -126,6 +130,7 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
     },
     ...{
       position: { index: 1 },
+      durablePosition: { index: 1 },
       snapshotCount: 1,
       pinned: null as object | null,
       checkpointError: null as Error | null,
@@ -139,7 +144,8 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
     shed: () => calls.push('shed'),
   };
   const sizes = { bytesOnDisk: 128 * MIB, segmentBytes: 64 * MIB, newSegmentBytes: 64 * MIB };
-  const wal = { ...sizes, limitSegments: () => undefined, conserveSpace: () => undefined };
+  const entries = { bytesAfter: (index: number) => (LAST_INDEX - index) * entryBytes };
+  const wal = { ...sizes, entries, limitSegments: () => undefined, conserveSpace: () => undefined };
   const parts = {
     store,
     wal,
@@ -153,6 +159,11 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
     reserve.tick(store.position.index++);
     return [reserve.mustWait, ...calls.splice(0)];
   };
+  return { reserve, store, user, tickAt };
+}
+
+test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
+  const { reserve, store, user, tickAt } = shortServer();
   assert.deepEqual(tickAt(200), [false, 'reclaim']);
   user.unsavedBytes = 33 * MIB;
   assert.deepEqual(tickAt(200), [true, 'checkpoint']);
@@ -163,4 +174,24 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
   assert.deepEqual(tickAt(127), [true], 'the files of a backup are not rewritten');
   store.checkpointError = new Error('the disk is full');
   assert.equal(reserve.mustWait, false);
+});
+
+test('entries that change nothing also wait for a checkpoint, before their log takes the free space', () => {
+  for (const [freeMib, allowedMib] of [
+    [300, 32],
+    [200, 25],
+    [80, 10],
+    [20, 8],
+  ] as const) {
+    const { reserve, store, user, tickAt } = shortServer(MIB);
+    user.isDefragmenting = false;
+    for (let applied = 1; applied <= allowedMib; applied++) assert.equal(tickAt(freeMib)[0], false);
+    assert.deepEqual(tickAt(freeMib).slice(0, 2), [true, 'checkpoint'], `${freeMib} MiB are free`);
+    assert.equal(reserve.backlogBytesMax, allowedMib * MIB);
+    store.checkpointError = new Error('the disk is full');
+    assert.equal(reserve.mustWait, false, 'a removal can make the checkpoint fit');
+    store.checkpointError = null;
+    store.durablePosition.index = store.position.index;
+    assert.equal(reserve.mustWait, false);
+  }
 });

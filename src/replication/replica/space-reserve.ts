@@ -37,7 +37,7 @@ const URGENT_SHARE = 1 / 2;
 /** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
 const DIRTY_RESERVE_SHARE = 1 / 8;
 const DIRTY_SLACK_SHARE = 1 / 4;
-/** While space is short, the entries that wait to be applied may take this share of the reserve. */
+/** While space is short, the entries that wait to be applied may take this share of what is left of the reserve. */
 const BACKLOG_RESERVE_SHARE = 1 / 8;
 /** With less space in the log, a removal would wait there instead of being refused. */
 const REMOVAL_LOG_BYTES_MIN = 4 * 1024;
@@ -123,7 +123,13 @@ interface ReserveParts {
   readonly store: Store;
   readonly wal: Pick<
     Wal,
-    'bytesOnDisk' | 'unusedBytes' | 'segmentBytes' | 'newSegmentBytes' | 'limitSegments' | 'conserveSpace'
+    | 'entries'
+    | 'bytesOnDisk'
+    | 'unusedBytes'
+    | 'segmentBytes'
+    | 'newSegmentBytes'
+    | 'limitSegments'
+    | 'conserveSpace'
   >;
   readonly space: Pick<DiskSpace, 'isFull' | 'refusal'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -217,15 +223,21 @@ export class SpaceReserve {
     if (this.shortage === null) return false;
     const { store, space, machine } = this.#parts;
     if (store.checkpointError !== null || space.isFull) return false;
-    const spareBytes = this.shortage.freeBytes - this.reserveBytes;
-    if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, DIRTY_SLACK_SHARE * spareBytes))
-      return true;
+    const spareBytes = DIRTY_SLACK_SHARE * (this.shortage.freeBytes - this.reserveBytes);
+    if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, spareBytes)) return true;
+    if (this.#replayBytes > Math.max(this.backlogBytesMax, spareBytes)) return true;
     return this.#isBelow(URGENT_SHARE) && machine.space?.isDefragmenting === true;
   }
 
-  /** How much of the log may wait to be applied. It cannot be compacted, and would take the space that its removals need. */
+  /**
+   * How much of the log may wait to be applied, and how much may then wait for a checkpoint. Neither part can be compacted, so
+   * they would take the space that removals need.
+   */
   get backlogBytesMax(): number {
-    return this.shortage === null ? Infinity : BACKLOG_RESERVE_SHARE * this.reserveBytes;
+    if (this.shortage === null) return Infinity;
+    const leftBytes = Math.min(this.shortage.freeBytes, this.reserveBytes);
+    // Even a full disk must let removals through.
+    return BACKLOG_RESERVE_SHARE * Math.max(leftBytes, RESERVE_FREE_SHARE * this.reserveBytes);
   }
 
   tick(nowMs: number): void {
@@ -279,6 +291,12 @@ export class SpaceReserve {
     return store.dirtyBytes + (machine.space?.unsavedBytes ?? 0);
   }
 
+  /** The size of the entries applied since the last checkpoint. Refused writes add to it, but not to the dirty bytes. */
+  get #replayBytes(): number {
+    const { store, wal } = this.#parts;
+    return wal.entries.bytesAfter(store.durablePosition.index) - wal.entries.bytesAfter(store.position.index);
+  }
+
   get #reserveBytesMin(): number {
     return RESERVE_SEGMENT_SHARE_MIN * this.#parts.wal.segmentBytes;
   }
@@ -319,9 +337,6 @@ export class SpaceReserve {
     this.isConserving = slackBytes < 0;
     wal.conserveSpace(this.isConserving);
     machine.space?.fitTo(this.usableBytes);
-    // Large checkpoints need much temporary space.
-    const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
-    if (isDue) store.checkpoint();
     this.shortage =
       level === 'ample'
         ? null
@@ -329,6 +344,9 @@ export class SpaceReserve {
             freeBytes: Math.max(0, freeBytes),
             remedy: !space.isFull || this.#hasLogSpace ? remedyFor(usage, level) : 'add-space',
           };
+    // Large checkpoints need much temporary space.
+    const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
+    if (isDue || this.#replayBytes > this.backlogBytesMax) store.checkpoint();
     if (level === this.#level) return;
     const fields = {
       freeBytes: Math.max(0, freeBytes),
