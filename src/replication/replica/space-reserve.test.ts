@@ -51,6 +51,16 @@ test('a nearly full disk recovers with a margin, to which free pages contribute 
   assert.equal(levelAt({ freeBytes: 63, freePageBytes: 8_000 }), 'nearly-full');
 });
 
+test('free pages never replace the smallest reserve', () => {
+  for (const stateBytes of [40, 130, 240]) {
+    const disk = { logBytes: 2, segmentBytes: 1, stateBytes, freePageBytes: stateBytes };
+    assert.equal(levelAt({ ...disk, freeBytes: 7.9 }), 'nearly-full');
+    assert.equal(levelAt({ ...disk, freeBytes: 8 }), 'short');
+    assert.equal(levelAt({ ...disk, freeBytes: 9.9 }, 'nearly-full'), 'nearly-full');
+    assert.equal(levelAt({ ...disk, freeBytes: 10 }, 'nearly-full'), 'short');
+  }
+});
+
 test('a cluster has the best level that a quorum of its connected servers has', () => {
   assert.equal(levelOfQuorum(['nearly-full', 'ample', 'ample'], 2), 'ample');
   assert.equal(levelOfQuorum(['nearly-full', 'ample', 'short'], 2), 'short');

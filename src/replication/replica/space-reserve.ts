@@ -84,9 +84,11 @@ export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
   const pendingBytes =
     WRITTEN_PER_DIRTY * dirtyBytes + Math.max(0, LOG_SEGMENTS_MIN * segmentBytes - logBytes);
   const available = freeBytes - pendingBytes;
-  const needed = (before === 'nearly-full' ? RECOVERED_FROM : 1) * reserveBytes;
+  const margin = before === 'nearly-full' ? RECOVERED_FROM : 1;
+  // The smallest reserve is for large entries, and the log cannot use free pages.
+  const freeBytesMin = Math.max(RESERVE_FREE_SHARE * reserveBytes, usage.reserveBytesMin);
   const isNearlyFull =
-    available < Math.max(needed - FREE_PAGES_WEIGHT * freePageBytes, RESERVE_FREE_SHARE * needed);
+    available < Math.max(margin * reserveBytes - FREE_PAGES_WEIGHT * freePageBytes, margin * freeBytesMin);
   const aboveShort = available - SHORT_BELOW * reserveBytes;
   const level = isNearlyFull ? 'nearly-full' : aboveShort < 0 ? 'short' : 'ample';
   // The log grows by a whole segment at a time.

@@ -109,9 +109,10 @@ test('data that has filled the disk can be removed, and its space is used again'
       return steps === before + 1 && unflushedBytes < MIB;
     });
     await kind.remove(steps);
+    const [rejection] = /rejecting writes.*/.exec(cluster.logs.get(0) ?? '') ?? [];
+    assert.equal(rejection, undefined, `the disk became full during ${name}: ${rejection}`);
   }
   assert.ok(disk.freeBytes > 0);
-  assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
 });
 
 // A server acknowledges a reply at once. An idle typed client never does, like a server that has crashed.
