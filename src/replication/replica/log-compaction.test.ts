@@ -191,7 +191,12 @@ for (const [reader, allowed, change] of [
 test('a log that conserves disk space is compacted as soon as the state allows', () => {
   const stepsAt = (applied: number, durable: number) =>
     stepsOf({ last: 12, applied, durable, wantedCut: 10 });
-  assert.deepEqual([stepsAt(9, 0), stepsAt(10, 9), stepsAt(12, 10)], [[], ['checkpoint'], [10]]);
+  assert.deepEqual([stepsAt(9, 0), stepsAt(10, 0), stepsAt(12, 10)], [[], ['checkpoint'], [10]]);
+  assert.deepEqual(
+    [stepsAt(9, 8), stepsAt(10, 9)],
+    [[8], [9, 'checkpoint']],
+    'the durable part goes at once',
+  );
 });
 
 test('trimming compacts the log up to the durable state', () => {

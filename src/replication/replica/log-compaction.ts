@@ -108,7 +108,12 @@ export class LogCompaction {
       store.checkpoint();
     this.#compact(this.#discardedIndex);
     const { wantedCut } = wal;
-    if (wantedCut !== null) this.#compact(Math.min(wantedCut, this.#neededAfter()));
+    if (wantedCut !== null) {
+      const cut = Math.min(wantedCut, this.#neededAfter());
+      // Under steady writes, the cut can stay ahead of every checkpoint, so the durable part does not wait for the rest.
+      this.#compact(Math.min(cut, store.durablePosition.index));
+      this.#compact(cut);
+    }
     if (this.logBytes > Math.min(IDLE_CUT_BYTES_MIN, IDLE_CUT_SHARE * this.bytesMax)) this.#limitSize();
   }
 
