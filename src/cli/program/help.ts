@@ -30,7 +30,7 @@ export const serverExitCodes: ExitCodeHelp = {
 /** The exit codes of the commands that have `--rebuild`. */
 export const rebuildExitCodes: ExitCodeHelp = {
   ...serverExitCodes,
-  4: 'the other members are needed, as for --rebuild, but are unreachable or have no quorum',
+  4: 'the other members are unreachable or have no quorum, as for --rebuild',
 };
 
 /** The exit codes of the commands that contact a cluster. They apply unless a command sets its own. */
