@@ -206,12 +206,11 @@ test('top and slow-requests select a database', async () => {
   );
   await ok('redis EVAL for\ti=1,1e7\tdo\tend 1 slow --db 12');
   const { requests } = JSON.parse(await ok('slow-requests --db 12 --json')) as {
-    requests: { key: string }[];
+    requests: { key: string; executionMs: number }[];
   };
-  assert.deepEqual(
-    requests.map(({ key }) => key),
-    ['slow'],
-  );
+  // The client resends the script if it blocks the server for two seconds. That request is listed too, but does not run.
+  assert.deepEqual(new Set(requests.map(({ key }) => key)), new Set(['slow']));
+  assert.equal(requests.filter(({ executionMs }) => executionMs > 0).length, 1);
 });
 
 test('a name that matches only Redis keys gets a hint, and the result stays the same', async () => {
