@@ -1,19 +1,14 @@
 /** Three servers for heavy Redis work, and a bystander that checks that the work costs others only time. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { getPriority, setPriority } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import type { BystanderOptions, BystanderReport } from './bystander-thread.ts';
 import { freePorts } from './ports.ts';
 import { ProcessCluster } from './processes.ts';
+import { reserveCores } from './reserved-cores.ts';
 import { RawRedis } from './server/protocols/redis/redis.ts';
 
 const SERVERS = 3;
-/**
- * Three busy servers on two cores leave two of them half a core each, and a leader with so little hands over. At this lower
- * priority, two followers weigh as much as the leader, so the scheduler gives it a core of its own.
- */
-const FOLLOWER_NICENESS = 3;
 const MEMORY_BYTES_MAX = 2 ** 30;
 /** The servers keep appending entries while they remove deleted data in the background. */
 const BACKGROUND_MS_MAX = 600_000;
@@ -41,10 +36,11 @@ export async function runObserved(work: (leader: RedisProcess) => Promise<void>)
   const { term } = await cluster.converged();
 
   const pids = cluster.ids.map((id) => cluster.pid(id)!);
-  for (const pid of pids.toSpliced(leader, 1)) setPriority(pid, getPriority(pid) + FOLLOWER_NICENESS);
+  // A leader that waits for a core half of the time hands over, which would look like an election that the work caused.
+  const unpin = reserveCores(pids[leader]!, pids.toSpliced(leader, 1));
   const workerData: BystanderOptions = { etcdPorts, pids };
   const bystander = new Worker(new URL('./bystander-thread.js', import.meta.url), { workerData });
-  await using _ = { [Symbol.asyncDispose]: async () => void (await bystander.terminate()) };
+  await using _ = { [Symbol.asyncDispose]: () => bystander.terminate().then(unpin) };
   await once(bystander, 'message');
   const reported = once(bystander, 'message') as Promise<[BystanderReport]>;
   // If a server exits, the work fails with the better message.
