@@ -17,7 +17,7 @@ export async function openUnnamedFile(): Promise<FileHandle> {
 /** A queue of bytes on disk, for one writer and one reader. The space of a file is freed once it has been read. */
 export class Spool implements AsyncDisposable {
   /** A sealed file gets no more bytes. */
-  #files: { readonly handle: FileHandle; written: number; read: number; isSealed: boolean }[] = [];
+  readonly #files: { readonly handle: FileHandle; written: number; read: number; isSealed: boolean }[] = [];
   readonly #fileBytes: number;
 
   constructor(fileBytes = FILE_BYTES) {
@@ -66,7 +66,8 @@ export class Spool implements AsyncDisposable {
 
   async #freeReadFiles(): Promise<void> {
     const finished = this.#files.filter(({ isSealed, read, written }) => isSealed && read === written);
-    this.#files = this.#files.filter((file) => !finished.includes(file));
+    // A write that is opening a file holds a reference to this array.
+    for (const file of finished) this.#files.splice(this.#files.indexOf(file), 1);
     for (const { handle } of finished) await handle.close();
   }
 }
