@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import fs, { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -57,6 +58,37 @@ test('freeBytes anticipates the appends and removals in progress', async (t) => 
   } finally {
     rmSync(directory, { recursive: true });
   }
+});
+
+test('freeBytes counts each block once while a large file is being freed', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-files-'));
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+    rmSync(directory, { recursive: true });
+  });
+  const files = filesIn(directory);
+  const diskBytes = 13 * MIB;
+  files.open('large', 0)?.append(Buffer.alloc(diskBytes));
+  await new Promise((done) => files.settle(done));
+  let usedBytes = diskBytes;
+  const reported: number[] = [];
+  t.mock.method(fs, 'statfsSync', () => ({
+    blocks: diskBytes / 4_096,
+    bavail: (diskBytes - usedBytes) / 4_096,
+    bsize: 4_096,
+  }));
+  t.mock.method(fs, 'ftruncate', (_: number, size: number, done: (error: null) => void) => {
+    reported.push(files.freeBytes());
+    usedBytes = size;
+    setImmediate(done, null);
+  });
+  syncBuiltinESMExports();
+  files.remove('large');
+  await new Promise<void>((resolve) => files.close(resolve));
+  usedBytes = 0;
+  assert.deepEqual(reported, [diskBytes, diskBytes, diskBytes]);
+  assert.equal(files.freeBytes(), diskBytes);
 });
 
 test('a hold keeps the files that existed when it began, and no later ones', async () => {

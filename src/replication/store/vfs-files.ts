@@ -101,7 +101,7 @@ export class VfsFiles implements BackendFiles {
    * can append gigabytes.
    */
   waitingBytesMax = 64 * 1024 * 1024;
-  /** The size of the removed files whose blocks are being freed. */
+  /** The remaining size of the removed files whose blocks are being freed. */
   #freeingBytes = 0;
   reportDamage: (error: Error) => void = () => undefined;
   prefetcher: DiskPrefetcher | null = null;
@@ -278,13 +278,17 @@ export class VfsFiles implements BackendFiles {
       if ([...this.#holds].some((held) => held.has(name))) continue;
       this.#removed.delete(name);
       file?.close();
+      let remainingBytes = 0;
+      const setRemaining = (bytes: number): void => {
+        this.#freeingBytes += bytes - remainingBytes;
+        remainingBytes = bytes;
+      };
       try {
-        const free = this.#vfs.detach(`${this.#path}/${name}`);
+        const free = this.#vfs.detach(`${this.#path}/${name}`, setRemaining);
         this.#operations.start();
-        const bytes = file?.bytes ?? 0;
-        this.#freeingBytes += bytes;
+        setRemaining(file?.bytes ?? 0);
         free(() => {
-          this.#freeingBytes -= bytes;
+          setRemaining(0);
           this.#operations.finish();
         });
       } catch {

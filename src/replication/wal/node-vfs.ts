@@ -56,7 +56,7 @@ export const nodeVfs: Vfs = {
   remove(path) {
     fs.unlinkSync(path);
   },
-  detach(path) {
+  detach(path, onShrunk) {
     const descriptor = openIfPossible(path);
     try {
       fs.unlinkSync(path);
@@ -67,7 +67,7 @@ export const nodeVfs: Vfs = {
     // The file could not be opened, so the unlink has already freed it.
     if (descriptor === null) return (done) => nodeClock.defer(done);
     const { size } = fs.fstatSync(descriptor);
-    return (done, keepsContent = false) => shrink(descriptor, keepsContent ? 0 : size, done);
+    return (done, keepsContent = false) => shrink(descriptor, keepsContent ? 0 : size, done, onShrunk);
   },
   syncDirectory,
   openDirectory,
@@ -157,11 +157,15 @@ function openIfPossible(path: string): number | null {
  * Frees an unlinked file by truncating it in steps. On a file system that issues discards, freeing a 64 MiB
  * segment at once would block the disk for 40 ms. Whatever cannot be truncated is freed on close.
  */
-function shrink(descriptor: number, size: number, done: () => void): void {
+function shrink(descriptor: number, size: number, done: () => void, onShrunk?: (size: number) => void): void {
   const next = size - FREED_CHUNK_BYTES;
   const end = (): void => fs.close(descriptor, () => done());
-  if (next <= 0) end();
-  else fs.ftruncate(descriptor, next, (error) => (error === null ? shrink(descriptor, next, done) : end()));
+  if (next <= 0) return end();
+  fs.ftruncate(descriptor, next, (error) => {
+    if (error !== null) return end();
+    onShrunk?.(next);
+    shrink(descriptor, next, done, onShrunk);
+  });
 }
 
 /** Checks the free space first, because a failed preallocation would briefly fill the disk for all other writers. */

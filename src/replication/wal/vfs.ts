@@ -65,9 +65,9 @@ export interface Vfs {
   /**
    * Unlinks a large file. The returned function frees its blocks gradually, because that can be slow, and
    * calls back when done. If the unlink could not be made durable, the name may reappear after a crash; pass
-   * `keepsContent` to only close the file.
+   * `keepsContent` to only close the file. `onShrunk` receives the remaining size after each step but the last.
    */
-  detach(path: string): (done: () => void, keepsContent?: boolean) => void;
+  detach(path: string, onShrunk?: (size: number) => void): (done: () => void, keepsContent?: boolean) => void;
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): void;
   /** Opens a directory for non-blocking syncs while requests are served. */
