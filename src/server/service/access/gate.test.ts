@@ -58,6 +58,24 @@ class Bench {
 
 const codeOf = (refusal: KvraftError | null): string | null => refusal?.code ?? null;
 
+test('failed logins are reported, unless the server has yet to create its users', () => {
+  const { clock, machine } = new Bench();
+  for (const credentials of [{ user: 'app', password: 'wrong' }, { token: 'wrong' }])
+    for (const [gate, reported] of [
+      [gateTo(clock, undefined, undefined, 'creating the users'), 0],
+      [gateTo(clock, machine, undefined, 'loading the data'), 1],
+      [gateTo(clock, machine), 1],
+    ] as const) {
+      const codes: (string | null)[] = [];
+      for (let count = 0; count < 5; count++) {
+        gate.enter(gate.principal(), credentials, Infinity, (refusal) => codes.push(codeOf(refusal)));
+        while (codes.length === count) clock.advance(50);
+      }
+      assert.deepEqual(new Set(codes), new Set(['UNAUTHENTICATED']));
+      assert.equal(gate.refusals.logins.repeated.length, reported);
+    }
+});
+
 test('an unauthenticated client is denied everything', () => {
   const bench = new Bench();
   const principal = bench.gate.principal();

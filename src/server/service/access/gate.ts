@@ -166,8 +166,10 @@ export class Gate implements PrincipalHost {
 
   #recordFailure(principal: Principal, credentials: Credentials): void {
     const name = 'token' in credentials ? (this.#ownerOf(credentials.token) ?? '') : credentials.user;
+    const awaitsUsers = this.isClosed && !this.access.isOn;
     // An unknown name is not shown, because a misconfigured client can send a password in its place.
-    this.refusals.logins.record(this.access.users.has(name) ? name : '', principal.peer.address);
+    if (!awaitsUsers)
+      this.refusals.logins.record(this.access.users.has(name) ? name : '', principal.peer.address);
     principal.wasDenied('authentication', { command: 'login' });
     if (!('token' in credentials))
       return this.auditor?.recordFailedLogin(principal, withoutSecret(credentials.user));

@@ -7,7 +7,12 @@ import { Gate } from '#dist/server/service/access/gate.js';
 import { TokenUses } from '#dist/server/service/access/token-uses.js';
 
 /** A gate for a server that never lags. By default, the server has no users. */
-export function gateTo(clock: Clock, machine = emptyMachine(), check?: PasswordHasher['check']): Gate {
+export function gateTo(
+  clock: Clock,
+  machine = emptyMachine(),
+  check?: PasswordHasher['check'],
+  whyClosed = '',
+): Gate {
   return new Gate({
     machine,
     clock,
@@ -19,6 +24,7 @@ export function gateTo(clock: Clock, machine = emptyMachine(), check?: PasswordH
       write: () => undefined,
     }),
     readBarrier: (_deadlineMs, done) => clock.defer(() => done({ ok: true, stampMs: machine.stampMs })),
+    whyClosed: () => whyClosed,
     passwords: { ...plainPasswords(clock), ...(check && { check }) },
   });
 }
