@@ -23,6 +23,7 @@ const POLL_MS = 5;
 const REPORT_MS = 10_000;
 /** The copy is in sync while its lag is below this. */
 const LAG_MS_MAX = 2_000;
+const LINK_INTERRUPTED = 'the replication link is interrupted';
 
 export class Follower {
   readonly #ends: LiveEnds;
@@ -31,8 +32,8 @@ export class Follower {
   readonly #startMs = performance.now();
   /** All writes that Redis had accepted by this time have been applied. */
   #confirmedMs = -Infinity;
-  /** Why the last round has failed, or null. */
-  #fault: string | null = null;
+  /** Why the last request for the offset of Redis failed or did not match the link, or null. */
+  #sourceFault: string | null = null;
 
   constructor(ends: LiveEnds, link: ReplicationLink) {
     this.#ends = ends;
@@ -47,15 +48,20 @@ export class Follower {
     try {
       using verification = new LiveVerification(this.#ends, this.#applier, () => this.#confirmedMs);
       while (!switchover.isRequested) {
-        await this.#round();
-        if (verification.isComplete() && this.#isInSync) switchover.announce();
-        await (this.#fault === null ? sleep(ROUND_MS) : sleep(RETRY_MS));
+        const isConfirmed = (await this.#round()) === null;
+        if (verification.isComplete() && isConfirmed && this.#isInSync) switchover.announce();
+        await (isConfirmed ? sleep(ROUND_MS) : sleep(RETRY_MS));
       }
       await this.#finish(verification);
       this.#report();
     } finally {
       clearInterval(timer);
     }
+  }
+
+  /** A round lasts as long as its backlog, and the link can fail and recover meanwhile. */
+  get #fault(): string | null {
+    return this.#sourceFault ?? this.#link.fault;
   }
 
   get #isInSync(): boolean {
@@ -83,12 +89,13 @@ export class Follower {
 
   async #confirm(): Promise<void> {
     await awaitMaster(this.#ends.source);
-    await this.#round();
-    if (this.#fault !== null)
-      throw new KvraftError('UNREACHABLE', `cannot confirm that kvraft has the last writes: ${this.#fault}`);
+    const fault = await this.#round();
+    if (fault !== null)
+      throw new KvraftError('UNREACHABLE', `cannot confirm that kvraft has the last writes: ${fault}`);
   }
 
-  async #round(): Promise<void> {
+  /** Resolves with null if kvraft has reached the offset of Redis, and otherwise with the reason. */
+  async #round(): Promise<string | null> {
     const [link, applier, { side, switchover }] = [this.#link, this.#applier, this.#ends];
     switchover.signal.throwIfAborted();
     const [askedMs, sourceMs] = [performance.now(), timeOn(side)];
@@ -96,13 +103,15 @@ export class Follower {
     if (originals !== null && (await this.#reach(originals.info))) {
       await applier.replaceInexact(originals);
       await this.#compareCounts(originals.info);
-      [this.#confirmedMs, applier.sinceMs, this.#fault] = [askedMs, sourceMs, null];
-      return;
+      [this.#confirmedMs, applier.sinceMs] = [askedMs, sourceMs];
+      return null;
     }
+    const fault = this.#fault ?? LINK_INTERRUPTED;
     // If Redis has failed for good, these are its last writes.
     const { failure, position } = link;
     await applier.apply(position.offset);
     if (failure !== null) throw failure;
+    return fault;
   }
 
   async #readSource(): Promise<Originals | null> {
@@ -111,10 +120,11 @@ export class Follower {
       const originals = await this.#applier.inexact.read(source.send);
       refuseIfStale(originals.info);
       master.noteReplicas(originals.info);
+      this.#sourceFault = null;
       return originals;
     } catch (error) {
       if (!isTransient(error)) throw error;
-      this.#fault = messageOf(error);
+      this.#sourceFault = messageOf(error);
       source.reconnect();
       return null;
     }
@@ -133,7 +143,7 @@ export class Follower {
       if (applier.offset === offset) return true;
       await sleep(POLL_MS, undefined, { signal: this.#ends.switchover.signal });
     }
-    this.#fault = link.fault ?? 'the replication link is interrupted';
+    if (link.fault === null) this.#sourceFault = LINK_INTERRUPTED;
     // After a failover, the address may lead to another server.
     this.#ends.source.reconnect();
     return false;
