@@ -52,9 +52,11 @@ export async function follow(
     await refuseToOverwrite(target, options);
     await target.begin(options.startOver);
   };
-  await (status.following.length === 0
-    ? refuseToOverwrite(target, options)
-    : target.begin(options.startOver));
+  if (status.following.length === 0) await refuseToOverwrite(target, options);
+  else {
+    await target.begin(options.startOver);
+    reporter.notice('taking over an unfinished import: its earlier command can no longer write');
+  }
   try {
     if (target.hasBegun && options.startOver) await target.advance(incompleteAt(positionOf(info)));
     await followUntilSwitch({ ...ends, target }, begin);
