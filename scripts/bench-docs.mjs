@@ -5,7 +5,8 @@ import { build, install } from './build.mjs';
 
 install();
 build();
-const { formatted, pages, pageText } = await import('../dist/bench/pages/pages.js');
+const { formatted } = await import('../dist/test/support/formatted.js');
+const { pages, pageText } = await import('../dist/bench/pages/pages.js');
 const { fileOf, partsOf, readRecord, readRun } = await import('../dist/bench/pages/record.js');
 const measured = process.argv.slice(2).flatMap((report) => Object.entries(partsOf(readRun(report))));
 for (const [part, run] of measured) {

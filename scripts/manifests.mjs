@@ -5,9 +5,10 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { format, resolveConfig } from 'prettier';
+import { format } from 'oxfmt';
 
 const deploy = join(import.meta.dirname, '..', 'deploy');
+const style = JSON.parse(readFileSync(join(deploy, '..', '.oxfmtrc.json'), 'utf8'));
 const { values: options } = parseArgs({
   options: { check: { type: 'boolean' }, helm: { type: 'string', default: 'helm' } },
 });
@@ -52,8 +53,7 @@ for (const [name, { args, about }] of Object.entries(manifests)) {
   ]);
   const head = ['Generated from helm/kvraft by npm run manifests.', '', ...about].map((line) => `# ${line}`);
   const body = rendered.toString().replaceAll(/^# Source: .*\n+/gm, '');
-  const style = { ...(await resolveConfig(file)), filepath: file };
-  const text = await format(`${head.join('\n')}\n\n${body.replace(/^---\n/, '')}`, style);
+  const { code: text } = await format(file, `${head.join('\n')}\n\n${body.replace(/^---\n/, '')}`, style);
   if (!options.check) writeFileSync(file, text);
   else if (readFileSync(file, 'utf8') !== text) {
     console.error(`deploy/${name} is outdated: run npm run manifests`);

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { format, resolveConfig } from 'prettier';
+import { formatted } from '#test/support/formatted.js';
 import { THIS_CHECKOUT } from '../systems/kvraft.ts';
 import type { Runs } from './record.ts';
 import { readmeSection, resultsSection } from './sections.ts';
@@ -17,9 +17,6 @@ export const pages: readonly Page[] = [
   { file: join(THIS_CHECKOUT, 'docs', 'performance.md'), section: resultsSection },
   { file: join(THIS_CHECKOUT, 'README.md'), section: readmeSection },
 ];
-
-export const formatted = async (file: string, text: string): Promise<string> =>
-  format(text, { ...(await resolveConfig(file)), filepath: file });
 
 /** The text of a page, with its generated section replaced. */
 export async function pageText({ file, section }: Page, runs: Runs): Promise<string> {

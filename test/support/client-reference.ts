@@ -1,7 +1,7 @@
 /** Generates the client's reference page, with all calls and options, from the build's type declarations. */
 import { join } from 'node:path';
-import { format, resolveConfig } from 'prettier';
 import { DeclarationFiles, type Node } from '../released/interfaces/declaration-files.ts';
+import { formatted } from './formatted.ts';
 import { root } from './root.ts';
 
 export const CLIENT_REFERENCE = join(root, 'docs', 'client-reference.md');
@@ -54,7 +54,7 @@ export async function clientReference(): Promise<string> {
     ...SHARED_OPTIONS.map((name) => types.sharedOptions(name)).reverse(),
     ...TABLES.map((name) => types.table(name)),
   ];
-  return format(text.join('\n\n'), { ...(await resolveConfig(CLIENT_REFERENCE)), parser: 'markdown' });
+  return formatted(CLIENT_REFERENCE, text.join('\n\n'));
 }
 
 /** A syntax node and the file that contains it. */

@@ -1,8 +1,8 @@
 /** The generated part of docs/redis-server.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { format, resolveConfig } from 'prettier';
 import { namesOf, ROWS, type Row } from '#dist/cli/redis-server/directives.js';
+import { formatted } from './formatted.ts';
 import { root } from './root.ts';
 
 export const DIRECTIVES_PAGE = join(root, 'docs', 'redis-server.md');
@@ -23,6 +23,5 @@ export async function directivesPage(): Promise<string> {
     ...ROWS.filter((row) => row.action === action).map(itemOf),
   ]);
   const [written] = readFileSync(DIRECTIVES_PAGE, 'utf8').split(MARKER);
-  const options = await resolveConfig(DIRECTIVES_PAGE);
-  return format(`${written}${MARKER}\n${generated.join('\n')}\n`, { ...options, parser: 'markdown' });
+  return formatted(DIRECTIVES_PAGE, `${written}${MARKER}\n${generated.join('\n')}\n`);
 }

@@ -1,10 +1,10 @@
 /** The generated part of docs/redis.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { format, resolveConfig } from 'prettier';
 import { commandGroups } from '#dist/state/redis/table.js';
 import { portCommandGroups } from '#dist/server/protocols/redis/dispatch.js';
 import { differences } from '../fuzz/redis-differential/differences.ts';
+import { formatted } from './formatted.ts';
 import { root } from './root.ts';
 
 export const REDIS_PAGE = join(root, 'docs', 'redis.md');
@@ -25,6 +25,5 @@ export async function redisPage(): Promise<string> {
     ...[...groups].map(([group, names]) => `- **${group}:** ${[...names].sort().join(', ')}`),
   ];
   const [written] = readFileSync(REDIS_PAGE, 'utf8').split(MARKER);
-  const options = await resolveConfig(REDIS_PAGE);
-  return format(`${written}${MARKER}\n\n${generated.join('\n')}\n`, { ...options, parser: 'markdown' });
+  return formatted(REDIS_PAGE, `${written}${MARKER}\n\n${generated.join('\n')}\n`);
 }

@@ -4,8 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { parsers } from 'prettier/plugins/typescript';
-import { childrenOf, type Node } from '../../released/interfaces/declaration-files.ts';
+import { childrenOf, syntaxOf, type Node } from '../../released/interfaces/declaration-files.ts';
 import { kvraft, Program } from '../../support/command.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';
@@ -63,8 +62,7 @@ test('every timer outside the clock has a constant delay, or limits it with time
     .flatMap((file) => {
       const text = readFileSync(join(source, file), 'utf8');
       if (!TIMER.test(text)) return [];
-      const program = parsers.typescript.parse(text, { filepath: file } as never) as Node;
-      return delaysIn(program, text).map((delay) => ({ file, delay }));
+      return delaysIn(syntaxOf(file, text).program, text).map((delay) => ({ file, delay }));
     });
   assert.ok(delays.length > 0);
   assert.deepEqual(

@@ -74,7 +74,7 @@ test('the shell commands of the README work in the order in which they are print
     const [, url = ''] = /The web console is at (\S+)/.exec(output) ?? [];
     assert.equal((await fetch(`${url}/console/main.js`)).status, 200);
   });
-  for (const name of ['playwright-core', 'prettier', '@nats-io'])
+  for (const name of ['playwright-core', 'oxfmt', '@nats-io'])
     assert.ok(!existsSync(join(clone, 'node_modules', name)), `npm start does not install ${name}`);
 
   await run(root, 'bash', ['-c', pack], { npm_config_pack_destination: directory });

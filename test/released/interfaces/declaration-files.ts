@@ -1,7 +1,7 @@
 /** Reads the declarations, imports and exports of a build's declaration files. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { parsers } from 'prettier/plugins/typescript';
+import { parseSync } from 'rolldown/utils';
 
 /** A node of a TypeScript ESTree. */
 export interface Node {
@@ -34,11 +34,20 @@ interface DeclarationFile {
 /** Files are identified by absolute path, and packages by name. */
 const isFile = (name: string): boolean => name.startsWith('/');
 
+/** Parses TypeScript. The extension of `path` selects the dialect. */
+export function syntaxOf(path: string, text: string): { program: Node; comments: Node[] } {
+  const { program, comments, errors } = parseSync(path, text, { range: true, preserveParens: false });
+  if (errors.length > 0) throw new Error(`cannot parse ${path}: ${errors[0]?.message}`);
+  return {
+    program: program as unknown as Node,
+    comments: comments.map(({ type, start, end }) => ({ type, range: [start, end] })),
+  };
+}
+
 /** The direct children of a node. */
 export const childrenOf = (node: Node): Node[] =>
-  Object.entries(node)
-    .filter(([field]) => field !== 'loc')
-    .flatMap(([, value]) => value)
+  Object.values(node)
+    .flat()
     .filter((value): value is Node => typeof value === 'object' && value !== null && 'range' in value);
 
 /** A cache of parsed declaration files. */
@@ -95,7 +104,7 @@ export class DeclarationFiles {
 
 function parse(path: string): DeclarationFile {
   const text = readFileSync(path, 'utf8');
-  const program = parsers.typescript.parse(text, { filepath: path } as never) as Node;
+  const { program, comments } = syntaxOf(path, text);
   const pathOf = ({ value }: { value: string }): string =>
     value.startsWith('.') ? join(dirname(path), value.replace(/(\.d)?\.[jt]s$/, '.d.ts')) : value;
   const declarations = new Map<string, Node[]>();
@@ -118,7 +127,7 @@ function parse(path: string): DeclarationFile {
       if (isExported) exports.set(name, { file: path, name });
     }
   }
-  return { text, comments: program['comments'] as Node[], declarations, imports, exports, passedOn };
+  return { text, comments, declarations, imports, exports, passedOn };
 }
 
 function namesOf(declaration: Node): string[] {

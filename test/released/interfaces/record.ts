@@ -4,7 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { format, resolveConfig } from 'prettier';
+import { formatted } from '../../support/formatted.ts';
 import { interfaces } from './all.ts';
 import { flatDeclarations } from './flat-declarations.ts';
 import { answersTo } from './interface.ts';
@@ -17,7 +17,7 @@ const folder = recordOf(release);
 
 async function write(name: string, text: string): Promise<void> {
   const file = join(folder, name);
-  writeFileSync(file, await format(text, { ...(await resolveConfig(file)), filepath: file }));
+  writeFileSync(file, await formatted(file, text));
 }
 
 const isWanted = (name: string): boolean => names.length === 0 || names.includes(name);

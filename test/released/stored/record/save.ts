@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { format } from 'prettier';
+import { formatted } from '../../../support/formatted.ts';
 import { STEADY, until, type ProcessCluster } from '../../../support/processes.ts';
 import { pack, unpack } from '../archive.ts';
 import { readFolders } from '../folders.ts';
@@ -80,5 +80,5 @@ export async function saveFolders(
 }
 
 export async function saveJson(file: string, value: object): Promise<void> {
-  writeFileSync(`${file}.json`, await format(JSON.stringify(value), { parser: 'json', printWidth: 110 }));
+  writeFileSync(`${file}.json`, await formatted(`${file}.json`, JSON.stringify(value)));
 }
