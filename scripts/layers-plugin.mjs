@@ -59,7 +59,7 @@ const uses = {
   'migration/redis': [...migrating, 'migration/rdb', 'server/protocols/redis/dispatch.ts'],
   'migration/redis/export': [
     ...[...migrating, 'migration/redis', 'backup/archive'],
-    ...['(replication/raft)', '(replication/store)', 'replication/replica/log-export.ts'],
+    ...['(replication/raft)', '(replication/store)', 'replication/replica/log/log-export.ts'],
   ],
   'verification/invariants': replication('raft', 'primary-backup'),
   'verification/linearizability': [],
@@ -96,10 +96,10 @@ const RAFT_INTERNALS = /^replication\/raft\/(step[\w-]*|raw-node|raft|election|i
 
 /** The parts of a running state machine. Backups and migrations use `KvStateMachine`, its change feed and the stored formats. */
 const MACHINE_PARTS =
-  /^state\/(parts\.ts|keys\/key-space\.ts|pages\/page-cache\.ts|values\/value-storage\.ts|(txn|leases|sessions|history)\/)/;
+  /^state\/(machine\/parts\.ts|keys\/key-space\.ts|pages\/page-cache\.ts|values\/value-storage\.ts|(txn|leases|sessions|history|past)\/)/;
 
 /** The storage layers that all protocols share. Redis is built on top of them. */
-const BELOW_REDIS = /^state\/(txn|keys|history|pages|values)\//;
+const BELOW_REDIS = /^state\/(txn|keys|history|past|pages|values)\//;
 
 /**
  * The only modules of the state machine and the service that protocols and listeners can import. None of them holds the
@@ -107,8 +107,8 @@ const BELOW_REDIS = /^state\/(txn|keys|history|pages|values)\//;
  */
 const openToProtocols = {
   state: [
-    ...['commands', 'change-event', 'keys/records', 'keys/range', 'keys/expiry', 'keys/key-sizes'],
-    ...['history/key-changes', 'txn/select-keys', 'access/access', 'access/permissions'],
+    ...['commands', 'format/change-event', 'format/records', 'format/expiry', 'format/key-sizes'],
+    ...['keys/range', 'past/key-changes', 'txn/select-keys', 'access/access', 'access/permissions'],
     ...['backup/format', 'backup/writer'],
     ...['redis/table', 'redis/command', 'redis/arguments', 'redis/glob', 'redis/pubsub'],
     ...['redis/dry-run', 'redis/quota-rules', 'redis/cursors/format'],

@@ -2,7 +2,7 @@ import { decodeUtf8 } from '../base/byte-strings.ts';
 import { SETTINGS_KEY, type AccessSettings } from '../state/access/access.ts';
 import { isSavedAccess, tokenIdsIn } from '../state/access/saved-access.ts';
 import type { BackupHead, BackupTotals } from '../state/backup/format.ts';
-import { namespaces } from '../state/namespaces.ts';
+import { namespaces } from '../state/format/namespaces.ts';
 import type { BackupSource } from './source.ts';
 
 /** A summary of a backup that passed verification. */

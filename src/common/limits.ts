@@ -51,7 +51,7 @@ export const limits = {
   /**
    * The changes that one checkpoint writes, and the size of the read cache. Large, infrequent checkpoints write a hot key
    * once for many changes, and a page once for many keys. Replay after a restart is also bounded by the log length
-   * (`replication/replica/log-compaction.ts`), which is the tighter limit under full load.
+   * (`replication/replica/space/log-compaction.ts`), which is the tighter limit under full load.
    */
   checkpointBytes: 52 * MIB,
   /** The threads that read from the disk ahead of the serving thread. Each has one read in flight, and takes about 10 MiB. */

@@ -4,11 +4,11 @@ import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
 import type { Victim } from './eviction/sweep.ts';
-import { keyBytesCeilingAt, longestKeyOf } from './keys/key-sizes.ts';
+import { keyBytesCeilingAt, longestKeyOf } from './format/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
 import { tooNew } from '../api/operations.ts';
 import { isKeyOp, type BatchCommand, type Op } from '../api/ops.ts';
-import { decodePlainBatch, encodePlainBatch, isPlainBatch } from './txn/plain-batch.ts';
+import { decodePlainBatch, encodePlainBatch, isPlainBatch } from './format/plain-batch.ts';
 
 /** The user id of the servers themselves. */
 export const SERVER = 1;

@@ -12,7 +12,7 @@ import { RELEASE } from '#dist/common/releases.js';
 import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
 import { withPageFile } from '#dist/replication/store/lmdb-page-file.js';
 import type { Store } from '#dist/replication/store/store.js';
-import { KvStateMachine } from '#dist/state/machine.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
 import { flipBit } from '../support/damage.ts';
 import { soak } from '../support/full.ts';
 import { fieldsOf, type Field } from '../support/replication/store/lmdb-fields.ts';

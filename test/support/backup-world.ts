@@ -14,8 +14,8 @@ import { LocationWriter } from '#dist/backup/location-writer.js';
 import type { Chunks, Storage } from '#dist/backup/storage/storage.js';
 import { KvraftError } from '#dist/common/errors.js';
 import type { Entry } from '#dist/replication/raft/types.js';
-import { decodeEntry, encodeProposals } from '#dist/replication/replica/envelope.js';
-import { decodePage, exportLog } from '#dist/replication/replica/log-export.js';
+import { decodeEntry, encodeProposals } from '#dist/replication/replica/log/envelope.js';
+import { decodePage, exportLog } from '#dist/replication/replica/log/log-export.js';
 import { decodeCommand, encodeCommand, type Command } from '#dist/state/commands.js';
 
 export const HOUR_MS = 3_600_000;

@@ -5,7 +5,7 @@ import { BackupReader } from '../../client/backup-reader.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { EntryId } from '../../replication/replica/log-export.ts';
+import type { EntryId } from '../../replication/replica/log/log-export.ts';
 import type { ArchiveProgress } from '../../state/commands.ts';
 import { descentOf, sendNote } from '../cluster-notes.ts';
 import type { Descent } from '../lineage.ts';

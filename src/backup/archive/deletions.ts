@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import type { BatchCommand, Op } from '../../api/ops.ts';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { prefixEnd, touchedBy } from '../../api/transaction.ts';
-import { ANY_KEY, NO_KEY } from '../../state/change-event.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import { ANY_KEY, NO_KEY } from '../../state/format/change-event.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Point } from './selection.ts';
 import { unusualTrims, type Trim } from './trims.ts';
 

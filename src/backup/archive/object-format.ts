@@ -1,6 +1,6 @@
 /**
  * The content of a snapshot or a log segment: "kvraft stream 1\n", and then blocks as in a backup (state/backup/format.ts). The head
- * is an `ObjectHead`. The other blocks hold the chunks of the snapshot or the pages of the log (replication/replica/log-export.ts).
+ * is an `ObjectHead`. The other blocks hold the chunks of the snapshot or the pages of the log (replication/replica/log/log-export.ts).
  */
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { ReleaseDraft } from '../../common/releases.ts';

@@ -11,12 +11,12 @@ import { randomPrng } from '../../base/random-prng.ts';
 import { describeRelease, isOtherDraft, RELEASE, type ReleaseDraft } from '../../common/releases.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import type { Entry } from '../../replication/raft/types.ts';
-import { releaseNeededBy } from '../../replication/replica/envelope.ts';
-import { LogReplay } from '../../replication/replica/log-replay.ts';
+import { releaseNeededBy } from '../../replication/replica/log/envelope.ts';
+import { LogReplay } from '../../replication/replica/apply/log-replay.ts';
 import { isOutOfSpace } from '../../replication/store/backend.ts';
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import type { Position, Store } from '../../replication/store/store.ts';
-import { KvStateMachine } from '../../state/machine.ts';
+import { KvStateMachine } from '../../state/machine/machine.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import type { Chunks } from '../storage/storage.ts';
 

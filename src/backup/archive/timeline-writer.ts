@@ -1,7 +1,7 @@
 import type { RpcLogPage, RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
 import { releaseDraftOf } from '../../common/releases.ts';
-import { decodeEntry } from '../../replication/replica/envelope.ts';
-import { decodePage } from '../../replication/replica/log-export.ts';
+import { decodeEntry } from '../../replication/replica/log/envelope.ts';
+import { decodePage } from '../../replication/replica/log/log-export.ts';
 import { compress } from '../../state/backup/format.ts';
 import { decodeCommand, type Command } from '../../state/commands.ts';
 import type { Encrypt } from '../encryption.ts';

@@ -9,7 +9,7 @@ import { Restorer } from '../../client/restorer.ts';
 import { hasCode, KvraftError } from '../../common/errors.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
 import { wallTimeOf } from '../../state/backup/format.ts';
-import { namespaces } from '../../state/namespaces.ts';
+import { namespaces } from '../../state/format/namespaces.ts';
 import { ask, promised } from '../promised.ts';
 import type { BackupFile } from '../reader.ts';
 import type { VerifiedBackup } from '../verify.ts';

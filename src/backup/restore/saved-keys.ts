@@ -6,8 +6,8 @@ import type { Source } from '../../api/collections/read.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
-import { decodeRecord } from '../../state/keys/records.ts';
-import { namespaces } from '../../state/namespaces.ts';
+import { decodeRecord } from '../../state/format/records.ts';
+import { namespaces } from '../../state/format/namespaces.ts';
 import type { BackupFile } from '../reader.ts';
 import { SavedCollections } from '../saved-collections.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Option, type Command } from 'commander';
 import { packageRoot } from '../../common/package-root.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { checkState } from '../../state/check-state.ts';
+import { checkState } from '../../state/saved/check-state.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { openReadOnly } from '../../replication/store/lmdb-read-only.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';

@@ -7,7 +7,7 @@ import type { FatalRequest } from '../../common/fatal-request.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
-import { recordOf } from '../../replication/replica/envelope.ts';
+import { recordOf } from '../../replication/replica/log/envelope.ts';
 import { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { verifyClosedStore } from '../../replication/store/lmdb-scrub.ts';

@@ -6,7 +6,7 @@ import { RELEASE } from '../../common/releases.ts';
 import { MessageEncoder } from '../net/peer-codec.ts';
 import type { TransportHandler } from '../net/transport.ts';
 import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
-import { ClusterRelease } from './cluster-release.ts';
+import { ClusterRelease } from './members/cluster-release.ts';
 import { inRelease1 } from './replica.ts';
 
 test('a message that was waiting for a disk write is dropped if its term has ended', () => {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import fc from 'fast-check';
-import { encodeRecord } from '../../state/keys/records.ts';
+import { encodeRecord } from '../../state/format/records.ts';
 import { Generation } from './generation.ts';
 import { bytes, text } from '#test/support/replication/store/store.js';
 

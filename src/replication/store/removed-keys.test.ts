@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client, expire, remove, set } from '#test/support/state/kv.js';
-import { KvStateMachine } from '../../state/machine.ts';
+import { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Op } from '../../api/ops.ts';
 import type { KvOptions } from '../../state/options.ts';
 import { makeStore } from '#test/support/replication/store/overlay-store.js';

@@ -9,7 +9,7 @@ import { askAdmin } from '../../replication/net/admin-client.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import type { Shape } from '../protocols/http/http-shapes.ts';
 import type { ChangeAnswer } from '../../replication/replica/members/changes.ts';
-import { RaftEngine } from '../../replication/replica/raft-engine.ts';
+import { RaftEngine } from '../../replication/replica/engines/raft-engine.ts';
 import type { Replica } from '../../replication/replica/replica.ts';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';
 import type { Principal } from '../service/access/principal.ts';

@@ -7,7 +7,7 @@ import { isEndpoints } from '../../replication/net/server-address.ts';
 import { flag, list, made, oneOf, optional, text, whole, type Shape } from '../protocols/http/http-shapes.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
 import { VOTE_HOLD_MS } from '../../replication/raft/read-lease.ts';
-import { RaftEngine } from '../../replication/replica/raft-engine.ts';
+import { RaftEngine } from '../../replication/replica/engines/raft-engine.ts';
 import type { Diagnostics } from '../cluster/diagnostics.ts';
 import { kindsOfHolding } from '../cluster/holders.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';

@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { SERVER } from '../../state/commands.ts';
-import type { LeasedKey } from '../../state/listings.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { LeasedKey } from '../../state/machine/listings.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Principal } from '../service/access/principal.ts';
 import { escapeBytes, unescapeBytes } from '../listeners/escaped-bytes.ts';
 import type { CounterTimes } from './counter-times.ts';

@@ -1,11 +1,11 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Permissions } from '../../state/access/permissions.ts';
-import type { Due } from '../../state/keys/expiry.ts';
-import { expiryIndexes, type LeasedKey } from '../../state/listings.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { Due } from '../../state/format/expiry.ts';
+import { expiryIndexes, type LeasedKey } from '../../state/machine/listings.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { redisKeyOf } from '../../api/collections/commands.ts';
 import { prefixEnd } from '../../api/transaction.ts';
-import type { RecordView } from '../../state/keys/records.ts';
+import type { RecordView } from '../../state/format/records.ts';
 
 /** Entries that a scan reads in one turn of the event loop. */
 const SCAN_CHUNK = 2_000;

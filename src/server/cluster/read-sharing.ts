@@ -1,5 +1,5 @@
 /** Reports to the other servers which keys this one's clients have read, so that any leader knows which keys to evict. */
-import type { KeyUses } from '../../state/eviction/key-uses.ts';
+import type { KeyUses } from '../../state/keys/key-uses.ts';
 
 /** A message has the hashes in base64, as little-endian numbers of 32 bits. */
 function encodeReads(hashes: Uint32Array): string {

@@ -14,7 +14,7 @@ import { parseHost, resolveHost, type HostEntry, type HostConfig } from './bind.
 import { ConfigFields, Variables, type TopFields, type Environment } from './fields.ts';
 import { parseConfigJson } from './json.ts';
 import { parseEngine, type EngineConfig } from './monitors.ts';
-import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/view-server-ids.ts';
+import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/members/view-server-ids.ts';
 import { parseDialect, parseListeners, PORT_MAX, type ListenerConfig } from './listeners.ts';
 import {
   parseTls,

@@ -1,7 +1,7 @@
 import { limits } from '../../common/limits.ts';
 import type { EngineName } from '../../replication/replica/members/identity.ts';
-import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/view-server-ids.ts';
-import type { PrimaryBackupTimings } from '../../replication/replica/open-primary-backup.ts';
+import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/members/view-server-ids.ts';
+import type { PrimaryBackupTimings } from '../../replication/replica/open/open-primary-backup.ts';
 import { defaultPrimaryBackupTimings } from '../../replication/replica/options.ts';
 import { parseHost, type HostEntry, type HostConfig } from './bind.ts';
 import type { ConfigFields, TopFields } from './fields.ts';

@@ -1,10 +1,10 @@
 import { nodeClock } from '../../base/node-clock.ts';
 import { FatalRequestError } from '../../common/fatal-request.ts';
-import { whenCaughtUp } from '../../replication/replica/caught-up.ts';
+import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
 import type { Identity } from '../../replication/replica/members/identity.ts';
 import type { Replica } from '../../replication/replica/replica.ts';
 import { RequestGuard } from '../../state/fatal/request-guard.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { openCrashRecord } from '../recovery/crash-file.ts';
 
 interface WatchedServer {

@@ -3,7 +3,7 @@ import { ExceptionLog } from '../../common/guard.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { TcpTransport } from '../../replication/net/tcp-transport.ts';
-import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
+import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';
 import { openClusterKeys } from '../security/cluster-secret.ts';
 import { listen } from '../runtime/lifecycle.ts';
 import { randomPrng } from '../../base/random-prng.ts';

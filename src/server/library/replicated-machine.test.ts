@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runInNewContext } from 'node:vm';
-import { KvStateMachine } from '../../state/machine.ts';
-import { MemoryStorage } from '../../state/memory-storage.ts';
+import { KvStateMachine } from '../../state/machine/machine.ts';
+import { MemoryStorage } from '../../state/values/memory-storage.ts';
 import { encodeCommand } from './command.ts';
 import { Ledger } from '#test/support/server/library/ledger.js';
 import { ReplicatedMachine } from './replicated-machine.ts';

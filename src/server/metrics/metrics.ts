@@ -2,7 +2,7 @@ import { performance } from 'node:perf_hooks';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Problem } from '../../api/http/problems.ts';
 import type { Reply } from '../../api/replies.ts';
 import type { Admission } from '../listeners/admission.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Principal } from '../service/access/principal.ts';
 import type { Admission } from '../listeners/admission.ts';
 import type { KvService } from '../service/kv-service.ts';

@@ -3,7 +3,7 @@ import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Tls } from '../../common/tls/tls.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
 import type { WriteSnapshot } from '../protocols/redis/snapshots.ts';
 import { changeAccess } from '../service/access/own-changes.ts';

@@ -1,6 +1,6 @@
 /** Rules about members that run on a copy of a data directory. */
 import { describeProcess } from '../../replication/net/clone-check.ts';
-import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/view-server-ids.ts';
+import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/members/view-server-ids.ts';
 import { groupBy, membersOf, type Rule } from './facts.ts';
 
 /** `name` is, for example, `server 1`. */

@@ -8,7 +8,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import { encodeCommand } from '../../state/commands.ts';
-import { namespaces } from '../../state/namespaces.ts';
+import { namespaces } from '../../state/format/namespaces.ts';
 import { NO_ORIGIN } from '../../api/redis/request.ts';
 import { allProtocols, type AllProtocols } from '#test/support/all-protocols.js';
 import { ColdPrefetcher } from '#test/support/replication/store/prefetch.js';

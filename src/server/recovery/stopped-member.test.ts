@@ -7,8 +7,8 @@ import { needFor, RELEASE } from '../../common/releases.ts';
 import { NO_CONF } from '../../replication/raft/config.ts';
 import { encodeConfEntry } from '../../replication/raft/confchange/encoding.ts';
 import type { Entry } from '../../replication/raft/types.ts';
-import { encodeProposals, encodeRecord, encodeSlice } from '../../replication/replica/envelope.ts';
-import { SlicedCommands } from '../../replication/replica/sliced-commands.ts';
+import { encodeProposals, encodeRecord, encodeSlice } from '../../replication/replica/log/envelope.ts';
+import { SlicedCommands } from '../../replication/replica/log/sliced-commands.ts';
 import { encodeCommand } from '../../state/commands.ts';
 import { recoverStopped, withStoppedMember } from './stopped-member.ts';
 

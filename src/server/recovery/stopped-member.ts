@@ -2,7 +2,7 @@
 import { NOTE_CHARS_MAX } from '../../api/backup-notes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Entry } from '../../replication/raft/types.ts';
-import { decodeEntry } from '../../replication/replica/envelope.ts';
+import { decodeEntry } from '../../replication/replica/log/envelope.ts';
 import { decodeCommand } from '../../state/commands.ts';
 import { versionAfter } from '../../api/version-margin.ts';
 import type { CrashRecord } from '../../common/crash-record.ts';
@@ -15,13 +15,13 @@ import {
   openDataDirectory,
   type OpenPart,
   type ReplicaSetup,
-} from '../../replication/replica/open-data-directory.ts';
-import { confOf } from '../../replication/replica/log-replay.ts';
+} from '../../replication/replica/open/open-data-directory.ts';
+import { confOf } from '../../replication/replica/apply/log-replay.ts';
 import { lastPosition, type StoppedMember } from '../../replication/replica/recovery/new-cluster.ts';
 import { prepareRecovery } from '../../replication/replica/recovery/recover-server.ts';
 import { RequestGuard } from '../../state/fatal/request-guard.ts';
 import { Skipper } from '../../state/fatal/skipper.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { openCrashRecord } from './crash-file.ts';
 import { describeSurvivor, lastWriteIn, type Attempt, type RecoveryMode, type Survivor } from './survivor.ts';
 

@@ -3,8 +3,8 @@ import type { ConfState, Entry, MemberId } from '../../replication/raft/types.ts
 import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
 import type { Identity } from '../../replication/replica/members/identity.ts';
 import type { FirstView } from '../../replication/replica/recovery/recover-monitor.ts';
-import type { Core } from '../../replication/replica/replica-engine.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { Core } from '../../replication/replica/engines/replica-engine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 
 /** What `kvraft recover` needs to know about a server's data. This is the response to the LogPort request `survivor`. */
 export interface Survivor {

@@ -18,7 +18,7 @@ import { KnownAddresses } from '../members/known-addresses.ts';
 import { prepareRebuild, replacedIn, startOver } from '../members/rebuild.ts';
 import { endpointsOf, ownAt, ownConfig } from '../config/configured-address.ts';
 import { discardWithCopies, recordRepair } from '../integrity/repair-log.ts';
-import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
+import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';
 import { verifyAtStart } from '../integrity/start-check.ts';
 import type { NewIncarnation } from '../members/join.ts';
 import { Server, type OpenServer, type OpenSetup, type ServerSetup } from './server.ts';

@@ -5,7 +5,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Timer } from '../../base/clock.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { Admission } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
@@ -15,12 +15,15 @@ import { halfRestored } from '../../state/backup/restore.ts';
 import { Service } from '../service/service.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import type { TcpTransport, TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
-import { whenCaughtUp } from '../../replication/replica/caught-up.ts';
-import { openPrimaryBackup, type OpenPrimaryBackup } from '../../replication/replica/open-primary-backup.ts';
+import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
+import {
+  openPrimaryBackup,
+  type OpenPrimaryBackup,
+} from '../../replication/replica/open/open-primary-backup.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
-import { openReplica, type OpenReplica } from '../../replication/replica/open-replica.ts';
+import { openReplica, type OpenReplica } from '../../replication/replica/open/open-replica.ts';
 import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
-import { isRaft } from '../../replication/replica/raft-engine.ts';
+import { isRaft } from '../../replication/replica/engines/raft-engine.ts';
 import { generationOf } from '../../replication/raft/types.ts';
 import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
 import { rpcAddress } from '../config/listeners.ts';
@@ -77,7 +80,7 @@ import {
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
-import type { OpenPart } from '../../replication/replica/open-data-directory.ts';
+import type { OpenPart } from '../../replication/replica/open/open-data-directory.ts';
 
 /** Shorter than the time for which a command waits at the peer port. */
 const OWN_CHANGE_MS_MAX = 5_000;

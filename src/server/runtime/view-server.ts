@@ -6,14 +6,14 @@ import { nodeClock } from '../../base/node-clock.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { TcpTransport } from '../../replication/net/tcp-transport.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import type { ReplicaSetup } from '../../replication/replica/open-data-directory.ts';
+import type { ReplicaSetup } from '../../replication/replica/open/open-data-directory.ts';
 import { recoverMonitor, type FirstView } from '../../replication/replica/recovery/recover-monitor.ts';
-import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/view-server-ids.ts';
+import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/members/view-server-ids.ts';
 import {
   makeViewMachine,
   openViewServer,
   type OpenViewServer,
-} from '../../replication/replica/view-server.ts';
+} from '../../replication/replica/open/view-server.ts';
 import { openLmdbStore } from '../../replication/store/lmdb-backend.ts';
 import { lockDirectory, type DirectoryLock } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';

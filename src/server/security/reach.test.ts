@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
-import { whenCaughtUp } from '../../replication/replica/caught-up.ts';
+import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';
 import { parseConfig } from '../config/config.ts';
 import { describeReach, logReach, serverPortWarnings, type Reach } from './reach.ts';

@@ -1,7 +1,7 @@
 /** The types that a protocol needs to send an administrative request. `server/admin/requests.ts` lists the requests. */
 import type { Principal } from './access/principal.ts';
 
-export type { ServerEntry } from '../../replication/replica/envelope.ts';
+export type { ServerEntry } from '../../replication/replica/log/envelope.ts';
 export type { MemberChange } from '../../replication/replica/members/changes.ts';
 
 export interface AdminCaller {

@@ -2,10 +2,10 @@
 import type { RpcLogPage, RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { needFor, releaseDraftOf, releaseOf, supports } from '../../common/releases.ts';
-import { StateExport, type LogPage } from '../../replication/replica/log-export.ts';
+import { StateExport, type LogPage } from '../../replication/replica/log/log-export.ts';
 import type { HoldOutcome } from '../../replication/replica/replicator.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 
 export interface ArchiveSnapshot {
   readonly facts: Omit<RpcSnapshot, 'backup'>;

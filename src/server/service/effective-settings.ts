@@ -8,7 +8,7 @@ import {
   type SettingSource,
 } from '../../api/settings.ts';
 import { limits } from '../../common/limits.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 
 /** The settings that protocols apply to requests. They change while the server runs, so read them for each request. */
 export interface RequestSettings {

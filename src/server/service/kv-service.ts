@@ -8,15 +8,15 @@ import type { Service } from './service.ts';
 export type KvService = Omit<Service, 'self'>;
 
 export type { StateBackup } from '../../state/backup/backup.ts';
-export type { PlannedRead } from '../../state/prefetch.ts';
-export type { LeaderView } from '../../replication/replica/leader-contact.ts';
+export type { PlannedRead } from '../../state/machine/prefetch.ts';
+export type { LeaderView } from '../../replication/replica/time/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';
 export type { DeniedRequest, LoggedDenial } from './redis/acl-log.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
 export type { RequestSettings } from './effective-settings.ts';
 export * from './requests.ts';
 export type { ClientCommand, CommandOutcome } from './service.ts';
-export { describeRedis } from '../../state/describe.ts';
+export { describeRedis } from '../../state/machine/describe.ts';
 export { endpoint } from './activity/executed.ts';
 export type { Monitor } from './activity/monitors.ts';
 export {
@@ -30,4 +30,4 @@ export {
 } from './activity/slow-log.ts';
 export { describeRedisStart, Oversized } from './refusals.ts';
 export { RateExceeded } from './access/request-rates.ts';
-export { scopeOf, type HistoryScope } from '../../state/history/shares.ts';
+export { scopeOf, type HistoryScope } from '../../state/format/history-shares.ts';

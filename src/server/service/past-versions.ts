@@ -1,8 +1,8 @@
 import type { Past } from '../../api/rpc/rpc-requests.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { releaseOf, supports } from '../../common/releases.ts';
-import { timeBase } from '../../state/keys/records.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import { timeBase } from '../../state/format/records.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 
 /** A client's clock can be this far ahead of the cluster's before its current time counts as the future. */
 const AHEAD_MS_MAX = 5_000;

@@ -1,5 +1,5 @@
 import type { KeyRange } from '../../api/transaction.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 
 /** Smaller ranges are counted every time, which is exact even just after some of their keys have expired. */
 const COUNT_MIN = 1_000;

@@ -8,7 +8,7 @@ import type { Logger } from '../../base/logger.ts';
 import { isKeyOp, type Op } from '../../api/ops.ts';
 import type { OpResult, OpStatus } from '../../api/replies.ts';
 import { SETTINGS, type SettingName } from '../../api/settings.ts';
-import { describeOp, describeRedis } from '../../state/describe.ts';
+import { describeOp, describeRedis } from '../../state/machine/describe.ts';
 import type { Caller } from './activity/executed.ts';
 import { RefusedClients } from './activity/refused-clients.ts';
 

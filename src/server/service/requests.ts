@@ -2,7 +2,7 @@
 import type { KvraftError } from '../../common/errors.ts';
 import type { KeyRange, PermissionLevel } from '../../api/access-change.ts';
 import type { Fence, Op } from '../../api/ops.ts';
-import type { CollectionType } from '../../state/keys/records.ts';
+import type { CollectionType } from '../../state/format/records.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import type { OpResult } from '../../api/replies.ts';
 

@@ -5,7 +5,7 @@ import type { MemoryAccount } from '../../common/memory-account.ts';
 import { supports } from '../../common/releases.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import { SERVER, type Command } from '../../state/commands.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { isKeyOp, type BatchCommand } from '../../api/ops.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
 import { resultsLost } from '../../api/wire/op-failures.ts';

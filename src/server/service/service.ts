@@ -5,17 +5,17 @@ import type { MemoryAccount } from '../../common/memory-account.ts';
 import { supports } from '../../common/releases.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand, type Command } from '../../state/commands.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { SHARED_OWNER, isKeyOp, type BatchCommand, type Op } from '../../api/ops.ts';
-import type { PlannedRead, StatePrefetch } from '../../state/prefetch.ts';
+import type { PlannedRead, StatePrefetch } from '../../state/machine/prefetch.ts';
 import { hasManyArguments, type RequestOrigin } from '../../api/redis/request.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
 import type { RpcLogPage } from '../../api/rpc/rpc-replies.ts';
 import { nearlyFull } from '../../api/wire/op-failures.ts';
 import { usesScripts } from '../../state/redis/table.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
-import type { LeaderView } from '../../replication/replica/leader-contact.ts';
-import type { EntryId, LogPage } from '../../replication/replica/log-export.ts';
+import type { LeaderView } from '../../replication/replica/time/leader-contact.ts';
+import type { EntryId, LogPage } from '../../replication/replica/log/log-export.ts';
 import type {
   HoldOutcome,
   ProposeOutcome,
@@ -23,9 +23,9 @@ import type {
   Replicator,
   StateHolder,
 } from '../../replication/replica/replicator.ts';
-import type { Stalls } from '../../replication/replica/stalls.ts';
+import type { Stalls } from '../../replication/replica/stalls/stalls.ts';
 import type { Traces } from '../../replication/replica/traces/traces.ts';
-import { describeOp } from '../../state/describe.ts';
+import { describeOp } from '../../state/machine/describe.ts';
 import { Activity } from './activity/activity.ts';
 import { Gate, type GateSetup } from './access/gate.ts';
 import { Policy, type PolicySetup } from './access/policy.ts';

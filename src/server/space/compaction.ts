@@ -12,7 +12,7 @@ import { hasCode, KvraftError } from '../../common/errors.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { supports } from '../../common/releases.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
-import { timeBase } from '../../state/keys/records.ts';
+import { timeBase } from '../../state/format/records.ts';
 import { askAll } from '../peers/admin-client.ts';
 import type { Directory } from '../peers/directory.ts';
 import type { MeasuredParts } from '../metrics/metrics.ts';

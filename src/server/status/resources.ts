@@ -2,7 +2,7 @@
 import { isMainThread } from 'node:worker_threads';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import { MEMORY_BYTES_MIN, type MemoryBudget } from '../host/memory-budget.ts';
 import { anonymousMemoryBytes, memoryLimitBytes } from '../../common/process-limits.ts';

@@ -3,9 +3,9 @@ import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { PasswordHash } from '../../common/password-hash.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { OpStatus } from '../../api/replies.ts';
-import type { StateHash } from '../state-hash.ts';
+import type { StateHash } from '../format/state-hash.ts';
 import { type UserChange, type Grants } from '../../api/access-change.ts';
 import { NO_PERMISSIONS, Permissions } from './permissions.ts';
 

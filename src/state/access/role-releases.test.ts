@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { run } from '#test/support/state/kv.js';
 import { tooNew } from '../../api/operations.ts';
 import { encodeBlock } from '../backup/backup-block.ts';
-import { KvStateMachine } from '../machine.ts';
-import { MemoryStorage } from '../memory-storage.ts';
-import { namespaces } from '../namespaces.ts';
+import { KvStateMachine } from '../machine/machine.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
+import { namespaces } from '../format/namespaces.ts';
 
 const none = { read: [], write: [], manage: [] };
 

@@ -3,7 +3,7 @@ import { limits } from '../../common/limits.ts';
 import { RELEASE, supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { isUint } from '../../api/fields.ts';
-import { namespaces } from '../namespaces.ts';
+import { namespaces } from '../format/namespaces.ts';
 import {
   hasFields,
   isAccessName,

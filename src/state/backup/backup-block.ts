@@ -9,7 +9,7 @@
  * Numbers are little-endian.
  */
 import type { StateKey } from '../../replication/store/store.ts';
-import { namespaces } from '../namespaces.ts';
+import { namespaces } from '../format/namespaces.ts';
 
 const HEADER_BYTES = 6;
 

@@ -6,7 +6,7 @@ import { decodeBlock } from './backup-block.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { StateBackup } from './backup.ts';
 import { Client, expire, open, remove, set } from '#test/support/state/kv.js';
-import { decodeRecord } from '../keys/records.ts';
+import { decodeRecord } from '../format/records.ts';
 
 /** Returns the key, value and expiry time of each entry in a backup. */
 function backedUp(held: HeldState, blockBytes = 1): [string, string, number][] {

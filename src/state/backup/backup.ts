@@ -1,13 +1,13 @@
 import { NO_IMPORT, type ImportStatus } from '../../api/redis/import.ts';
 import type { HeldState, SavedState, StateKey } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
-import { savedOffsets } from '../clock.ts';
+import { savedOffsets } from '../cluster/clock.ts';
 import { encodeBlock, entryBytes, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';
 import { decodeLease, leaseKey } from '../leases/leases.ts';
-import { readMetadata } from '../metadata.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { readMetadata } from '../format/metadata.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
-import { REPLICATED_SETTINGS_KEY } from '../settings.ts';
+import { REPLICATED_SETTINGS_KEY } from '../cluster/settings.ts';
 import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
 import {
   changeRecord,
@@ -20,10 +20,10 @@ import {
   unpaged,
   withPages,
   type TimeOffsets,
-} from '../keys/records.ts';
+} from '../format/records.ts';
 import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
-import { loadHeader } from '../state-header.ts';
+import { loadHeader } from '../saved/state-header.ts';
 import { withValues } from '../values/saved-values.ts';
 import { joinPages } from '../pages/string-pages.ts';
 

@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import { brotliCompress, brotliDecompress, constants, crc32 } from 'node:zlib';
 import { limits } from '../../common/limits.ts';
 import type { BackupEntry } from './backup-block.ts';
-import { namespaces } from '../namespaces.ts';
+import { namespaces } from '../format/namespaces.ts';
 
 export const MAGIC = 'kvraft backup 1\n';
 export const BLOCK_HEADER_BYTES = 13;

@@ -8,8 +8,8 @@ import { StateBackup } from './backup.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import type { ManagingCommand } from '../commands.ts';
 import { checkSaved, Client, expire, open, run, set, textOf, type Opened } from '#test/support/state/kv.js';
-import type { KvStateMachine } from '../machine.ts';
-import { encodeRecord } from '../keys/records.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
+import { encodeRecord } from '../format/records.ts';
 import type { Reply } from '../../api/replies.ts';
 
 const BACKUP = 'ab'.repeat(16);

@@ -8,10 +8,10 @@ import { AWAITING_RESTORE, SETTINGS_KEY, type Access, type AccessSettings } from
 import { isSavedAccess, tokenIdsIn } from '../access/saved-access.ts';
 import { decodeBlock, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';
 import type { ArchiveProgress, ManagingCommand, RestoreCommand } from '../commands.ts';
-import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
+import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
-import { namespaces } from '../namespaces.ts';
-import { MetadataEntry, readMetadata } from '../metadata.ts';
+import { namespaces } from '../format/namespaces.ts';
+import { MetadataEntry, readMetadata } from '../format/metadata.ts';
 import {
   changeRecord,
   collectionId,
@@ -24,17 +24,17 @@ import {
   recordLease,
   recordVersion,
   storedExpiryMs,
-} from '../keys/records.ts';
+} from '../format/records.ts';
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
 import { releaseOfChanges } from '../../api/settings.ts';
-import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../settings.ts';
+import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../cluster/settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../pages/pages.ts';
 import type { LiveImport } from '../redis/live-import.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
 import type { Reply, RestoreReply } from '../../api/replies.ts';
 import { databaseOf } from '../../api/redis/request.ts';
-import type { StateHash } from '../state-hash.ts';
+import type { StateHash } from '../format/state-hash.ts';
 
 /** The error for reads and writes during a restore. */
 export const halfRestored = (): KvraftError =>

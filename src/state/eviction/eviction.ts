@@ -9,7 +9,7 @@ import { intersectionOf } from '../../api/transaction.ts';
 import { rangeOf } from '../access/permissions.ts';
 import type { KvOptions } from '../options.ts';
 import { isEvictable, type EvictingQuota, type Quotas } from '../keys/quotas.ts';
-import { recordVersion } from '../keys/records.ts';
+import { recordVersion } from '../format/records.ts';
 import { isUsedUp, PATIENCE, Sweep, type SweepParts, type Victim } from './sweep.ts';
 
 /** Eviction frees this share of a limit more than it has to, so that most writes need no command. */

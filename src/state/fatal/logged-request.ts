@@ -4,7 +4,7 @@ import { escapeControls, lineText } from '../../base/escape.ts';
 import type { CommandPart, LoggedRequest } from '../../common/fatal-request.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Command } from '../commands.ts';
-import { summarize } from '../describe.ts';
+import { summarize } from '../machine/describe.ts';
 
 const TEXT_BYTES_MAX = 256;
 

@@ -5,7 +5,7 @@ import { isDamage } from '../../common/damage.ts';
 import { isSystemError } from '../../common/errors.ts';
 import { FatalRequestError, type CommandPart, type LoggedRequest } from '../../common/fatal-request.ts';
 import { decodeCommand } from '../commands.ts';
-import type { KvStateMachine } from '../machine.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import type { OperationGate } from '../txn/batch.ts';
 import { nameRequest, printable, type LoggedCommand } from './logged-request.ts';
 import type { Skipper } from './skipper.ts';

@@ -8,7 +8,7 @@ import {
   type RequestPosition,
   type SkipReport,
 } from '../../common/fatal-request.ts';
-import type { KvStateMachine } from '../machine.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import { Dependencies } from './dependencies.ts';
 import { nameRequest, opsOf, type LoggedCommand } from './logged-request.ts';
 

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
 import { createPrng } from '../../base/prng.ts';
 import { chunkKey, FILES } from '../../common/state-files.ts';
-import { checkState } from '../check-state.ts';
+import { checkState } from '../saved/check-state.ts';
 import { Client, open, remove, set } from '#test/support/state/kv.js';
-import type { KvStateMachine } from '../machine.ts';
-import { MemoryStorage } from '../memory-storage.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
 import { CheckedFile } from './checked-file.ts';
 
 const KEYS = 50;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client, deleteFrom, expire, open, run, set } from '#test/support/state/kv.js';
 import { RELEASE } from '../../common/releases.ts';
-import { MemoryStorage } from '../memory-storage.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
 
 const SEGMENT_BYTES = 400;
 const LEASE_TTL_MS = 5_000;

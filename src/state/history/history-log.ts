@@ -3,7 +3,7 @@ import type { Layer } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import { CheckedFile } from './checked-file.ts';
-import { Buffers, entryType, isAnnounced } from './entry-log.ts';
+import { Buffers, entryType, isAnnounced } from '../format/entry-log.ts';
 import { LateRemovals } from './late-removals.ts';
 import {
   encodeJump,
@@ -24,7 +24,7 @@ import {
   type SegmentContext,
   type SegmentParts,
 } from './segment.ts';
-import type { Share } from './shares.ts';
+import type { Share } from '../format/history-shares.ts';
 
 export interface LogSizes {
   /** A segment is sealed at this size at the latest. */

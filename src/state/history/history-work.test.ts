@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Client, open, remove, set } from '#test/support/state/kv.js';
-import type { KvStateMachine } from '../machine.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import type { Op } from '../../api/ops.ts';
-import { EntryLog } from './entry-log.ts';
+import { EntryLog } from '../format/entry-log.ts';
 
 const MIB = 1024 * 1024;
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { append, bytes, checkSaved, Client, expire, open, remove, run, set } from '#test/support/state/kv.js';
-import type { Change } from '../change-event.ts';
-import type { KvStateMachine } from '../machine.ts';
+import type { Change } from '../format/change-event.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import { NaiveModel } from '#test/support/state/naive-model.js';
 import type { Op } from '../../api/ops.ts';
-import type { RecordView } from '../keys/records.ts';
+import type { RecordView } from '../format/records.ts';
 import { soak } from '#test/support/full.js';
 
 const runs = soak ? 5_000 : 150;

@@ -2,15 +2,15 @@ import type { ChosenSettings } from '../../api/settings.ts';
 import type { Layer } from '../../base/merge-layers.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
-import { MetadataEntry } from '../metadata.ts';
-import type { StateHash } from '../state-hash.ts';
+import { MetadataEntry } from '../format/metadata.ts';
+import type { StateHash } from '../format/state-hash.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
-import { entryType, type EntryType, takesVersion } from './entry-log.ts';
+import { entryType, type EntryType, takesVersion } from '../format/entry-log.ts';
 import { HistoryLog, type LogSizes, type StartState } from './history-log.ts';
 import { cursorAt, GAP, mergeLogs, type ScanCursor } from './merged-scan.ts';
 import type { Moment } from './moment.ts';
 import type { HistoryEntry, KeyEntry } from './segment.ts';
-import { type HistoryScope, isInRedisShare } from './shares.ts';
+import { type HistoryScope, isInRedisShare } from '../format/history-shares.ts';
 
 /** How much history to keep. The leader's limits apply to all servers. */
 export interface HistoryLimits {

@@ -1,4 +1,4 @@
-import { entryType, takesVersion } from './entry-log.ts';
+import { entryType, takesVersion } from '../format/entry-log.ts';
 import type { HistoryLog } from './history-log.ts';
 import type { MutableMoment } from './moment.ts';
 import type { HistoryEntry } from './segment.ts';

@@ -1,5 +1,5 @@
-import { readUint53, writeUint53 } from '../binary.ts';
-import { entryType, takesVersion } from './entry-log.ts';
+import { readUint53, writeUint53 } from '../format/binary.ts';
+import { entryType, takesVersion } from '../format/entry-log.ts';
 
 /** The store's counters at one point in the history, between two entries. */
 export interface Moment {

@@ -1,8 +1,8 @@
 import { KvraftError } from '../../common/errors.ts';
 import type { RangeOptions, StateKey } from '../../replication/store/store.ts';
-import { historyOf, isPagedString, recordVersion, withPages } from '../keys/records.ts';
+import { historyOf, isPagedString, recordVersion, withPages } from '../format/records.ts';
 import { joinPages } from '../pages/string-pages.ts';
-import { wholeOf } from '../values/stand-in.ts';
+import { wholeOf } from '../format/stand-in.ts';
 import type { LazyValues, ValueStorage } from '../values/value-storage.ts';
 import type { History } from './history.ts';
 

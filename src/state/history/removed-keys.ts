@@ -1,6 +1,6 @@
 import type { Layer } from '../../base/merge-layers.ts';
 import { bufferOf } from '../../base/buffer-of.ts';
-import { readUint32, writeUint32 } from '../binary.ts';
+import { readUint32, writeUint32 } from '../format/binary.ts';
 import { SortedRuns } from './key-index.ts';
 
 /** The placeholder value of a removed key. Its old value must be looked up in the history. */

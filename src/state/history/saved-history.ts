@@ -1,9 +1,9 @@
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
-import { namespaces } from '../namespaces.ts';
+import { namespaces } from '../format/namespaces.ts';
 import { CheckedFile } from './checked-file.ts';
 import type { Moment } from './moment.ts';
-import type { Share } from './shares.ts';
+import type { Share } from '../format/history-shares.ts';
 import { bytesOf, type SegmentParts } from './segment.ts';
 
 const SAVED_KEYS: Readonly<Record<Share, StateKey>> = {

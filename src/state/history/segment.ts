@@ -1,11 +1,11 @@
 import type { Layer } from '../../base/merge-layers.ts';
-import { readUint32, readUint53, writeUint32, writeUint53 } from '../binary.ts';
-import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../keyed-entry.ts';
-import { HEAD_BYTES } from '../values/reference.ts';
-import { StandIn } from '../values/stand-in.ts';
+import { readUint32, readUint53, writeUint32, writeUint53 } from '../format/binary.ts';
+import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../format/keyed-entry.ts';
+import { HEAD_BYTES } from '../format/reference.ts';
+import { StandIn } from '../format/stand-in.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import type { CheckedFile } from './checked-file.ts';
-import { type Buffers, EntryLog, removesKey, RETAINED } from './entry-log.ts';
+import { type Buffers, EntryLog, removesKey, RETAINED } from '../format/entry-log.ts';
 import { KeyIndex } from './key-index.ts';
 import { type Moment, Moments, type MutableMoment, pass } from './moment.ts';
 import { RemovedKeys } from './removed-keys.ts';

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import { checkSaved, Client, expire, open, remove, set } from '#test/support/state/kv.js';
 import { createPrng } from '../../base/prng.ts';
 import { RELEASE } from '../../common/releases.ts';
-import type { Change } from '../change-event.ts';
-import type { KvStateMachine } from '../machine.ts';
-import { type HistoryScope, scopeOf } from './shares.ts';
+import type { Change } from '../format/change-event.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
+import { type HistoryScope, scopeOf } from '../format/history-shares.ts';
 
 const LIMITS = { bytesMax: 64 * 1024, msMax: 3_600_000 };
 const OPTIONS = { changeLogBytesMax: 1_000, separatedBytesMin: 400, valueFileBytesMin: 8_000 };

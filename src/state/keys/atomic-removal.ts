@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts';
 import { supports } from '../../common/releases.ts';
 import type { KeySpace } from './key-space.ts';
-import { timeBase, type TimeOffsets } from './records.ts';
+import { timeBase, type TimeOffsets } from '../format/records.ts';
 import type { Leases } from '../leases/leases.ts';
 import type { KvOptions } from '../options.ts';
 import { removedBytes } from '../pages/pages.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { ExpiryIndex, remainingSeconds } from './expiry.ts';
+import { ExpiryIndex, remainingSeconds } from '../format/expiry.ts';
 import {
   append,
   cas,
@@ -13,7 +13,7 @@ import {
   set,
   textOf,
 } from '#test/support/state/kv.js';
-import { MemoryStorage } from '../memory-storage.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
 
 test('a key is removed by the first expire command at or after its expiry time', () => {
   const { machine, storage } = open();

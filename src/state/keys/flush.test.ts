@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkState } from '../check-state.ts';
+import { checkState } from '../saved/check-state.ts';
 import { append, checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
-import type { MemoryStorage } from '../memory-storage.ts';
+import type { MemoryStorage } from '../values/memory-storage.ts';
 import type { Op } from '../../api/ops.ts';
-import { recordKey } from './records.ts';
+import { recordKey } from '../format/records.ts';
 
 const flush: Op = { op: 'flush' };
 const records = (storage: MemoryStorage): number => [...storage.range({ start: 'k', end: 'l' })].length;

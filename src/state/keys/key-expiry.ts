@@ -1,8 +1,8 @@
 import { databaseOf } from '../../api/redis/request.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
-import type { ClusterClock } from '../clock.ts';
-import { namespaces } from '../namespaces.ts';
-import { type Due, ExpiryIndex } from './expiry.ts';
+import type { ClusterClock } from '../cluster/clock.ts';
+import { namespaces } from '../format/namespaces.ts';
+import { type Due, ExpiryIndex } from '../format/expiry.ts';
 import {
   rebaseExpiry,
   recordTimeBase,
@@ -10,7 +10,7 @@ import {
   timeBase,
   type TimeBase,
   type TimeOffsets,
-} from './records.ts';
+} from '../format/records.ts';
 
 /** The namespace of the index for each `timeBase`. */
 export const EXPIRY_NAMESPACES: readonly [StateKey, StateKey, StateKey, StateKey] = [

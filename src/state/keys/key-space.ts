@@ -4,15 +4,15 @@ import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { rangeOf } from '../access/permissions.ts';
 import type { ChangeLog } from '../legacy/change-log.ts';
-import { ANY_KEY, NO_KEY, type ChangeType } from '../change-event.ts';
-import type { ClusterClock } from '../clock.ts';
-import { KeyUses } from '../eviction/key-uses.ts';
+import { ANY_KEY, NO_KEY, type ChangeType } from '../format/change-event.ts';
+import type { ClusterClock } from '../cluster/clock.ts';
+import { KeyUses } from './key-uses.ts';
 import type { History } from '../history/history.ts';
 import { HiddenRanges, type ScannedKey } from './hidden-ranges.ts';
 import { KeyExpiry } from './key-expiry.ts';
 import { member, type Leases } from '../leases/leases.ts';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import type { Quotas } from './quotas.ts';
 import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
@@ -25,10 +25,10 @@ import {
   recordLease,
   recordVersion,
   storedExpiryMs,
-} from './records.ts';
+} from '../format/records.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { RedisState } from '../redis/state.ts';
-import type { StateHash } from '../state-hash.ts';
+import type { StateHash } from '../format/state-hash.ts';
 import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.ts';
 import type { LazyValues, ValueStorage } from '../values/value-storage.ts';
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { bytes, checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
 import type { Opened } from '#test/support/state/kv.js';
-import type { KvStateMachine } from '../machine.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import { allOps } from '#test/support/state/op-arbitraries.js';
 import type { Op } from '../../api/ops.ts';
 import type { KvOptions } from '../options.ts';

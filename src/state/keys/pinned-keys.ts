@@ -2,14 +2,14 @@ import { KvraftError } from '../../common/errors.ts';
 import { mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import type { KeyRange } from '../../api/transaction.ts';
-import { MemoryStorage } from '../memory-storage.ts';
-import { namespaces } from '../namespaces.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
+import { namespaces } from '../format/namespaces.ts';
 import type { HiddenRanges, ScannedKey } from './hidden-ranges.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import { takePage } from './range.ts';
-import { decodeRecord, isPagedString, recordKey, unpaged } from './records.ts';
-import type { RecordView } from './records.ts';
-import { StandIn, wholeOf } from '../values/stand-in.ts';
+import { decodeRecord, isPagedString, recordKey, unpaged } from '../format/records.ts';
+import type { RecordView } from '../format/records.ts';
+import { StandIn, wholeOf } from '../format/stand-in.ts';
 import type { LazyValues } from '../values/value-storage.ts';
 
 /** Marks a key that did not exist. Real records are never empty. */

@@ -12,7 +12,7 @@ import {
   set,
   type Opened,
 } from '#test/support/state/kv.js';
-import type { KvStateMachine } from '../machine.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import type { Op } from '../../api/ops.ts';
 import type { OpResult } from '../../api/replies.ts';
 import { byTier } from '#test/support/full.js';

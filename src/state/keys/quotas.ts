@@ -16,10 +16,10 @@ import {
   type Usage,
 } from '../../api/access-change.ts';
 import type { EvictionPolicy } from '../../api/eviction-policies.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { prefixEnd, includesRange, type KeyRange } from '../../api/transaction.ts';
-import { contentBytes, recordLease, recordVersion, storedExpiryMs } from './records.ts';
+import { contentBytes, recordLease, recordVersion, storedExpiryMs } from '../format/records.ts';
 import type { OpStatus } from '../../api/replies.ts';
 
 /** A quota and its usage. */

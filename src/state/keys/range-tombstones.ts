@@ -1,10 +1,10 @@
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { History } from '../history/history.ts';
 import type { Moment } from '../history/moment.ts';
-import { namespaces } from '../namespaces.ts';
-import { MetadataEntry, readMetadata } from '../metadata.ts';
-import { recordVersion } from './records.ts';
-import type { StateHash } from '../state-hash.ts';
+import { namespaces } from '../format/namespaces.ts';
+import { MetadataEntry, readMetadata } from '../format/metadata.ts';
+import { recordVersion } from '../format/records.ts';
+import type { StateHash } from '../format/state-hash.ts';
 import { includesRange, isInRange, type KeyRange } from '../../api/transaction.ts';
 
 /** Hides the records in its range that are older than `version`, until they have been removed. */

@@ -6,7 +6,7 @@ import {
   valueBytes,
   type KeyHistory,
   type RecordView,
-} from './records.ts';
+} from '../format/records.ts';
 
 export interface ReadOptions {
   /** Read the keys as they were right after this version. If absent, read the current keys. */

@@ -1,10 +1,10 @@
 import { assert } from '../../base/assert.ts';
 import type { KeySpace } from './key-space.ts';
 import type { Leases } from '../leases/leases.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
-import { recordKey, recordLease, recordVersion, storedExpiryMs } from './records.ts';
+import { recordKey, recordLease, recordVersion, storedExpiryMs } from '../format/records.ts';
 import { removedBytes } from '../pages/pages.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 

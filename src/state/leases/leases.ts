@@ -9,13 +9,13 @@ import {
   sortableNumber,
   writeUint53,
   writeUint64,
-} from '../binary.ts';
-import { ExpiryIndex } from '../keys/expiry.ts';
+} from '../format/binary.ts';
+import { ExpiryIndex } from '../format/expiry.ts';
 import { decodeKey, encodeKey } from '../../api/fields.ts';
 import type { History } from '../history/history.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import type { StateHash } from '../state-hash.ts';
+import type { StateHash } from '../format/state-hash.ts';
 
 /** A TTL in log time that keys can be attached to. */
 export interface Lease {

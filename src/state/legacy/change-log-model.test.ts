@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Prng } from '../../base/prng.ts';
 import { createPrng } from '../../base/prng.ts';
-import { parseSortableNumber } from '../binary.ts';
-import type { ChangeEvent, ChangeType } from '../change-event.ts';
+import { parseSortableNumber } from '../format/binary.ts';
+import type { ChangeEvent, ChangeType } from '../format/change-event.ts';
 import { ChangeLog } from './change-log.ts';
 import { countChanges } from './change-segment.ts';
-import { MemoryStorage } from '../memory-storage.ts';
-import { decodeRecord, encodeRecord } from '../keys/records.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
+import { decodeRecord, encodeRecord } from '../format/records.ts';
 import { soak } from '#test/support/full.js';
 
 interface ModelEvent {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import type { ChangeEvent } from '../change-event.ts';
+import type { ChangeEvent } from '../format/change-event.ts';
 import { ChangeLog } from './change-log.ts';
 import { countChanges, decodeSegment, encodedBytes, writeChange } from './change-segment.ts';
 import type { StoredChange } from './change-segment.ts';
 import { append, Client, expire, open, remove, set } from '#test/support/state/kv.js';
-import { MemoryStorage } from '../memory-storage.ts';
-import { encodeRecord } from '../keys/records.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
+import { encodeRecord } from '../format/records.ts';
 
 const recordOf = (version: number, bytes: number): Uint8Array =>
   encodeRecord({ version, flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array(bytes).fill(version) });

@@ -2,12 +2,12 @@ import { assert } from '../../base/assert.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
-import { parseSortableNumber, sortableNumber } from '../binary.ts';
+import { parseSortableNumber, sortableNumber } from '../format/binary.ts';
 import { ChangeQueue } from './change-queue.ts';
-import type { ChangeEvent, ChangeType } from '../change-event.ts';
+import type { ChangeEvent, ChangeType } from '../format/change-event.ts';
 import { countChanges, countedBytes, decodeKeys, decodeSegment, skipChanges } from './change-segment.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
-import { decodeRecord } from '../keys/records.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
+import { decodeRecord } from '../format/records.ts';
 
 /** The version range of a segment in the storage. */
 interface SavedSegment {

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
-import type { ChangeType } from '../change-event.ts';
+import type { ChangeType } from '../format/change-event.ts';
 import { changeEnd, encodedBytes, skipChanges, writeChange } from './change-segment.ts';
 
 const CHUNK_BYTES = 64 * 1024;

@@ -5,8 +5,8 @@
  */
 import { bufferOf } from '../../base/buffer-of.ts';
 import { assert } from '../../base/assert.ts';
-import type { ChangeType } from '../change-event.ts';
-import { HEADER_BYTES, entryBytes, entryEnd, keyAt, keyEnd, writeEntry } from '../keyed-entry.ts';
+import type { ChangeType } from '../format/change-event.ts';
+import { HEADER_BYTES, entryBytes, entryEnd, keyAt, keyEnd, writeEntry } from '../format/keyed-entry.ts';
 
 /** The index in this list is the type's number in storage. */
 const types: readonly ChangeType[] = ['put', 'delete', 'expire', 'flush'];

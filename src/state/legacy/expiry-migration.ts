@@ -1,12 +1,12 @@
 import { databaseOf } from '../../api/redis/request.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
-import { parseExpiryKey } from '../keys/expiry.ts';
+import { parseExpiryKey } from '../format/expiry.ts';
 import type { KeySpace } from '../keys/key-space.ts';
-import { changeRecord, timeBase } from '../keys/records.ts';
-import { MetadataEntry } from '../metadata.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { changeRecord, timeBase } from '../format/records.ts';
+import { MetadataEntry } from '../format/metadata.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import type { StateHash } from '../state-hash.ts';
+import type { StateHash } from '../format/state-hash.ts';
 
 /** The pause after each batch, in log time, which lets other requests run. */
 const INTERVAL_MS = 20;

@@ -12,7 +12,7 @@ import {
   textOf,
   type Opened,
 } from '#test/support/state/kv.js';
-import { hasHistory, historyOf, recordKey, type KeyHistory } from '../keys/records.ts';
+import { hasHistory, historyOf, recordKey, type KeyHistory } from '../format/records.ts';
 
 const records = ({ storage }: Opened): [string, Uint8Array][] =>
   [...storage.range({ start: recordKey(''), end: 'l' })].map(([key, record]) => [key.slice(1), record]);

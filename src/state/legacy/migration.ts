@@ -1,8 +1,8 @@
 import type { StateStorage } from '../../replication/store/store.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import { changeRecord, hasHistory, recordKey } from '../keys/records.ts';
-import type { StateHash } from '../state-hash.ts';
+import { changeRecord, hasHistory, recordKey } from '../format/records.ts';
+import type { StateHash } from '../format/state-hash.ts';
 
 /** The progress of migrating records to the current format. */
 export interface MigrationState {

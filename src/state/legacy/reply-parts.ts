@@ -4,7 +4,7 @@
  */
 import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
-import { sortableNumber } from '../binary.ts';
+import { sortableNumber } from '../format/binary.ts';
 
 export const REPLY_PART_BYTES = 1024 * 1024;
 

@@ -5,9 +5,9 @@ import { Redis, wordsOf } from '#test/support/state/redis/redis.js';
 import type { Op } from '../../api/ops.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { checkState } from '../check-state.ts';
-import { MemoryStorage } from '../memory-storage.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { checkState } from '../saved/check-state.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { Leaf } from './leaf.ts';
 
 const ALL = { start: '\0', end: '\u00ff' };

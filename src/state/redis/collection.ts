@@ -9,8 +9,8 @@
  * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace once the object is dropped.
  * Only a request that outgrows its working set (`working-set.ts`) writes pages earlier, under numbers that nothing stored refers to.
  */
-import { writeUint53 } from '../binary.ts';
-import { COLLECTION, collectionId, rawValue, type CollectionType } from '../keys/records.ts';
+import { writeUint53 } from '../format/binary.ts';
+import { COLLECTION, collectionId, rawValue, type CollectionType } from '../format/records.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { CRC_BYTES, pageKey, type PageStore } from '../pages/pages.ts';
 import { ByteReader } from '../pages/byte-reader.ts';

@@ -6,7 +6,7 @@ import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { supports } from '../../common/releases.ts';
 import { commandDenial, rangeOf, type Permissions } from '../access/permissions.ts';
-import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
+import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import {
   collectionType,
   isPagedString,
@@ -14,8 +14,8 @@ import {
   recordExpiresAtMs,
   recordFlags,
   recordLease,
-} from '../keys/records.ts';
-import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../keys/records.ts';
+} from '../format/records.ts';
+import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../format/records.ts';
 import type { ShownQuota } from '../../api/access-change.ts';
 import type { EvictionPolicy } from '../../api/eviction-policies.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
@@ -25,7 +25,7 @@ import { Collection, type RemovedPages } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
 import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
-import { StandIn } from '../values/stand-in.ts';
+import { StandIn } from '../format/stand-in.ts';
 import type { RequestCursors } from './cursors/request.ts';
 import { KnownSlots } from './known-slots.ts';
 import { RequestQuotaRule } from './quota-rules.ts';

@@ -5,13 +5,13 @@ import { releaseOf, supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
-import type { ClusterClock } from '../clock.ts';
-import { keyBytesCeilingAt } from '../keys/key-sizes.ts';
+import type { ClusterClock } from '../cluster/clock.ts';
+import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Quotas } from '../keys/quotas.ts';
 import type { Leases } from '../leases/leases.ts';
-import { Release3Work } from '../legacy/redis-work.ts';
-import { namespaces } from '../namespaces.ts';
+import { Release3Work } from './legacy/work.ts';
+import { namespaces } from '../format/namespaces.ts';
 import {
   COLLECTION,
   collectionField,
@@ -22,10 +22,10 @@ import {
   recordVersion,
   timeBase,
   type CollectionType,
-} from '../keys/records.ts';
+} from '../format/records.ts';
 import { SHARED_OWNER } from '../../api/ops.ts';
 import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts';
-import type { Settings } from '../settings.ts';
+import type { Settings } from '../cluster/settings.ts';
 import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
 import { Aborted, LimitExceeded } from './aborted.ts';

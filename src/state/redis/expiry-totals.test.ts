@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { createPrng } from '../../base/prng.ts';
-import { encodeRecord, rebaseExpiry, timeBase } from '../keys/records.ts';
+import { encodeRecord, rebaseExpiry, timeBase } from '../format/records.ts';
 import { ExpiryTotals } from './expiry-totals.ts';
 
 function assertTotals(redis: Redis): void {

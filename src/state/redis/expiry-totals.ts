@@ -3,7 +3,13 @@
  * part of the state hash. A state that was saved without them is counted in the background.
  */
 import { DATABASES } from '../../api/redis/request.ts';
-import { recordTimeBase, storedExpiryMs, timeBase, timeOffsetOf, type TimeOffsets } from '../keys/records.ts';
+import {
+  recordTimeBase,
+  storedExpiryMs,
+  timeBase,
+  timeOffsetOf,
+  type TimeOffsets,
+} from '../format/records.ts';
 
 export interface DatabaseExpiries {
   readonly expiring: number;

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
 import { RELEASE } from '../../common/releases.ts';
-import { checkState } from '../check-state.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { checkState } from '../saved/check-state.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { collectionOfPage, isWholePage, PageStore } from '../pages/pages.ts';
 import { livePages } from './saved-pages.ts';
 

@@ -4,7 +4,7 @@ import { textOf } from '../../base/byte-strings.ts';
 import { createPrng } from '../../base/prng.ts';
 import { decodeBlock } from '../backup/backup-block.ts';
 import { StateBackup } from '../backup/backup.ts';
-import { decodeRecord, isWhole, type RecordView } from '../keys/records.ts';
+import { decodeRecord, isWhole, type RecordView } from '../format/records.ts';
 import { append, checkSaved } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { ValueReads } from '#test/support/state/values/value-reads.js';

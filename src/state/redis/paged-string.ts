@@ -3,8 +3,8 @@
  * `writePages`, so a request that fails leaves no trace.
  */
 import { textOf } from '../../base/byte-strings.ts';
-import { collectionId, contentBytes, headerBytes, PAGED_STRING } from '../keys/records.ts';
-import { partOf } from '../values/stand-in.ts';
+import { collectionId, contentBytes, headerBytes, PAGED_STRING } from '../format/records.ts';
+import { partOf } from '../format/stand-in.ts';
 import type { PageStore } from '../pages/pages.ts';
 import {
   checksumOf,

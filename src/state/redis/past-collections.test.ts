@@ -5,7 +5,7 @@ import { createPrng } from '../../base/prng.ts';
 import { RELEASE } from '../../common/releases.ts';
 import { checkSaved, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
-import { EntryLog } from '../history/entry-log.ts';
+import { EntryLog } from '../format/entry-log.ts';
 import { getSaved } from '../history/saved-history.ts';
 import { bytesOf } from '../history/segment.ts';
 import { soak } from '#test/support/full.js';

@@ -7,14 +7,14 @@
 import { RedisError } from '../../api/redis/reply.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
-import { collectionId, historyOf, isCollection, unpaged } from '../keys/records.ts';
-import { namespaces } from '../namespaces.ts';
+import { collectionId, historyOf, isCollection, unpaged } from '../format/records.ts';
+import { namespaces } from '../format/namespaces.ts';
 import { pageKey } from '../pages/pages.ts';
 import { rootPagesOf } from './saved-pages.ts';
-import { wholeOf } from '../values/stand-in.ts';
+import { wholeOf } from '../format/stand-in.ts';
 import type { History } from '../history/history.ts';
 import type { Moment } from '../history/moment.ts';
-import { type HistoryParts, OldKeys, versionError } from '../history/old-keys.ts';
+import { type HistoryParts, OldKeys, versionError } from '../past/old-keys.ts';
 
 const UPGRADE_KEY: StateKey = `${namespaces.machine}collectionHistory`;
 

@@ -11,8 +11,8 @@
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
-import type { StateHash } from '../state-hash.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
+import type { StateHash } from '../format/state-hash.ts';
 import { matchesGlob } from './glob.ts';
 import { copyText } from '../../api/redis/encoding.ts';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';

@@ -7,7 +7,7 @@ import { Redis, type Parsed } from '#test/support/state/redis/redis.js';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { RELEASE } from '../../common/releases.ts';
 import { StateBackup } from '../backup/backup.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { PAGE_KEY_BYTES } from '../pages/pages.ts';
 import { soak } from '#test/support/full.js';
 

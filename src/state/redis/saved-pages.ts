@@ -2,10 +2,10 @@
 import { Malformed } from '../../api/redis/encoding.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { SavedState, StateKey } from '../../replication/store/store.ts';
-import { collectionId, collectionType, type CollectionType } from '../keys/records.ts';
-import { MemoryStorage } from '../memory-storage.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
-import { StateHash } from '../state-hash.ts';
+import { collectionId, collectionType, type CollectionType } from '../format/records.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
+import { StateHash } from '../format/state-hash.ts';
 import { Collection } from './collection.ts';
 import { childrenOfPage, collectionOfPage, CRC_BYTES, detachedOf, discardedKey } from '../pages/pages.ts';
 import { isWholePage, numberOfPage, pageKey, pagesOf, PageStore } from '../pages/pages.ts';

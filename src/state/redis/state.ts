@@ -7,10 +7,10 @@ import type { SavedState, StateKey, StateStorage } from '../../replication/store
 import type { KeyRange } from '../../api/access-change.ts';
 import { rangeOf } from '../access/permissions.ts';
 import { epochOfRequest } from '../legacy/request-clock.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
-import { collectionId, contentBytes, recordVersion } from '../keys/records.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
+import { collectionId, contentBytes, recordVersion } from '../format/records.ts';
 import type { KeyObserver } from '../keys/key-observer.ts';
-import type { StateHash } from '../state-hash.ts';
+import type { StateHash } from '../format/state-hash.ts';
 import { encodeNumber, encodeText, hashText, Reader } from '../../api/redis/encoding.ts';
 import { PageStore, type PageOptions, type PageStorage } from '../pages/pages.ts';
 import { StoredCursors } from './cursors/stored.ts';

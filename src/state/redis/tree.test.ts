@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createPrng, type Prng } from '../../base/prng.ts';
-import { MemoryStorage } from '../memory-storage.ts';
-import { encodeRecord } from '../keys/records.ts';
-import { StateHash } from '../state-hash.ts';
+import { MemoryStorage } from '../values/memory-storage.ts';
+import { encodeRecord } from '../format/records.ts';
+import { StateHash } from '../format/state-hash.ts';
 import { Collection } from './collection.ts';
 import { PageStore } from '../pages/pages.ts';
 import type { Tree } from './tree.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_SETTINGS } from '../../api/settings.ts';
-import { Release3Work } from '../legacy/redis-work.ts';
+import { Release3Work } from './legacy/work.ts';
 import { assertError, lowerSettings, Redis } from '#test/support/state/redis/redis.js';
 import { LimitExceeded } from './aborted.ts';
 import { UNITS_PER_MS, Work } from './work.ts';

@@ -4,11 +4,11 @@
  */
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
-import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from '../binary.ts';
+import { parseSortableNumber, readUint53, sortableNumber, writeUint53 } from '../format/binary.ts';
 import { joinParts, partKey, partsOf } from '../legacy/reply-parts.ts';
-import { namespaces, prefixRange } from '../namespaces.ts';
+import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { decodeResults, encodeResults } from '../../api/replies.ts';
-import type { HashedSession, RecordedResults } from '../state-hash.ts';
+import type { HashedSession, RecordedResults } from '../format/state-hash.ts';
 
 const FIELD_BYTES = 8;
 /** A session has two fields, a third for an owner, or all five. Those that are left out are 0. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { BatchCommand } from '../../api/ops.ts';
-import type { KvStateMachine } from '../machine.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import {
   append,
   checkSaved,
@@ -16,7 +16,7 @@ import {
 import type { Reply } from '../../api/replies.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { defaultKvOptions } from '../options.ts';
-import { StateHash } from '../state-hash.ts';
+import { StateHash } from '../format/state-hash.ts';
 import { REPLY_PART_BYTES } from '../legacy/reply-parts.ts';
 import { Sessions } from './sessions.ts';
 

@@ -16,7 +16,7 @@ import {
 } from './reply-pools.ts';
 import type { SavedSession } from './session-storage.ts';
 import { deleteReply, deleteSession, loadSessions, saveReply, saveSession } from './session-storage.ts';
-import type { HashedSession, RecordedResults, Share, StateHash } from '../state-hash.ts';
+import type { HashedSession, RecordedResults, Share, StateHash } from '../format/state-hash.ts';
 
 type SessionOptions = PoolOptions &
   Pick<KvOptions, 'sessionsMax' | 'sessionTtlMs' | 'sessionRepliesMax' | 'sessionReplyBytesMax'>;

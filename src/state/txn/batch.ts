@@ -2,7 +2,7 @@
 import { assert } from '../../base/assert.ts';
 import { rowOf } from '../../api/operations.ts';
 import { type BatchCommand, type Fence, type KeyOp, type Op, isKeyOp } from '../../api/ops.ts';
-import { recordVersion } from '../keys/records.ts';
+import { recordVersion } from '../format/records.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 import { handlerOf } from './handlers.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { EXPIRED } from '../../api/fields.ts';
 import { append, bytes, cas, checkSaved, Client, expire, open, set, textOf } from '#test/support/state/kv.js';
 import type { IncrementOp, InvalidateOp, VisitOp } from '../../api/ops.ts';
-import { mark } from '../keys/records.ts';
+import { mark } from '../format/records.ts';
 
 const visit = (key: string, more: Partial<VisitOp> = {}): VisitOp => ({
   op: 'visit',

@@ -1,4 +1,4 @@
-import { pagedBytes } from '../keys/records.ts';
+import { pagedBytes } from '../format/records.ts';
 import type { KvOptions } from '../options.ts';
 
 type RewriteLimits = Pick<KvOptions, 'longValueBytes' | 'rewrittenBytesMax'>;

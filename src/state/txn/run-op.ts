@@ -23,7 +23,7 @@ import {
   unpaged,
   valueBytes,
   type RecordView,
-} from '../keys/records.ts';
+} from '../format/records.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 

@@ -1,6 +1,6 @@
 /** The `transaction` operation: evaluates the conditions, then runs the chosen steps and commits all of them or none. */
 import type { TransactionOp } from '../../api/ops.ts';
-import { historyOf, isCollection, recordLease, recordValue, recordVersion } from '../keys/records.ts';
+import { historyOf, isCollection, recordLease, recordValue, recordVersion } from '../format/records.ts';
 import { failed, type OpResult, type OpStatus } from '../../api/replies.ts';
 import { put } from './run-op.ts';
 import type { Txn } from './txn.ts';

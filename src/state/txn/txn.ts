@@ -9,7 +9,7 @@
 import { assert } from '../../base/assert.ts';
 import { supports } from '../../common/releases.ts';
 import type { Access } from '../access/access.ts';
-import type { Alarms } from '../alarms.ts';
+import type { Alarms } from '../cluster/alarms.ts';
 import type { Allowance, AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Leases } from '../leases/leases.ts';
@@ -24,12 +24,12 @@ import {
   recordExpiresAtMs,
   transientRecords,
   type RecordOptions,
-} from '../keys/records.ts';
+} from '../format/records.ts';
 import { removedBytes } from '../pages/pages.ts';
 import type { RedisRequest } from '../../api/redis/request.ts';
 import { RewriteBudget } from './rewrite-budget.ts';
 import type { Removal } from '../keys/removal.ts';
-import type { Settings } from '../settings.ts';
+import type { Settings } from '../cluster/settings.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import { isInRange, type KeyRange } from '../../api/transaction.ts';
 

@@ -8,17 +8,23 @@
 import type { LargeKey, UsageCounts } from '../../api/http/usage.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { entryType, takesVersion } from '../history/entry-log.ts';
+import { entryType, takesVersion } from '../format/entry-log.ts';
 import type { HistoryLog } from '../history/history-log.ts';
 import type { History } from '../history/history.ts';
 import type { MutableMoment } from '../history/moment.ts';
 import type { HistoryEntry } from '../history/segment.ts';
-import { scopeOf } from '../history/shares.ts';
-import { HEADER_BYTES } from '../keyed-entry.ts';
+import { scopeOf } from '../format/history-shares.ts';
+import { HEADER_BYTES } from '../format/keyed-entry.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { sizeOf } from '../keys/quotas.ts';
-import { COLLECTION, collectionField, collectionId, collectionType, recordVersion } from '../keys/records.ts';
-import { namespaces } from '../namespaces.ts';
+import {
+  COLLECTION,
+  collectionField,
+  collectionId,
+  collectionType,
+  recordVersion,
+} from '../format/records.ts';
+import { namespaces } from '../format/namespaces.ts';
 import { pageKey } from '../pages/pages.ts';
 import { PrefixTable } from './prefix-table.ts';
 

@@ -1,9 +1,9 @@
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
-import { readUint53, writeUint53 } from '../binary.ts';
-import type { Share } from '../history/shares.ts';
-import { namespaces } from '../namespaces.ts';
-import { decodeReference, LOCATION_BYTES, type Reference, writeLocation } from './reference.ts';
+import { readUint53, writeUint53 } from '../format/binary.ts';
+import type { Share } from '../format/history-shares.ts';
+import { namespaces } from '../format/namespaces.ts';
+import { decodeReference, LOCATION_BYTES, type Reference, writeLocation } from '../format/reference.ts';
 
 /** A row of this many slots fits in an LMDB page, without overflow pages. */
 const ROW_SLOTS = 64;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { RELEASE } from '../../common/releases.ts';
 import { bytes, checkSaved, Client, deleteFrom, expire, open, run, set } from '#test/support/state/kv.js';
-import type { KvStateMachine } from '../machine.ts';
+import type { KvStateMachine } from '../machine/machine.ts';
 import { allOps, type OpParts } from '#test/support/state/op-arbitraries.js';
 import { getSaved } from './saved-values.ts';
 import { soak } from '#test/support/full.js';

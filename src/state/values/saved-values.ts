@@ -1,7 +1,7 @@
 import { readChunks } from '../../common/state-files.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
-import { namespaces } from '../namespaces.ts';
-import { decodeReference, fileName, isReference, verified } from './reference.ts';
+import { namespaces } from '../format/namespaces.ts';
+import { decodeReference, fileName, isReference, verified } from '../format/reference.ts';
 import type { SavedQueue } from './retained-values.ts';
 import type { SavedFile } from './value-file.ts';
 

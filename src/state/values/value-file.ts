@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
 import type { StateFile, StateFiles } from '../../common/state-files.ts';
 import type { StateKey } from '../../replication/store/store.ts';
-import { type Buffers, EntryLog } from '../history/entry-log.ts';
-import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../keyed-entry.ts';
-import { damagedFile, fileName, type Reference, verified } from './reference.ts';
+import { type Buffers, EntryLog } from '../format/entry-log.ts';
+import { HEADER_BYTES, entryEnd, keyAt, keyEnd } from '../format/keyed-entry.ts';
+import { damagedFile, fileName, type Reference, verified } from '../format/reference.ts';
 
 /** Larger than any header with its key. */
 const WINDOW_BYTES = 64 * 1024;

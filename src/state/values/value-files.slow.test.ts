@@ -13,7 +13,7 @@ import { StoreUnderTest } from '#test/support/replication/store/lmdb-faults.js';
 import { drain, installed } from '#test/support/replication/store/store.js';
 import { exploreFaults } from '#test/support/verification/fault-injection.js';
 import { StateBackup } from '../backup/backup.ts';
-import { isValueFile } from './reference.ts';
+import { isValueFile } from '../format/reference.ts';
 import { openWorkload, verifyDirectory, Workload } from '#test/support/state/values/workload.js';
 import { flipBit } from '#test/support/damage.js';
 import { soak } from '#test/support/full.js';

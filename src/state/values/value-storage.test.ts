@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { chunkKey } from '../../common/state-files.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { StateBackup } from '../backup/backup.ts';
-import { checkState } from '../check-state.ts';
+import { checkState } from '../saved/check-state.ts';
 import {
   bytes,
   checkSaved,
@@ -16,11 +16,11 @@ import {
   set,
   textOf,
 } from '#test/support/state/kv.js';
-import { MemoryStorage } from '../memory-storage.ts';
-import { fileName, isValueFile, REFERENCE_BYTES } from './reference.ts';
+import { MemoryStorage } from './memory-storage.ts';
+import { fileName, isValueFile, REFERENCE_BYTES } from '../format/reference.ts';
 import { getSaved } from './saved-values.ts';
 import { ValueFile } from './value-file.ts';
-import { StandIn, wholeOf } from './stand-in.ts';
+import { StandIn, wholeOf } from '../format/stand-in.ts';
 import { ValueStorage } from './value-storage.ts';
 import { soak } from '#test/support/full.js';
 

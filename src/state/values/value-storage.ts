@@ -1,9 +1,9 @@
 import { isDamage } from '../../common/damage.ts';
 import type { StateFiles } from '../../common/state-files.ts';
 import type { RangeOptions, StateKey, StateStorage } from '../../replication/store/store.ts';
-import { Buffers } from '../history/entry-log.ts';
-import type { Share } from '../history/shares.ts';
-import { prefixRange } from '../namespaces.ts';
+import { Buffers } from '../format/entry-log.ts';
+import type { Share } from '../format/history-shares.ts';
+import { prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { chooseGarbage, copiedBytes, withinSpace, type Defragmentation } from './garbage.ts';
 import {
@@ -15,10 +15,10 @@ import {
   isValueFile,
   LOCATION_BYTES,
   type Reference,
-} from './reference.ts';
+} from '../format/reference.ts';
 import { RetainedValues } from './retained-values.ts';
 import { getSaved, NO_VALUES, putSaved, type SavedValues } from './saved-values.ts';
-import { StandIn, type ValueReader } from './stand-in.ts';
+import { StandIn, type ValueReader } from '../format/stand-in.ts';
 import { type SavedFile, ValueFile } from './value-file.ts';
 import { VerifiedParts } from './verified-parts.ts';
 

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { damagedFile, type Reference } from './reference.ts';
+import { damagedFile, type Reference } from '../format/reference.ts';
 import type { ValueFile } from './value-file.ts';
 
 const BLOCK_BYTES = 4 * 1024;

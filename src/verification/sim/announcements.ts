@@ -1,5 +1,5 @@
-import { ANY_KEY } from '../../state/change-event.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import { ANY_KEY } from '../../state/format/change-event.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 
 const byWorld = new WeakMap<object, Set<number>>();
 

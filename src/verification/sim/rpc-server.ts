@@ -7,7 +7,7 @@ import type { PipeServer } from './pipe-server-end.ts';
 import type { SimProcess } from './process.ts';
 import type { SimNetwork } from './network.ts';
 import type { WorkloadServer } from './workload-request.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { RpcServiceOptions } from '../../server/protocols/rpc/rpc-call.ts';
 import type { ServiceSetup } from '../../server/service/service.ts';
 import { requestSettings } from '../../server/service/effective-settings.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SegmentReserver } from '../../replication/wal/segment-reserver.ts';
-import { FileSpace } from '../../state/file-space.ts';
+import { FileSpace } from '../../state/machine/file-space.ts';
 import { History } from '../../state/history/history.ts';
 import { byTier } from '#test/support/full.js';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';

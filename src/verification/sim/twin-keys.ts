@@ -1,5 +1,5 @@
 import type { Prng } from '../../base/prng.ts';
-import type { KvStateMachine } from '../../state/machine.ts';
+import type { KvStateMachine } from '../../state/machine/machine.ts';
 import {
   oneKey,
   type Selection,

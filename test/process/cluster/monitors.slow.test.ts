@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { VIEW_SERVER_IDS_FROM } from '#dist/replication/replica/view-server-ids.js';
+import { VIEW_SERVER_IDS_FROM } from '#dist/replication/replica/members/view-server-ids.js';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { until } from '../../support/processes.ts';
 

@@ -8,7 +8,7 @@ import { createPrng, type Prng } from '#dist/base/prng.js';
 import { silentReporter } from '#dist/common/reporter.js';
 import { withSource } from '#dist/backup/source.js';
 import { connect, type Client } from '#dist/client/index.js';
-import { decodeRecord } from '#dist/state/keys/records.js';
+import { decodeRecord } from '#dist/state/format/records.js';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
 import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';

@@ -18,7 +18,7 @@ const importers = [
 const refused = [
   'replication/replica/replicator.ts',
   'replication/store/store.ts',
-  'state/machine.ts',
+  'state/machine/machine.ts',
   'state/backup/backup.ts',
   'state/history/history.ts',
   'state/new-module.ts',

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { nodeClock } from '#dist/base/node-clock.js';
 import { etcdAnswers } from '#dist/server/protocols/etcd/etcd-answers.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import { soak } from '../../support/full.ts';
 import { backendOf, bytesOf, serve, type EtcdClient } from '../../support/server/protocols/etcd/etcd.ts';
 import { start } from '../../support/server/protocols/http/http.ts';

@@ -1,8 +1,8 @@
 /** Applies log commands to the state machine of any build, and observes what all replicas must agree on. */
 import { createHash } from 'node:crypto';
 import type { OpResult } from '#dist/api/replies.js';
-import type { KvStateMachine } from '#dist/state/machine.js';
-import type { MemoryStorage } from '#dist/state/memory-storage.js';
+import type { KvStateMachine } from '#dist/state/machine/machine.js';
+import type { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { RedisExecutor } from '#dist/state/redis/executor.js';
 import type { Work } from '#dist/state/redis/work.js';
 import { moduleOf } from '../../support/built-module.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { decodeCommand } from '#dist/state/commands.js';
 import { open, type Opened } from '../../support/state/kv.ts';
-import type { KvStateMachine } from '#dist/state/machine.js';
-import type { MemoryStorage } from '#dist/state/memory-storage.js';
-import { namespaces, prefixRange } from '#dist/state/namespaces.js';
+import type { KvStateMachine } from '#dist/state/machine/machine.js';
+import type { MemoryStorage } from '#dist/state/values/memory-storage.js';
+import { namespaces, prefixRange } from '#dist/state/format/namespaces.js';
 import type { Op } from '#dist/api/ops.js';
 import type { KvOptions } from '#dist/state/options.js';
 import { encodeResults, type Reply } from '#dist/api/replies.js';

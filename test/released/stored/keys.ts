@@ -1,18 +1,18 @@
 import { DATABASES } from '#dist/api/redis/request.js';
 import { DEFAULT_SETTINGS, type StateSettingName } from '#dist/api/settings.js';
 import { supports } from '#dist/common/releases.js';
-import { parseSortableNumber } from '#dist/state/binary.js';
-import { checkState, checkValueFiles } from '#dist/state/check-state.js';
-import type { ChangeEvent } from '#dist/state/change-event.js';
+import { parseSortableNumber } from '#dist/state/format/binary.js';
+import { checkState, checkValueFiles } from '#dist/state/saved/check-state.js';
+import type { ChangeEvent } from '#dist/state/format/change-event.js';
 import { decodeLease, type Lease } from '#dist/state/leases/leases.js';
-import type { KvStateMachine } from '#dist/state/machine.js';
-import { namespaces, prefixRange } from '#dist/state/namespaces.js';
+import type { KvStateMachine } from '#dist/state/machine/machine.js';
+import { namespaces, prefixRange } from '#dist/state/format/namespaces.js';
 import { savedTombstones } from '#dist/state/keys/range-tombstones.js';
-import { decodeRecord, isPagedString, mark, withPages, type RecordView } from '#dist/state/keys/records.js';
+import { decodeRecord, isPagedString, mark, withPages, type RecordView } from '#dist/state/format/records.js';
 import { joinPages } from '#dist/state/pages/string-pages.js';
 import type { OpResult } from '#dist/api/replies.js';
 import { loadSessions, type SavedSession } from '#dist/state/sessions/session-storage.js';
-import { loadHeader } from '#dist/state/state-header.js';
+import { loadHeader } from '#dist/state/saved/state-header.js';
 import type { StateStorage } from '#dist/replication/store/store.js';
 import { listed, shown } from './shown.ts';
 

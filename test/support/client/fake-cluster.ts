@@ -1,7 +1,7 @@
 import { KvraftError } from '#dist/common/errors.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { KvOptions } from '#dist/state/options.js';
 import type { Reply } from '#dist/api/replies.js';
 import { Admission } from '#dist/server/listeners/admission.js';

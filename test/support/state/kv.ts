@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { checkState } from '#dist/state/check-state.js';
+import { checkState } from '#dist/state/saved/check-state.js';
 import { type Command, encodeCommand, SERVER } from '#dist/state/commands.js';
 import type { HistoryLimits } from '#dist/state/history/history.js';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { Fence, AppendOp, CasOp, DeleteOp, Op, SetOp } from '#dist/api/ops.js';
 import type { KvOptions } from '#dist/state/options.js';
 import type { OpResult, Reply } from '#dist/api/replies.js';

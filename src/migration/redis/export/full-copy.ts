@@ -11,7 +11,7 @@ import { pairsOf } from '../../../api/collections/read.ts';
 import { databasePrefix, NO_ORIGIN } from '../../../api/redis/request.ts';
 import { counted } from '../../../base/counted.ts';
 import type { Reporter } from '../../../common/reporter.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { scanKeys, sideOf, type Side } from '../key-reader.ts';
 import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
 import { readInfo, usedDatabases } from '../redis-info.ts';

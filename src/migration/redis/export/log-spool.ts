@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RpcLogPage } from '../../../api/rpc/rpc-replies.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import type { EntryId } from '../../../replication/replica/log-export.ts';
+import type { EntryId } from '../../../replication/replica/log/log-export.ts';
 import type { Feed } from '../../../backup/archive/cluster-feed.ts';
 import { TemporaryDirectoryFull } from '../../../common/own-directories.ts';
 import { Spool } from '../../spool.ts';

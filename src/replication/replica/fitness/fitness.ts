@@ -5,8 +5,8 @@ import { DEFECTS, type Defect, type FitnessReport, type Transport } from '../../
 import type { CoreNode } from '../../raft/core-node.ts';
 import type { MemberId } from '../../raft/types.ts';
 import type { Wal } from '../../wal/wal-types.ts';
-import type { ClusterRelease } from '../cluster-release.ts';
-import type { DiskSpace } from '../disk-space.ts';
+import type { ClusterRelease } from '../members/cluster-release.ts';
+import type { DiskSpace } from '../space/disk-space.ts';
 import type { Damage } from '../integrity/damage.ts';
 import type { ReplicaOptions } from '../options.ts';
 import { CommitWait } from './commit-wait.ts';

@@ -3,7 +3,7 @@ import type { Clock } from '../../../base/clock.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Wal } from '../../wal/wal-types.ts';
 import type { ReplicaOptions } from '../options.ts';
-import type { Core } from '../replica-engine.ts';
+import type { Core } from '../engines/replica-engine.ts';
 import type { Fitness, Impairment } from './fitness.ts';
 import { THROTTLED_PERCENT, type Slowdown } from './vitals.ts';
 

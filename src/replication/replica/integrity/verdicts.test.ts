@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { lonelyServer } from '#test/support/replication/replica/lonely-server.js';
 import { KvraftError } from '../../../common/errors.ts';
 import type { PeerMessage } from '../../net/transport.ts';
-import { openPrimaryBackup } from '../open-primary-backup.ts';
-import { openReplica } from '../open-replica.ts';
+import { openPrimaryBackup } from '../open/open-primary-backup.ts';
+import { openReplica } from '../open/open-replica.ts';
 import { Verdicts } from './verdicts.ts';
 
 const BEYOND_LOG = { type: 'Heartbeat', from: 1, to: 0, term: 1, readRound: 0, leaderCommit: 5 } as const;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import type { OwnAddress, ServerEndpoints } from '../../net/server-address.ts';
 import { memberId, type ConfState, type MemberId } from '../../raft/types.ts';
 import { AddressBook, type ConfiguredAddresses } from './address-book.ts';

@@ -2,7 +2,7 @@ import { isLoopback } from '../../../base/loopback.ts';
 import { isSameEndpoints, type OwnAddress, type ServerEndpoints } from '../../net/server-address.ts';
 import { serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
-import { recordOf, type ServerEntry, type ServersRecord } from '../envelope.ts';
+import { recordOf, type ServerEntry, type ServersRecord } from '../log/envelope.ts';
 import { isLatest, membersOf } from './membership.ts';
 
 const PREFIX = `${namespaces.replica}member/`;

@@ -2,8 +2,8 @@ import { isSameEndpoints, type ServerEndpoints } from '../../net/server-address.
 import type { Transport } from '../../net/transport.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
-import { encodeRecord } from '../envelope.ts';
-import type { ServerEntry, ServersRecord } from '../envelope.ts';
+import { encodeRecord } from '../log/envelope.ts';
+import type { ServerEntry, ServersRecord } from '../log/envelope.ts';
 import type { AddressBook } from './address-book.ts';
 
 export interface AddressRecorderOptions {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import type { ServerEndpoints } from '../../net/server-address.ts';
 import { memberId, type ConfState } from '../../raft/types.ts';
 import { beginChange, type ChangeAnswer, type MemberChange } from './changes.ts';
-import type { ServersRecord } from '../envelope.ts';
+import type { ServersRecord } from '../log/envelope.ts';
 import { AddressBook } from './address-book.ts';
 
 const at = (host: string, logPort = 9_000): ServerEndpoints => ({ host, logPort, clients: ['kvraft:8000'] });

@@ -5,7 +5,7 @@ import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
 import { keepsUp } from './joining.ts';
 import { membersOf } from './membership.ts';
-import type { ServerEntry } from '../envelope.ts';
+import type { ServerEntry } from '../log/envelope.ts';
 import type { AddressBook } from './address-book.ts';
 import type { AddressRecorder } from './address-recorder.ts';
 

@@ -4,7 +4,7 @@ import { RELEASE_1 } from '../../../common/releases.ts';
 import type { PeerIdentity } from '../../net/transport.ts';
 import { silentLogger } from '../../../base/logger.ts';
 import { createPrng } from '../../../base/prng.ts';
-import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import { SimDisk } from '../../../verification/sim/disk.ts';
 import { Founding } from './founding.ts';
 import { Identity } from './identity.ts';

@@ -5,7 +5,7 @@ import type { Prng } from '../../../base/prng.ts';
 import { REBUILD_OPTION } from '../../../common/rebuild-option.ts';
 import { generationOf, memberId, serverOf, type MemberId } from '../../raft/types.ts';
 import type { PeerIdentity } from '../../net/transport.ts';
-import type { BindRecord, FoundRecord } from '../envelope.ts';
+import type { BindRecord, FoundRecord } from '../log/envelope.ts';
 import { randomHex, type Identity } from './identity.ts';
 import type { Membership } from './membership.ts';
 import type { ReplicaOptions } from '../options.ts';

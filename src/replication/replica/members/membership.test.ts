@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RELEASE_1 } from '../../../common/releases.ts';
-import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import { memberId, type ConfState } from '../../raft/types.ts';
 import { decodeConf, encodeConf, Membership, refusalOf } from './membership.ts';
 

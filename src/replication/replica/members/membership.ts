@@ -4,7 +4,7 @@ import type { ConfState, MemberId } from '../../raft/types.ts';
 import { generationOf, memberId, serverOf } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
 import { isOtherCluster, type PeerIdentity } from '../../net/transport.ts';
-import type { BindRecord, FoundRecord } from '../envelope.ts';
+import type { BindRecord, FoundRecord } from '../log/envelope.ts';
 
 const KEY_MEMBERSHIP = `${namespaces.replica}membership`;
 const KEY_CONF = `${namespaces.replica}conf`;

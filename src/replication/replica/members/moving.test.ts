@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../../base/logger.ts';
-import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import type { ServerEndpoints } from '../../net/server-address.ts';
 import { applyConfChange } from '../../raft/confchange/apply.ts';
 import { memberId, type ConfChange, type ConfState, type MemberId } from '../../raft/types.ts';
 import { Joining } from './joining.ts';
 import { Moving } from './moving.ts';
-import type { ServerEntry } from '../envelope.ts';
+import type { ServerEntry } from '../log/envelope.ts';
 import { AddressBook } from './address-book.ts';
 import { AddressRecorder } from './address-recorder.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PeerProgress } from '../../raft/raw-node.ts';
 import { memberId, type ConfChange, type ConfState, type MemberId } from '../../raft/types.ts';
-import type { ServerEntry } from '../envelope.ts';
+import type { ServerEntry } from '../log/envelope.ts';
 import { beginChange, type ChangeAnswer, type ChangeOptions } from './changes.ts';
 
 const ENDPOINTS = { host: 'old', logPort: 9_000, clients: ['kvraft:8000'] };

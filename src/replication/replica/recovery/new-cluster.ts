@@ -18,10 +18,10 @@ import type { InitialLog } from '../../raft/config.ts';
 import { NO_MEMBER, type Entry } from '../../raft/types.ts';
 import type { Position } from '../../store/store.ts';
 import type { Done } from '../../wal/vfs.ts';
-import { releaseNeeded } from '../cluster-release.ts';
-import { LogReplay, type ReplayedMachine } from '../log-replay.ts';
+import { releaseNeeded } from '../members/cluster-release.ts';
+import { LogReplay, type ReplayedMachine } from '../apply/log-replay.ts';
 import type { Recovery } from '../members/identity.ts';
-import type { OpenDataDirectory } from '../open-data-directory.ts';
+import type { OpenDataDirectory } from '../open/open-data-directory.ts';
 import type { ReplicaOptions } from '../options.ts';
 
 const SPACE_CHECK_MS = 1_000;

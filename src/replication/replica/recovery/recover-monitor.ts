@@ -1,7 +1,7 @@
 import { needFor } from '../../../common/releases.ts';
 import type { ViewMachine } from '../../primary-backup/view-machine.ts';
 import type { MemberId } from '../../raft/types.ts';
-import { applyRelease } from '../cluster-release.ts';
+import { applyRelease } from '../members/cluster-release.ts';
 import { foundingConf, Membership } from '../members/membership.ts';
 import { finishRecovery, prepareState, type StoppedMember } from './new-cluster.ts';
 

@@ -4,11 +4,11 @@ import { hasCode, KvraftError, messageOf } from '../../../common/errors.ts';
 import type { RequestPosition } from '../../../common/fatal-request.ts';
 import { NO_CONF } from '../../raft/config.ts';
 import { serverOf } from '../../raft/types.ts';
-import type { ServerEntry } from '../envelope.ts';
+import type { ServerEntry } from '../log/envelope.ts';
 import { AddressBook } from '../members/address-book.ts';
 import { randomHex, type EngineName } from '../members/identity.ts';
 import { Membership } from '../members/membership.ts';
-import { addFormerCluster } from './former-clusters.ts';
+import { addFormerCluster } from '../members/former-clusters.ts';
 import {
   finishRecovery,
   lastPosition,

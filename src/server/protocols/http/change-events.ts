@@ -1,6 +1,6 @@
 /** Formats changes as server-sent events. */
-import type { ChangeEvent } from '../../../state/change-event.ts';
-import type { RecordView } from '../../../state/keys/records.ts';
+import type { ChangeEvent } from '../../../state/format/change-event.ts';
+import type { RecordView } from '../../../state/format/records.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { ReadScope } from '../../service/watch/read-scope.ts';
 import { writtenValue, type ValueStyle } from './http-values.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { limits } from '../../../common/limits.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
-import type { ChangeEvent } from '../../../state/change-event.ts';
+import type { ChangeEvent } from '../../../state/format/change-event.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import { readChanges, type Cursor } from '../../service/watch/pages.ts';
 import { noHistory } from '../../service/watch/watch.ts';

@@ -1,6 +1,6 @@
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
-import type { KeyChange } from '../../../state/history/key-changes.ts';
-import type { RecordView } from '../../../state/keys/records.ts';
+import type { KeyChange } from '../../../state/past/key-changes.ts';
+import type { RecordView } from '../../../state/format/records.ts';
 import { noHistory } from '../../service/watch/watch.ts';
 import { consistency, valuesField } from './http-fields.ts';
 import { checkKey } from './http-keys.ts';

@@ -1,5 +1,5 @@
-import { remainingSeconds } from '../../../state/keys/expiry.ts';
-import { mark } from '../../../state/keys/records.ts';
+import { remainingSeconds } from '../../../state/format/expiry.ts';
+import { mark } from '../../../state/format/records.ts';
 import type { MetaRequest, MetaSetRequest } from './wire/memcached-requests.ts';
 import type { MemcachedReplies } from './wire/memcached-replies.ts';
 import type { ReadRecord, ReadView, WriteResult } from '../../service/kv-service.ts';

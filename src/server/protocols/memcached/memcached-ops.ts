@@ -1,4 +1,4 @@
-import { mark } from '../../../state/keys/records.ts';
+import { mark } from '../../../state/format/records.ts';
 import type {
   ArithmeticRequest,
   FlushRequest,

@@ -1,4 +1,4 @@
-import type { RecordView } from '../../../state/keys/records.ts';
+import type { RecordView } from '../../../state/format/records.ts';
 import type { RpcExecutionHost } from './rpc-call.ts';
 import { clientFeature } from '../../../api/rpc/rpc-handshake.ts';
 import type { RpcRecord } from '../../../api/rpc/rpc-replies.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
-import type { ChangeEvent } from '../../../state/change-event.ts';
+import type { ChangeEvent } from '../../../state/format/change-event.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import { bytesOf, readChanges, type ChangePage } from '../../service/watch/pages.ts';

@@ -5,7 +5,7 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { PasswordHash, PasswordHasher } from '../../../common/password-hash.ts';
 import { isSecretOf, parseToken, withoutSecret } from '../../../common/token.ts';
 import type { AccessView } from '../../../state/access/access.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import type { QuotaView } from '../../../state/keys/quotas.ts';
 import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
 import type { Peer } from './peer.ts';

@@ -2,8 +2,8 @@ import { KvraftError } from '../../../common/errors.ts';
 import { excessOf, isQuotaChange, type KeyRange } from '../../../api/access-change.ts';
 import { AWAITING_RESTORE } from '../../../state/access/access.ts';
 import { commandDenial, type Permissions } from '../../../state/access/permissions.ts';
-import { keyTooLong, longestKeyOf } from '../../../state/keys/key-sizes.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import { keyTooLong, longestKeyOf } from '../../../state/format/key-sizes.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
 import { isKeyOp, SHARED_OWNER, type LeaseOp, type Op, type StateOp } from '../../../api/ops.ts';
 import {
@@ -23,7 +23,7 @@ import {
   usesScripts,
 } from '../../../state/redis/table.ts';
 import type { AccessRequest } from '../requests.ts';
-import { describeOp, describeRedis } from '../../../state/describe.ts';
+import { describeOp, describeRedis } from '../../../state/machine/describe.ts';
 import type { Refused } from '../refusals.ts';
 import type { Auditor } from './auditor.ts';
 import { authenticationRequired, denied, unauthenticated, type Principal } from './principal.ts';

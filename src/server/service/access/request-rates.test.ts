@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QuotaLimits } from '../../../api/access-change.ts';
 import { AccessScript } from '#test/support/state/access/access-script.js';
-import { KvStateMachine } from '../../../state/machine.ts';
-import { MemoryStorage } from '../../../state/memory-storage.ts';
+import { KvStateMachine } from '../../../state/machine/machine.ts';
+import { MemoryStorage } from '../../../state/values/memory-storage.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { TestService } from '#test/support/server/service/service.js';
 

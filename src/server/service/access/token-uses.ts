@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import { supports } from '../../../common/releases.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 
 /** A use is recorded only if the recorded one is at least this old, which bounds the log entries for each token. */
 export const USE_RESOLUTION_MS = 10 * 60_000;

@@ -4,7 +4,7 @@ import { copyText } from '../../../api/redis/encoding.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { OpResult } from '../../../api/replies.ts';
 import type { Subject, Subjects, Traces } from '../../../replication/replica/traces/traces.ts';
-import { describeOp, keysOfOp, keysReadIn, scriptOf, summarize } from '../../../state/describe.ts';
+import { describeOp, keysOfOp, keysReadIn, scriptOf, summarize } from '../../../state/machine/describe.ts';
 import { needsLog } from '../../../state/redis/command.ts';
 import { isReadOnlyScript } from '../../../state/redis/commands/scripts.ts';
 import type { StoredScript } from '../../../state/redis/state.ts';

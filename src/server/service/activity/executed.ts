@@ -4,7 +4,7 @@ import type { Op } from '../../../api/ops.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { withoutSessionId } from '../../../api/session-keys.ts';
-import { describeOp } from '../../../state/describe.ts';
+import { describeOp } from '../../../state/machine/describe.ts';
 import { rowOf } from '../../../state/redis/table.ts';
 import type { Peer } from '../access/peer.ts';
 

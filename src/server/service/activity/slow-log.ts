@@ -1,6 +1,6 @@
 /** What SLOWLOG and LATENCY report: the requests of all protocols that ran for long, without the time that they waited. */
 import type { Clock } from '../../../base/clock.ts';
-import { describeOp } from '../../../state/describe.ts';
+import { describeOp } from '../../../state/machine/describe.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
 import { argumentsOf, asOp, endpoint, keptKey, shortened, type Caller, type Executed } from './executed.ts';
 

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
-import type { LeaderView } from '../../../replication/replica/leader-contact.ts';
+import type { LeaderView } from '../../../replication/replica/time/leader-contact.ts';
 import type { Replicator } from '../../../replication/replica/replicator.ts';
 
 /** The pause between two read barriers, and the time that each can take, in election timeouts. */

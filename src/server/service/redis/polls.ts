@@ -1,5 +1,5 @@
 import type { RedisRequest } from '../../../api/redis/request.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { namedKeys, polledKeys } from '../../../state/redis/table.ts';
 import type { WriteOp } from '../requests.ts';
 import type { Waiters } from './waiters.ts';

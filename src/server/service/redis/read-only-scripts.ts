@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import { supports } from '../../../common/releases.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { needsLog, type Command } from '../../../state/redis/command.ts';
 import { isReadOnlyScript, type KeepCommand } from '../../../state/redis/commands/scripts.ts';
 import type { Principal } from '../access/principal.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { supports } from '../../../common/releases.ts';
 import { EPOCH_TOLERANCE_MS } from '../../../state/legacy/request-clock.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import type { WriteAlone } from './redis-service.ts';
 
 const UPDATE_MS_MAX = 10_000;

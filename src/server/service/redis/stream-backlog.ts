@@ -1,6 +1,6 @@
 import { isList, type Reply } from '../../../api/redis/reply.ts';
 import { databasePrefix, NO_ORIGIN } from '../../../api/redis/request.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 
 /** A consumer group of the streams that a command reads. */
 export interface ConsumerGroup {

@@ -10,7 +10,7 @@ import {
   type Message,
 } from '../../../state/redis/pubsub.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
-import type { Stalls } from '../../../replication/replica/stalls.ts';
+import type { Stalls } from '../../../replication/replica/stalls/stalls.ts';
 import type { Principal } from '../access/principal.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { CountsUpdate, type Done } from './counts-update.ts';

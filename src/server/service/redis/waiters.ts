@@ -1,5 +1,5 @@
 import type { KvraftError } from '../../../common/errors.ts';
-import type { CollectionType } from '../../../state/keys/records.ts';
+import type { CollectionType } from '../../../state/format/records.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import type { Principal } from '../access/principal.ts';

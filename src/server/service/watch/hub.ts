@@ -3,9 +3,9 @@ import { KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { MemoryAccount } from '../../../common/memory-account.ts';
 import type { KeyRange } from '../../../api/transaction.ts';
-import { ANY_KEY, type Change } from '../../../state/change-event.ts';
-import { scopeOf } from '../../../state/history/shares.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import { ANY_KEY, type Change } from '../../../state/format/change-event.ts';
+import { scopeOf } from '../../../state/format/history-shares.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { PrefixIndex } from './prefix-index.ts';
 import type { Principal } from '../access/principal.ts';
 

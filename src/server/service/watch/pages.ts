@@ -3,9 +3,9 @@
  * applies the read scope.
  */
 import type { KeyRange } from '../../../api/access-change.ts';
-import { ANY_KEY, type Change, type ChangeEvent } from '../../../state/change-event.ts';
+import { ANY_KEY, type Change, type ChangeEvent } from '../../../state/format/change-event.ts';
 import { intersectionOf } from '../../../api/transaction.ts';
-import { scopeOf } from '../../../state/history/shares.ts';
+import { scopeOf } from '../../../state/format/history-shares.ts';
 import type { WatchHub } from './hub.ts';
 import type { ReadScope } from './read-scope.ts';
 

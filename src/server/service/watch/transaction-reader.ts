@@ -1,6 +1,6 @@
-import type { Change, ChangeEvent } from '../../../state/change-event.ts';
-import { scopeOfKey } from '../../../state/history/shares.ts';
-import type { RecordView } from '../../../state/keys/records.ts';
+import type { Change, ChangeEvent } from '../../../state/format/change-event.ts';
+import { scopeOfKey } from '../../../state/format/history-shares.ts';
+import type { RecordView } from '../../../state/format/records.ts';
 import type { KeyRange } from '../../../api/transaction.ts';
 import { bytesOf, hiddenRanges, type ChangePage, type Cursor, type PageLimits } from './pages.ts';
 

@@ -2,7 +2,7 @@ import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
-import { scopeOf } from '../../../state/history/shares.ts';
+import { scopeOf } from '../../../state/format/history-shares.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Watcher, WatchHub } from './hub.ts';

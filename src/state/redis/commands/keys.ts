@@ -15,7 +15,7 @@ import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } f
 import { keyAtPosition } from '../cursors/format.ts';
 import { RequestCursors } from '../cursors/request.ts';
 import type { Database } from '../database.ts';
-import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
+import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { literalPrefix } from '../glob.ts';
 import { MEMORY } from '../request-memory.ts';
 import { randomKey } from '../random-key.ts';

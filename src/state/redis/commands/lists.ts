@@ -1,5 +1,5 @@
 /** Commands for lists: trees whose keys are empty. */
-import { removeEach } from '../../legacy/redis-collections.ts';
+import { removeEach } from '../legacy/collections.ts';
 import { arityError, atLeast, choice, count, fail, indexRange, integer, option } from '../arguments.ts';
 import { signedCount, timeoutMs, type Args } from '../arguments.ts';
 import { blockingWrite, KEY, poll, read, TWO_KEYS, write, type Command } from '../command.ts';

@@ -1,6 +1,6 @@
 /** The publisher's side of publish/subscribe, and the requests with which a server updates `PubSub`. */
 import { supports } from '../../../common/releases.ts';
-import { channelBytesMaxAt } from '../../keys/key-sizes.ts';
+import { channelBytesMaxAt } from '../../format/key-sizes.ts';
 import { fail, type Args } from '../arguments.ts';
 import { logged, NO_KEYS, type Command } from '../command.ts';
 import type { Database } from '../database.ts';

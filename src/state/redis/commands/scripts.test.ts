@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULT_SETTINGS } from '../../../api/settings.ts';
 import { checkSaved } from '#test/support/state/kv.js';
-import { namespaces, prefixRange } from '../../namespaces.ts';
+import { namespaces, prefixRange } from '../../format/namespaces.ts';
 import { sha1Of } from '../lua/script-store.ts';
 import { assertError, Redis, type Parsed } from '#test/support/state/redis/redis.js';
 

@@ -1,6 +1,6 @@
 /** SORT, which orders a list, set or sorted set by its elements or by other keys. */
-import { sortInMemory } from '../../legacy/redis-collections.ts';
-import { keyBytesCeilingAt } from '../../keys/key-sizes.ts';
+import { sortInMemory } from '../legacy/collections.ts';
+import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { appendAll } from '../collection.ts';
 import { KEY, read, write, type Command } from '../command.ts';

@@ -10,8 +10,8 @@ import { databasePrefix } from '../../../api/redis/request.ts';
 import { bytesOf, encodeUtf8, textOf } from '../../../base/byte-strings.ts';
 import type { StateStorage } from '../../../replication/store/store.ts';
 import type { Permissions } from '../../access/permissions.ts';
-import { namespaces, prefixRange } from '../../namespaces.ts';
-import type { StateHash } from '../../state-hash.ts';
+import { namespaces, prefixRange } from '../../format/namespaces.ts';
+import type { StateHash } from '../../format/state-hash.ts';
 import { keyAtPosition } from './format.ts';
 import { CursorPool } from './pool.ts';
 

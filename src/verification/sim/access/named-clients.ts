@@ -1,7 +1,7 @@
 import { createPrng, type Prng } from '../../../base/prng.ts';
 import type { Outcome } from '../../../common/errors.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
-import type { KvStateMachine } from '../../../state/machine.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import type { RangePage } from '../../../state/keys/range.ts';
 import { prefixEnd } from '../../../api/transaction.ts';
 import type { SimRpcServer, ClientCluster } from '../rpc-server.ts';

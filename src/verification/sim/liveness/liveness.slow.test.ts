@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { EngineName } from '../../../replication/replica/members/identity.ts';
 import { Verdicts } from '../../../replication/replica/integrity/verdicts.ts';
-import { drawCombination } from './combinations.ts';
-import { lastingFaults } from './faults.ts';
-import type { LastingFault } from './lasting-fault.ts';
-import { enginesOf, runLastingFault } from './run.ts';
+import { drawCombination } from '#test/support/verification/sim/liveness/combinations.js';
+import { lastingFaults } from '#test/support/verification/sim/liveness/faults.js';
+import type { LastingFault } from '#test/support/verification/sim/liveness/lasting-fault.js';
+import { enginesOf, runLastingFault } from '#test/support/verification/sim/liveness/run.js';
 import { byTier, full } from '#test/support/full.js';
 
 const SEEDS = byTier(1, 1, 5);

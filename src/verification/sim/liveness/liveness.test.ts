@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { lastingFaults } from './faults.ts';
-import { cut } from './injections.ts';
-import type { LastingFault } from './lasting-fault.ts';
-import { runLastingFault } from './run.ts';
+import { lastingFaults } from '#test/support/verification/sim/liveness/faults.js';
+import { cut } from '#test/support/verification/sim/liveness/injections.js';
+import type { LastingFault } from '#test/support/verification/sim/liveness/lasting-fault.js';
+import { runLastingFault } from '#test/support/verification/sim/liveness/run.js';
 
 for (const [engine, name] of [
   ['raft', 'all syncs take 300 ms, and the leader is killed'],

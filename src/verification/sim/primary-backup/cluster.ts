@@ -4,7 +4,7 @@ import { isServerMessage, type PeerMessage } from '../../../replication/net/tran
 import { PrimaryBackupInvariants } from '../../invariants/primary-backup.ts';
 import { describeView } from '../../../replication/primary-backup/describe.ts';
 import type { ViewState } from '../../../replication/primary-backup/view-state.ts';
-import { VIEW_SERVER_IDS_FROM } from '../../../replication/replica/view-server-ids.ts';
+import { VIEW_SERVER_IDS_FROM } from '../../../replication/replica/members/view-server-ids.ts';
 import type { Position } from '../../../replication/store/store.ts';
 import { describePeerMessage } from '../describe-message.ts';
 import { SimFailure } from '../failure.ts';

@@ -1,11 +1,11 @@
-import { KvStateMachine } from '../../../state/machine.ts';
+import { KvStateMachine } from '../../../state/machine/machine.ts';
 import { Service } from '../../../server/service/service.ts';
-import { openViewServer, type OpenViewServer } from '../../../replication/replica/view-server.ts';
+import { openViewServer, type OpenViewServer } from '../../../replication/replica/open/view-server.ts';
 import {
   openPrimaryBackup,
   type OpenPrimaryBackup,
   type PrimaryBackupTimings,
-} from '../../../replication/replica/open-primary-backup.ts';
+} from '../../../replication/replica/open/open-primary-backup.ts';
 import { SimMachine, type MachineOptions, type OpenParts, type Surroundings } from '../machine.ts';
 import type { SimProcess } from '../process.ts';
 import { HISTORY_LIMITS, machineOptions } from '../world-options.ts';

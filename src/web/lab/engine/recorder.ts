@@ -2,7 +2,7 @@ import { decodeCommand } from '../../../state/commands.ts';
 import type { Op } from '../../../api/ops.ts';
 import type { PeerMessage } from '../../../replication/net/transport.ts';
 import { NO_MEMBER, serverOf, type Entry, type MemberId } from '../../../replication/raft/types.ts';
-import { decodeEntry } from '../../../replication/replica/envelope.ts';
+import { decodeEntry } from '../../../replication/replica/log/envelope.ts';
 import type { Scheduler } from '../../../verification/sim/scheduler.ts';
 import type { SimCluster } from '../../../verification/sim/sim-cluster.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';

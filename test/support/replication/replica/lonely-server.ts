@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '#dist/base/logger.js';
 import { createPrng } from '#dist/base/prng.js';
-import { KvStateMachine } from '#dist/state/machine.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
 import type { PeerMessage } from '#dist/replication/net/transport.js';
 import { SimDisk } from '#dist/verification/sim/disk.js';
 import { SimProcess } from '#dist/verification/sim/process.js';
@@ -11,7 +11,7 @@ import {
   openReplica,
   type OpenReplica,
   type OpenReplicaOptions,
-} from '#dist/replication/replica/open-replica.js';
+} from '#dist/replication/replica/open/open-replica.js';
 import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
 
 /** A simulated server 0 that cannot reach any peer. Each `start` runs a new process on the same disk. */

@@ -1,6 +1,6 @@
 import { KvraftError } from '#dist/common/errors.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
-import { openReplica, type OpenReplica } from '#dist/replication/replica/open-replica.js';
+import { openReplica, type OpenReplica } from '#dist/replication/replica/open/open-replica.js';
 import { SimFailure } from '#dist/verification/sim/failure.js';
 import { FaultInjector, type FaultTarget } from '#dist/verification/sim/fault-injector.js';
 import {

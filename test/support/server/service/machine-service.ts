@@ -1,8 +1,8 @@
 import { assert } from '#dist/base/assert.js';
 import type { KvraftError } from '#dist/common/errors.js';
 import { encodeCommand } from '#dist/state/commands.js';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { Clock } from '#dist/base/clock.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import type { ReadOutcome } from '#dist/replication/replica/replicator.js';

@@ -1,8 +1,8 @@
 import type { Clock } from '#dist/base/clock.js';
 import { KvraftError } from '#dist/common/errors.js';
-import type { KvStateMachine } from '#dist/state/machine.js';
+import type { KvStateMachine } from '#dist/state/machine/machine.js';
 import type { Op } from '#dist/api/ops.js';
-import { LeaderContact } from '#dist/replication/replica/leader-contact.js';
+import { LeaderContact } from '#dist/replication/replica/time/leader-contact.js';
 import { defaultReplicaOptions } from '#dist/replication/replica/options.js';
 import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
 import type { WriteOutcome, WriteTerms } from '#dist/server/service/requests.js';

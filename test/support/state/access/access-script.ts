@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { RELEASE } from '#dist/common/releases.js';
 import { encodeCommand, SERVER } from '#dist/state/commands.js';
-import type { KvStateMachine } from '#dist/state/machine.js';
+import type { KvStateMachine } from '#dist/state/machine/machine.js';
 import { type AccessChange } from '#dist/api/access-change.js';
 
 /** A test password whose hash is the password itself. See `gateTo`. */

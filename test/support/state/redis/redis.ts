@@ -5,7 +5,7 @@ import { Work } from '#dist/state/redis/work.js';
 import { textOf } from '#dist/base/byte-strings.js';
 import { RELEASE } from '#dist/common/releases.js';
 import { checkSaved, Client, expire, open, setClock, type Opened } from '../kv.ts';
-import { namespaces, prefixRange } from '#dist/state/namespaces.js';
+import { namespaces, prefixRange } from '#dist/state/format/namespaces.js';
 import type { Op } from '#dist/api/ops.js';
 import type { HistoryLimits } from '#dist/state/history/history.js';
 import type { KvOptions } from '#dist/state/options.js';

@@ -6,10 +6,10 @@ import { openLmdbStore } from '#dist/replication/store/lmdb-backend.js';
 import { openReadOnly } from '#dist/replication/store/lmdb-read-only.js';
 import { at, realClock } from '../../replication/store/store.ts';
 import type { StateStorage, Store } from '#dist/replication/store/store.js';
-import { checkState } from '#dist/state/check-state.js';
+import { checkState } from '#dist/state/saved/check-state.js';
 import { register, remove, run, set } from '../kv.ts';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 
 const KEYS = 12;
 /** The history is compacted to this many versions. */

@@ -3,7 +3,7 @@ import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
 import type { KeyRange } from '../../../../api/transaction.ts';
 import { redisKeyOf, type RedisKey } from '../../../../api/collections/commands.ts';
 import type { StateKey } from '../../../../replication/store/store.ts';
-import type { ChangeFeed } from '../../../../state/change-feed.ts';
+import type { ChangeFeed } from '../../../../state/machine/change-feed.ts';
 import {
   collectionId,
   collectionType,
@@ -12,10 +12,10 @@ import {
   recordTimeBase,
   storedExpiryMs,
   timeBase,
-} from '../../../../state/keys/records.ts';
-import type { KvStateMachine } from '../../../../state/machine.ts';
-import { prefixRange } from '../../../../state/namespaces.ts';
-import { wholeOf } from '../../../../state/values/stand-in.ts';
+} from '../../../../state/format/records.ts';
+import type { KvStateMachine } from '../../../../state/machine/machine.ts';
+import { prefixRange } from '../../../../state/format/namespaces.ts';
+import { wholeOf } from '../../../../state/format/stand-in.ts';
 
 /** The size above which changes cannot be one transaction. By default, Redis closes a connection that has queued 1 GB. */
 export const TRANSACTION_BYTES_MAX = 256 * 1024 * 1024;

@@ -10,13 +10,13 @@ import {
   pagedBytes,
   recordValue,
   typeMarks,
-} from '../../../../state/keys/records.ts';
+} from '../../../../state/format/records.ts';
 import { pageKey, PageStore } from '../../../../state/pages/pages.ts';
 import { PAGE_BYTES, stringPageKey } from '../../../../state/pages/string-pages.ts';
 import { Collection } from '../../../../state/redis/collection.ts';
 import { PagedString } from '../../../../state/redis/paged-string.ts';
 import { Work } from '../../../../state/redis/work.ts';
-import { StateHash } from '../../../../state/state-hash.ts';
+import { StateHash } from '../../../../state/format/state-hash.ts';
 import { ComparisonNeeded } from '../failures.ts';
 import {
   canExpire,

@@ -1,4 +1,4 @@
-/** Lists and changes alarms. The state machine enforces them (`state/alarms.ts`). */
+/** Lists and changes alarms. The state machine enforces them (`state/cluster/alarms.ts`). */
 import { capacityError, type Alarm } from '../../../../api/access-change.ts';
 import { supports } from '../../../../common/releases.ts';
 import type { WriteResult } from '../../../service/kv-service.ts';

@@ -1,6 +1,6 @@
 import { textOf } from '../../../../base/byte-strings.ts';
 import { RELEASE } from '../../../../common/releases.ts';
-import { keyBytesCeilingAt, keyTooLong } from '../../../../state/keys/key-sizes.ts';
+import { keyBytesCeilingAt, keyTooLong } from '../../../../state/format/key-sizes.ts';
 import { oneKey, type KeyRange } from '../../../../api/transaction.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 

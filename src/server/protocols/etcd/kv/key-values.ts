@@ -1,5 +1,5 @@
 import { mapInSteps, type Steps } from '../../../../base/steps.ts';
-import type { RecordView } from '../../../../state/keys/records.ts';
+import type { RecordView } from '../../../../state/format/records.ts';
 import type { FoundKey } from '../../../../api/transaction.ts';
 import type { KvService } from '../../../service/kv-service.ts';
 import { revisionOf } from '../etcd-backend.ts';

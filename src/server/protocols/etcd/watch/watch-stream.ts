@@ -1,7 +1,7 @@
 import { bytesOf } from '../../../../base/byte-strings.ts';
 import type { Timer } from '../../../../base/clock.ts';
 import { KvraftError } from '../../../../common/errors.ts';
-import type { ChangeEvent } from '../../../../state/change-event.ts';
+import type { ChangeEvent } from '../../../../state/format/change-event.ts';
 import type { KeyRange } from '../../../../api/transaction.ts';
 import { scopeOf } from '../../../service/kv-service.ts';
 import { TransactionReader, type TransactionPage } from '../../../service/watch/transaction-reader.ts';

@@ -1,7 +1,7 @@
 /** The subscriber's side of publish/subscribe. */
 import type { KvraftError } from '../../../../common/errors.ts';
 import { limits } from '../../../../common/limits.ts';
-import { channelBytesMaxAt } from '../../../../state/keys/key-sizes.ts';
+import { channelBytesMaxAt } from '../../../../state/format/key-sizes.ts';
 import { rangeOf } from '../../../../state/access/permissions.ts';
 import {
   CHANNEL,

@@ -1,8 +1,8 @@
 import { assert } from '#dist/base/assert.js';
 import { FrameDecoder } from '#dist/common/frame.js';
 import { RELEASE } from '#dist/common/releases.js';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { Reply } from '#dist/api/replies.js';
 import type {
   HoldOutcome,

@@ -1,7 +1,7 @@
 import type { Clock } from '#dist/base/clock.js';
 import type { PasswordHasher } from '#dist/common/password-hash.js';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import { plainPasswords } from '#dist/verification/sim/access/plain-passwords.js';
 import { Gate } from '#dist/server/service/access/gate.js';
 import { TokenUses } from '#dist/server/service/access/token-uses.js';

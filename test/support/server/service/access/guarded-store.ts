@@ -3,8 +3,8 @@ import type { PasswordHash } from '#dist/common/password-hash.js';
 import { makeToken } from '#dist/common/token.js';
 import type { AccessChange } from '#dist/api/access-change.js';
 import { AccessScript } from '../../../state/access/access-script.ts';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { MemoryStorage } from '#dist/state/memory-storage.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { KvOptions } from '#dist/state/options.js';
 import type { Reply } from '#dist/api/replies.js';
 import type {

@@ -1,7 +1,7 @@
 import { Access } from '#dist/state/access/access.js';
 import type { Permissions } from '#dist/state/access/permissions.js';
 import { decodeCommand, encodeCommand } from '#dist/state/commands.js';
-import { KvStateMachine } from '#dist/state/machine.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
 import { Quotas } from '#dist/state/keys/quotas.js';
 import { Sessions } from '#dist/state/sessions/sessions.js';
 import { Service } from '#dist/server/service/service.js';

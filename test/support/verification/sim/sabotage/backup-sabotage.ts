@@ -1,6 +1,6 @@
 import { KeySpace } from '#dist/state/keys/key-space.js';
-import { KvStateMachine } from '#dist/state/machine.js';
-import { playRestores } from '#dist/verification/sim/scenarios/incarnations.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { playRestores } from '../scenarios/incarnations.ts';
 import { onStart, patch, patchGetter } from './patch.ts';
 import type { Sabotage } from './sabotage.ts';
 

@@ -1,5 +1,5 @@
-import type { OpenReplica } from '#dist/replication/replica/open-replica.js';
-import type { KvStateMachine } from '#dist/state/machine.js';
+import type { OpenReplica } from '#dist/replication/replica/open/open-replica.js';
+import type { KvStateMachine } from '#dist/state/machine/machine.js';
 import type { SimProcess } from '#dist/verification/sim/process.js';
 import { SimMachine, type OpenParts } from '#dist/verification/sim/machine.js';
 import { SimServer } from '#dist/verification/sim/sim-server.js';

@@ -1,6 +1,6 @@
 import { needFor, RELEASE } from '#dist/common/releases.js';
 import { Migration } from '#dist/state/legacy/migration.js';
-import { ClusterRelease } from '#dist/replication/replica/cluster-release.js';
+import { ClusterRelease } from '#dist/replication/replica/members/cluster-release.js';
 import { patch } from './patch.ts';
 import type { Sabotage } from './sabotage.ts';
 import { roughWorld } from './world.ts';

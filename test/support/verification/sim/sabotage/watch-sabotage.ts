@@ -1,6 +1,6 @@
 import { History } from '#dist/state/history/history.js';
 import { KeySpace } from '#dist/state/keys/key-space.js';
-import { KvStateMachine } from '#dist/state/machine.js';
+import { KvStateMachine } from '#dist/state/machine/machine.js';
 import { Scan } from '#dist/server/service/read-view.js';
 import { WatchHub } from '#dist/server/service/watch/hub.js';
 import { patch } from './patch.ts';

@@ -1,0 +1,306 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '../../../base/logger.ts';
+import { createPrng } from '../../../base/prng.ts';
+import {
+  DRAFT,
+  needFor,
+  RELEASE,
+  RELEASE_1,
+  versionFor,
+  type ReleaseDraft,
+} from '../../../common/releases.ts';
+import { MemoryStorage } from '../../../state/values/memory-storage.ts';
+import { ManualClock } from '#test/support/replication/net/transport.js';
+import type { Entry } from '../../raft/types.ts';
+import { SimDisk } from '../../../verification/sim/disk.ts';
+import { ClusterRelease, releaseNeeded } from './cluster-release.ts';
+import { decodeEntry, encodeRecord, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
+import { Identity } from './identity.ts';
+
+const FINISH_MS = 1_000;
+const MEMBERS = [0, 1, 2];
+const RELEASE_2: ReleaseRecord = { record: 'release', release: 2, version: versionFor(2) };
+
+const entry = (record: ReleaseRecord): Entry => ({
+  index: 1,
+  term: 1,
+  type: 'normal',
+  stampMs: 0,
+  data: encodeRecord(record),
+});
+
+/** Server 0, running a build that supports `release`. The test plays the other members. */
+class TestServer {
+  readonly clock = new ManualClock();
+  readonly store = new MemoryStorage();
+  readonly vfs = new SimDisk({ prng: createPrng(1), schedule: () => undefined }).mount();
+  readonly identity: Identity;
+  readonly release: ClusterRelease;
+  readonly written: unknown[] = [];
+  readonly dismissed: number[] = [];
+  readonly upgrades: number[] = [];
+  readonly connections = new Set<number>();
+
+  constructor(release = 2) {
+    this.identity = this.open(release);
+    this.release = new ClusterRelease({
+      identity: this.identity,
+      store: this.store,
+      machine: { upgrade: (to) => this.upgrades.push(to) },
+      transport: {
+        connected: (server) => this.connections.has(server),
+        dismiss: (server) => this.dismissed.push(server),
+      },
+      clock: this.clock,
+      logger: silentLogger,
+      options: { finishUpgradeMs: FINISH_MS },
+      append: (data) => {
+        this.written.push(decodeEntry(data));
+        return true;
+      },
+    });
+  }
+
+  open(release?: number): Identity {
+    const setup = { serverId: 0, foundingServers: MEMBERS, prng: createPrng(7) };
+    return Identity.open(this.vfs, 'data', release === undefined ? setup : { ...setup, release });
+  }
+
+  /** A release given as a number is the one that this source tree implements. */
+  meet(member: number, release: number | ReleaseDraft, needs = RELEASE_1): string | null {
+    this.connections.add(member);
+    const build = typeof release === 'number' ? needFor(release) : release;
+    return this.release.admit({ clusterId: '', member, incarnation: '', ...build, needs });
+  }
+
+  tick(leads = true): unknown {
+    this.release.tick(MEMBERS, leads);
+    return this.written.shift();
+  }
+}
+
+const upgraded = { kind: 'record', record: RELEASE_2 };
+
+test('a cluster upgrades once all members have supported a release for the whole rollback window', () => {
+  const server = new TestServer();
+  server.meet(1, 2);
+  assert.equal(server.tick(), undefined);
+  assert.match(server.release.waiting(MEMBERS), /^server 2 to be reachable$/);
+  server.meet(2, 1);
+  server.clock.advance(FINISH_MS);
+  assert.equal(server.tick(), undefined);
+  assert.match(server.release.waiting(MEMBERS), /^server 2 to run kvraft 0\.2\.0 or newer$/);
+  server.meet(2, 2);
+  assert.equal(server.tick(), undefined, 'the window starts when the last member is upgraded');
+  server.clock.advance(FINISH_MS - 1);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(1);
+  assert.deepEqual(server.tick(), upgraded);
+  assert.equal(server.tick(), undefined, 'the record is appended once');
+});
+
+test('a finish request skips the rollback window, and a failed one is not remembered', () => {
+  const server = new TestServer();
+  server.meet(1, 2);
+  server.meet(2, 2);
+  server.connections.delete(2);
+  server.release.finish(MEMBERS);
+  server.connections.add(2);
+  assert.equal(server.tick(), undefined);
+  server.release.finish(MEMBERS);
+  assert.deepEqual(server.written, [upgraded]);
+});
+
+test('the rollback window also runs on followers, so a new leader does not restart it', () => {
+  const server = new TestServer();
+  server.meet(1, 2);
+  server.meet(2, 2);
+  assert.equal(server.tick(false), undefined);
+  server.clock.advance(FINISH_MS);
+  assert.equal(server.tick(false), undefined);
+  assert.deepEqual(server.tick(), upgraded);
+  server.release.resetLeaderState();
+  assert.deepEqual(server.tick(), upgraded, 'the record of an earlier term may have been lost');
+});
+
+test('a new cluster starts at the newest release that all connected members support', () => {
+  const server = new TestServer();
+  server.meet(1, 2);
+  server.release.found(MEMBERS);
+  assert.deepEqual(server.written, [upgraded]);
+  const mixed = new TestServer();
+  mixed.meet(1, 1);
+  mixed.release.found(MEMBERS);
+  assert.deepEqual(mixed.written, []);
+});
+
+test('before a release record is written, the data directory is marked and older members are disconnected', () => {
+  const server = new TestServer();
+  server.meet(1, 1);
+  server.meet(2, 2);
+  server.release.need(releaseNeededBy([entry(RELEASE_2)]));
+  assert.deepEqual(server.dismissed, [1]);
+  assert.match(
+    server.meet(1, 1) ?? '',
+    /server 1 supports only release 1.* run kvraft 0\.2\.0 or newer there/,
+  );
+  assert.equal(server.meet(2, 2), null);
+  assert.equal(server.release.current, 1, 'the version changes only when the record is applied');
+  assert.throws(() => server.open(1), {
+    code: 'UNSUPPORTED_VERSION',
+    message: /run version 0\.2\.0 or newer; nothing/,
+  });
+  assert.equal(server.open().needs.release, 2);
+});
+
+test('an older build refuses to write the record of a release that it does not support', () => {
+  const server = new TestServer(1);
+  assert.throws(() => server.release.need(releaseNeededBy([entry(RELEASE_2)])), { code: 'INTERNAL' });
+  assert.equal(server.identity.needs.release, 1);
+});
+
+test('an older build fails on contact with an upgraded cluster, and names the required version', () => {
+  const server = new TestServer(1);
+  const error = {
+    code: 'UNSUPPORTED_VERSION',
+    message: /supports only release 1: run version 0\.2\.0 or newer/,
+  };
+  assert.throws(() => server.meet(1, 2, RELEASE_2), error);
+});
+
+test('the cluster version is stored in the state, and the state machine is upgraded once', () => {
+  const server = new TestServer();
+  server.release.apply(RELEASE_2, 5);
+  server.release.apply(RELEASE_2, 6);
+  assert.deepEqual(server.upgrades, [2]);
+  server.release.load();
+  assert.equal(server.release.current, 2);
+  assert.equal(server.release.waiting(MEMBERS), '');
+  assert.equal(releaseNeeded(server.store, []).release, 2);
+});
+
+test('a data directory no longer requires a release whose record was truncated from the log', () => {
+  const server = new TestServer();
+  assert.equal(releaseNeeded(server.store, [entry(RELEASE_2)]).release, 2);
+  server.identity.need(RELEASE_2);
+  server.identity.need(releaseNeeded(server.store, []));
+  assert.equal(server.open(1).needs.release, 1);
+});
+
+const NEWEST: ReleaseRecord = { record: 'release', ...needFor(RELEASE) };
+const upgradedToNewest = { kind: 'record', record: NEWEST };
+
+test('a cluster of release 1 upgrades directly to the newest release', () => {
+  const server = new TestServer(RELEASE);
+  server.meet(1, RELEASE);
+  server.meet(2, RELEASE);
+  server.release.finish(MEMBERS);
+  assert.deepEqual(server.written, [upgradedToNewest]);
+  server.release.apply(NEWEST, 5);
+  assert.deepEqual(server.upgrades, [RELEASE]);
+  assert.deepEqual(releaseNeeded(server.store, []), needFor(RELEASE));
+});
+
+test('the rollback window starts again when the members support a later release', () => {
+  const server = new TestServer(RELEASE);
+  server.meet(1, RELEASE);
+  server.meet(2, 2);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(FINISH_MS - 1);
+  server.meet(2, RELEASE);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(FINISH_MS - 1);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(1);
+  assert.deepEqual(server.tick(), upgradedToNewest);
+});
+
+test('a finish request that fails does not upgrade to an intermediate release, but the timer does', () => {
+  const server = new TestServer(RELEASE);
+  server.meet(1, RELEASE);
+  server.meet(2, 2);
+  server.release.finish(MEMBERS);
+  assert.equal(server.tick(), undefined);
+  assert.ok(server.release.waiting(MEMBERS).includes(`server 2 to run kvraft ${versionFor(RELEASE)}`));
+  server.clock.advance(FINISH_MS);
+  assert.deepEqual(server.tick(), upgraded);
+});
+
+test('a new store skips the rollback window only for its first release', () => {
+  const server = new TestServer(RELEASE);
+  server.release.begin();
+  server.meet(1, RELEASE);
+  server.meet(2, 2);
+  assert.deepEqual(server.tick(), upgraded);
+  server.release.apply(RELEASE_2, 5);
+  server.meet(2, RELEASE);
+  assert.equal(server.tick(), undefined);
+  server.clock.advance(FINISH_MS);
+  assert.deepEqual(server.tick(), upgradedToNewest);
+});
+
+test('a log needs the newest release that it names, in any order', () => {
+  assert.deepEqual(releaseNeededBy([entry(NEWEST), entry(RELEASE_2)]), NEWEST);
+  assert.deepEqual(releaseNeededBy([entry(RELEASE_2), entry(NEWEST)]), NEWEST);
+});
+
+/** Every form of the newest release except the one that this build implements. Draft 0 is the final form. */
+const otherDrafts = Array.from({ length: DRAFT + 2 }, (_, draft) => draft)
+  .filter((draft) => draft !== DRAFT)
+  .map((draft) => ({ release: RELEASE, version: versionFor(RELEASE), ...(draft !== 0 && { draft }) }));
+
+test('a data directory of another draft is refused and left unchanged', () => {
+  for (const need of otherDrafts) {
+    const server = new TestServer(RELEASE);
+    server.identity.need(need);
+    const before = server.vfs.readFile('data/identity.json');
+    const message = new RegExp(`^data holds data of .*release ${RELEASE}, but this build implements`);
+    assert.throws(() => server.open(), { code: 'UNSUPPORTED_VERSION', message });
+    assert.deepEqual(server.vfs.readFile('data/identity.json'), before);
+  }
+});
+
+/** Two servers whose directories got a release: one from the log, and one from the state. */
+function serversThatNeed(record: ReleaseRecord): TestServer[] {
+  const fromLog = new TestServer(RELEASE);
+  fromLog.release.need(releaseNeededBy([entry(record)]));
+  const fromState = new TestServer(RELEASE);
+  fromState.release.apply(record, 5);
+  fromState.release.need(releaseNeeded(fromState.store, []));
+  return [fromLog, fromState];
+}
+
+test('a data directory keeps its release, whether that came from the log or from the state', () => {
+  for (const server of serversThatNeed(NEWEST)) {
+    const { release, draft = 0 } = server.open().needs;
+    assert.deepEqual([release, draft], [RELEASE, DRAFT]);
+    for (let older = 1; older < RELEASE; older++)
+      assert.throws(() => server.open(older), { code: 'UNSUPPORTED_VERSION' });
+  }
+});
+
+test('a data directory keeps its draft, whether that came from the log or from the state', () => {
+  const message = new RegExp(`holds data of draft ${DRAFT + 1} of release ${RELEASE},`);
+  for (const server of serversThatNeed({ ...NEWEST, draft: DRAFT + 1 }))
+    assert.throws(() => server.open(), { code: 'UNSUPPORTED_VERSION', message });
+});
+
+test('a peer of another draft is refused and does not count for an upgrade', () => {
+  for (const build of otherDrafts) {
+    const server = new TestServer(RELEASE);
+    server.meet(1, RELEASE);
+    assert.match(
+      server.meet(2, build) ?? '',
+      /^server 2 implements .*, but server 0 implements .*same build/,
+    );
+    server.release.finish(MEMBERS);
+    assert.deepEqual(server.written, []);
+  }
+});
+
+test('a final release accepts any draft of a later release as a peer, and a draft does not', () => {
+  assert.equal(new TestServer(2).meet(1, { release: 3, draft: 7 }), null);
+  const refusal = new TestServer(RELEASE).meet(1, { release: RELEASE + 1 });
+  assert.equal(refusal === null, DRAFT === 0);
+});

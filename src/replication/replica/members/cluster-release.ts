@@ -1,0 +1,257 @@
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import {
+  describeRelease,
+  isOtherDraft,
+  needFor,
+  RELEASE_1,
+  versionFor,
+  type ReleaseNeed,
+  supports,
+  type Feature,
+} from '../../../common/releases.ts';
+import type { PeerIdentity, Transport } from '../../net/transport.ts';
+import { serverOf, type Entry, type MemberId } from '../../raft/types.ts';
+import { namespaces, type StateStorage } from '../../store/store.ts';
+import { encodeRecord, releaseNeededBy, type ReleaseRecord } from '../log/envelope.ts';
+import type { Identity } from './identity.ts';
+import type { StateMachine } from '../../../common/state-machine.ts';
+
+const KEY = `${namespaces.replica}release`;
+
+export interface ClusterReleaseParts {
+  readonly identity: Identity;
+  readonly store: StateStorage;
+  readonly machine: Pick<StateMachine, 'upgrade'>;
+  readonly transport: Pick<Transport, 'connected' | 'dismiss'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly options: { readonly finishUpgradeMs: number };
+  /** Appends an entry. Returns false if this server cannot do so now. */
+  readonly append: (data: Uint8Array) => boolean;
+}
+
+/**
+ * The cluster version: one release number in the replicated state. The features of a release are enabled by a
+ * log entry that upgrades the cluster to it. The leader appends that entry when all members support the
+ * release and either the rollback window has passed or an operator finishes the upgrade.
+ *
+ * The upgrade is irreversible: an older build would misread the log, and its state would silently diverge. So
+ * a data directory is marked with the release before any data of that release is written to it, and older
+ * servers are rejected.
+ */
+export class ClusterRelease {
+  readonly #parts: ClusterReleaseParts;
+  /** The cluster version as of the last applied entry. */
+  current = RELEASE_1.release;
+  /** The newest release that each member supports, according to its handshake. */
+  readonly #peers = new Map<MemberId, number>();
+  /** The newest release that no member is known to lack, and since when. The rollback window starts at that time. */
+  #ready = { release: 0, sinceMs: 0 };
+  /** True for a brand-new store, which needs no rollback window. */
+  #isNew = false;
+  /** The newest release that this leader has appended to the log. */
+  #written = 1;
+
+  constructor(parts: ClusterReleaseParts) {
+    this.#parts = parts;
+    this.load();
+  }
+
+  /** The newest release that this build supports. */
+  get #known(): number {
+    return this.#parts.identity.release;
+  }
+
+  /** The release that a build must support to open this server's data directory or install its snapshots. */
+  get needs(): ReleaseNeed {
+    return this.#parts.identity.needs;
+  }
+
+  /** Whether this build and a member's both have a feature. That is enough for messages that leave nothing on disk. */
+  sharesWith(member: MemberId, feature: Feature): boolean {
+    return supports(Math.min(this.#known, this.#peers.get(member) ?? this.current), feature);
+  }
+
+  /** Reads the cluster version from the state. Called at startup and after a snapshot is installed. */
+  load(): void {
+    this.current = releaseOf(this.#parts.store).release;
+  }
+
+  /**
+   * Checks a peer's handshake. Returns the reason to reject the peer, or null. Throws if the peer's cluster
+   * version is newer than this build, because this server then cannot continue.
+   */
+  admit(peer: PeerIdentity): string | null {
+    const { member, release, needs: theirs } = peer;
+    if (theirs.release > this.#known) throw new KvraftError('UNSUPPORTED_VERSION', this.#tooOld(theirs));
+    const { needs } = this;
+    if (release < needs.release) {
+      return (
+        `server ${serverOf(member)} supports only release ${release}, but the cluster version is ${needs.release}: ` +
+        `run kvraft ${needs.version} or newer there`
+      );
+    }
+    // A build implements all releases before its newest one in their final form.
+    const common = release <= this.#known ? peer : { release: this.#known };
+    if (isOtherDraft(common)) {
+      return (
+        `server ${serverOf(member)} implements ${describeRelease(common)}, but server ` +
+        `${serverOf(this.#parts.identity.member)} implements ${describeRelease(needFor(common.release))}: ` +
+        'run the same build on both'
+      );
+    }
+    this.#peers.set(member, release);
+    return null;
+  }
+
+  /**
+   * Marks the data directory with a release. Call this before writing any data of that release. Null requires
+   * nothing new.
+   */
+  need(needs: ReleaseNeed | null): void {
+    const { identity, transport } = this.#parts;
+    if (needs === null || needs.release <= identity.needs.release) return;
+    if (needs.release > identity.release) {
+      // The sender should have checked in the handshake that this server supports the release.
+      throw new KvraftError('INTERNAL', this.#tooOld(needs));
+    }
+    identity.need(needs);
+    // Disconnect members that were rolled back after the leader checked them. Their next handshake is rejected.
+    for (const [member, release] of this.#peers) {
+      if (release < needs.release) transport.dismiss(serverOf(member));
+    }
+  }
+
+  /** Applies a release record at this log time. A duplicate record changes nothing. */
+  apply(record: ReleaseRecord, stampMs: number): void {
+    const { release } = record;
+    if (release <= this.current) return;
+    const { logger } = this.#parts;
+    this.current = release;
+    applyRelease(this.#parts, record, stampMs);
+    logger.info({ release }, `the cluster version is now ${release}; older servers can no longer join`);
+  }
+
+  /**
+   * Ends the rollback window now, if every member is connected and supports this build's release. Otherwise the request has no
+   * effect, not even an upgrade to an intermediate release: an operator who is told that it failed can still roll back.
+   */
+  finish(members: readonly MemberId[]): void {
+    if (this.#missing(members).length === 0 && this.#knownByAll(members) === this.#known)
+      this.#upgradeTo(this.#known);
+  }
+
+  /** Marks the store as new. It has no data to roll back to, so it upgrades as soon as all members are connected. */
+  begin(): void {
+    this.#isNew = true;
+  }
+
+  /** Resets the leader's state. Called on a leadership change when this server is not the leader. */
+  resetLeaderState(): void {
+    this.#isNew = false;
+    this.#written = 1;
+  }
+
+  /** Tracks the rollback window and, on the leader, upgrades the cluster when the window has passed. */
+  tick(members: readonly MemberId[], leads: boolean): void {
+    if (this.current >= this.#known) return;
+    const { clock, options } = this.#parts;
+    const release = this.#knownByAll(members);
+    if (release !== this.#ready.release) this.#ready = { release, sinceMs: clock.monotonicMs() };
+    const isTime = this.#isNew || clock.monotonicMs() - this.#ready.sinceMs >= options.finishUpgradeMs;
+    if (!leads || !isTime || this.#missing(members).length > 0) return;
+    this.#upgradeTo(release);
+    // The store has its first release now. A later upgrade gets a rollback window.
+    if (release <= Math.max(this.current, this.#written)) this.#isNew = false;
+  }
+
+  /**
+   * Called by the leader that bootstraps a cluster. There is no data to roll back to, so the cluster starts
+   * at the newest release that all connected members support.
+   */
+  found(members: readonly MemberId[]): void {
+    this.#upgradeTo(this.#knownByAll(members));
+  }
+
+  #tooOld({ release, version }: ReleaseNeed): string {
+    const known = `this kvraft supports only release ${this.#known}`;
+    return `the cluster version is ${release}, but ${known}: run version ${version} or newer`;
+  }
+
+  #upgradeTo(release: number): void {
+    if (release <= Math.max(this.current, this.#written)) return;
+    const record = encodeRecord({ record: 'release', ...needFor(release) });
+    if (this.#parts.append(record)) this.#written = release;
+  }
+
+  /** What the upgrade to this build's release is waiting for, as text. Empty once the cluster has upgraded. */
+  waiting(members: readonly MemberId[]): string {
+    if (this.current >= this.#known) return '';
+    const older = this.#others(members).filter(
+      (member) => (this.#peers.get(member) ?? Infinity) < this.#known,
+    );
+    if (older.length > 0) return `${serversText(older)} to run kvraft ${versionFor(this.#known)} or newer`;
+    const missing = this.#missing(members);
+    if (missing.length > 0) return `${serversText(missing)} to be reachable`;
+    const { clock, options } = this.#parts;
+    const elapsedMs = this.#ready.release === this.#known ? clock.monotonicMs() - this.#ready.sinceMs : 0;
+    const leftMs = options.finishUpgradeMs - elapsedMs;
+    if (leftMs === Infinity) return 'kvraft upgrade --finish';
+    return `kvraft upgrade --finish, or the end of the rollback window in ${aboutText(leftMs)}`;
+  }
+
+  #others(members: readonly MemberId[]): MemberId[] {
+    return members.filter((member) => member !== this.#parts.identity.member);
+  }
+
+  #knownByAll(members: readonly MemberId[]): number {
+    return Math.min(
+      this.#known,
+      ...this.#others(members).map((member) => this.#peers.get(member) ?? this.#known),
+    );
+  }
+
+  /** The members whose current release is unknown, because they are not connected. */
+  #missing(members: readonly MemberId[]): MemberId[] {
+    return this.#others(members).filter(
+      (member) => !this.#peers.has(member) || !this.#parts.transport.connected(serverOf(member)),
+    );
+  }
+}
+
+/** Upgrades a state to a release at this log time, unless it already has that release. */
+export function applyRelease(
+  { store, machine }: Pick<ClusterReleaseParts, 'store' | 'machine'>,
+  { release, version, draft }: ReleaseNeed,
+  stampMs: number,
+): void {
+  if (release <= releaseOf(store).release) return;
+  store.put(KEY, Buffer.from(JSON.stringify({ release, version, draft }), 'utf8'));
+  machine.upgrade?.(release, stampMs);
+}
+
+/** The release that a build must support for this state and the log entries that follow it. */
+export function releaseNeeded(state: StateStorage, entries: readonly Entry[]): ReleaseNeed {
+  const inState = releaseOf(state);
+  const inLog = releaseNeededBy(entries) ?? inState;
+  return inLog.release > inState.release ? inLog : inState;
+}
+
+function releaseOf(storage: StateStorage): ReleaseNeed {
+  const bytes = storage.get(KEY);
+  return bytes === undefined ? RELEASE_1 : (JSON.parse(Buffer.from(bytes).toString('utf8')) as ReleaseNeed);
+}
+
+const MINUTE_MS = 60_000;
+
+/** Formats a duration in whole minutes, or in hours from two hours on. */
+function aboutText(ms: number): string {
+  const minutes = Math.max(1, Math.ceil(ms / MINUTE_MS));
+  if (minutes === 1) return 'a minute';
+  return minutes < 120 ? `${minutes} minutes` : `${Math.ceil(minutes / 60)} hours`;
+}
+
+const serversText = (members: readonly MemberId[]): string =>
+  `${members.length === 1 ? 'server' : 'servers'} ${members.map(serverOf).join(', ')}`;

@@ -1,0 +1,73 @@
+import type { SpaceLevel, SpaceUser } from '../../common/state-machine.ts';
+import type { History } from '../history/history.ts';
+import type { PageStore } from '../pages/pages.ts';
+import type { ValueStorage } from '../values/value-storage.ts';
+
+/** The disk space of the state machine's files. It differs between servers, and no command depends on it. */
+export class FileSpace implements SpaceUser {
+  readonly #values: ValueStorage;
+  readonly #history: History;
+  readonly #pages: Pick<PageStore, 'unwrittenBytes'>;
+  /** True if this server, as the leader, wants writes that add data to be refused. */
+  isNearlyFull = false;
+
+  constructor(values: ValueStorage, history: History, pages: Pick<PageStore, 'unwrittenBytes'>) {
+    this.#pages = pages;
+    this.#values = values;
+    this.#history = history;
+  }
+
+  /** The bytes of current values and of uncompacted history. The rest is freed as new changes arrive. */
+  get bytesInUse(): number {
+    const main = this.#history.main.uncompacted;
+    const redis = this.#history.redis.uncompacted;
+    const valueBytes = this.#values.bytesInUse(main.position, redis.position);
+    return main.bytes + redis.bytes + valueBytes - main.removedValueBytes - redis.removedValueBytes;
+  }
+
+  /** The bytes of the current values in value files. */
+  get liveValueBytes(): number {
+    const { main, redis } = this.#history;
+    return this.#values.bytesInUse(main.start, redis.start) - main.retainedBytes - redis.retainedBytes;
+  }
+
+  get unsavedBytes(): number {
+    return this.#pages.unwrittenBytes;
+  }
+
+  /** Ends the current files of the history, so that a later compaction can remove all that they hold. */
+  sealHistory(): void {
+    this.#history.main.seal();
+    this.#history.redis.seal();
+  }
+
+  report(local: SpaceLevel, cluster: SpaceLevel): void {
+    this.isNearlyFull = cluster === 'nearly-full';
+    this.#history.conserveSpace(local !== 'ample' || cluster !== 'ample', cluster !== 'ample');
+  }
+
+  fitTo(usableBytes: number): void {
+    this.#history.fitTo(usableBytes);
+    this.#values.fitTo(usableBytes);
+  }
+
+  shed(): void {
+    this.#history.dropAll();
+  }
+
+  /** Like `defragment`, but watches keep their most recent changes. */
+  reclaim(isUrgent: boolean): void {
+    this.#history.dropCompacted();
+    this.#values.defragment(isUrgent);
+  }
+
+  /** Starts freeing unused space now. The work is done by checkpoints, until `isDefragmenting` becomes false. */
+  defragment(): void {
+    this.#history.dropCompacted(0);
+    this.#values.defragment();
+  }
+
+  get isDefragmenting(): boolean {
+    return this.#values.isDefragmenting;
+  }
+}

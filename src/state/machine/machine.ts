@@ -1,0 +1,705 @@
+import { withTexts, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { assert } from '../../base/assert.ts';
+import { supports, type Feature } from '../../common/releases.ts';
+import type { AccessView } from '../access/access.ts';
+import type { Alarms } from '../cluster/alarms.ts';
+import type { ClockReading, Outage, StateMachine } from '../../common/state-machine.ts';
+import type { StateStorage } from '../../replication/store/store.ts';
+import type { Archived, BackupSchedule } from '../backup/restore.ts';
+import type { Change } from '../format/change-event.ts';
+import { ChangeFeed, type ChangeListener } from './change-feed.ts';
+import { decodeCommand, encodeCommand, type Command, type ManagingCommand } from '../commands.ts';
+import { describeCommand } from './describe.ts';
+import type { HistoryLimits } from '../history/history.ts';
+import type { ChangesQuery } from '../past/changes.ts';
+import { changesOfKey, type KeyChange } from '../past/key-changes.ts';
+import { lastingPin } from '../past/lasting-pin.ts';
+import { formerLeaseName, OldKeys, versionError } from '../past/old-keys.ts';
+import { noteUpgrade } from '../redis/past-collections.ts';
+import { Revisions } from '../past/revisions.ts';
+import { type HistoryScope, scopeOf, scopeOfKey } from '../format/history-shares.ts';
+import type { KeyUses } from '../keys/key-uses.ts';
+import type { FileSpace } from './file-space.ts';
+import type { MemberMemory } from '../cluster/member-memory.ts';
+import { Listings } from './listings.ts';
+import type { KeyObserver } from '../keys/key-observer.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import type { Lease } from '../leases/leases.ts';
+import {
+  type StateHeader,
+  hashedCounters,
+  loadChanges,
+  loadHeader,
+  saveHeader,
+} from '../saved/state-header.ts';
+import type { BatchCommand } from '../../api/ops.ts';
+import { type KvOptions, defaultKvOptions } from '../options.ts';
+import { createParts, type Parts } from './parts.ts';
+import { StatePrefetch } from './prefetch.ts';
+import type { KeyPin } from '../keys/pinned-keys.ts';
+import type { QuotaView } from '../keys/quotas.ts';
+import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../keys/range.ts';
+import type { RecordView, TimeBase } from '../format/records.ts';
+import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from '../format/records.ts';
+import { recoverState } from './recovery.ts';
+import type { RedisExecutor } from '../redis/executor.ts';
+import type { PubSubView } from '../redis/pubsub.ts';
+import type { ChosenSettings, SettingValues } from '../../api/settings.ts';
+import { failed, type OpResult, type Reply } from '../../api/replies.ts';
+import { runBatch, type OperationGate, type OperationTimer } from '../txn/batch.ts';
+import type { SessionVerdict } from '../sessions/sessions.ts';
+import { type UsageQuery, UsageScan } from '../usage/usage-scan.ts';
+import { withOutcomes } from '../../api/transaction-codec.ts';
+
+/**
+ * The replicated key-value state machine. Its only inputs are commands and the timestamps of their entries,
+ * which never decrease. Records live in the storage. Sessions, the change log and counters are kept in memory
+ * between `load` and `save`.
+ */
+export class KvStateMachine implements StateMachine<Reply> {
+  readonly #parts: Parts;
+  /** The timestamp of the last entry applied since `load`. */
+  #stampMs = 0;
+  #release = 1;
+
+  /** Called synchronously by `apply` or `load` when `version` has changed. */
+  onChange: () => void = () => undefined;
+  /** True if there is a listener that needs change notifications. */
+  isWatched = false;
+  /** Called in the middle of each change, with its version and its key (empty for a flush). */
+  onKeyChange: (version: number, key: string) => void = () => undefined;
+  /** Called synchronously by `apply` or `load` when `chosenSettings` may have changed. */
+  onSettingsChange: () => void = () => undefined;
+
+  /** Set only by a `RequestGuard`. */
+  gate: OperationGate | null = null;
+  timer: OperationTimer | null = null;
+
+  readonly describe = describeCommand;
+  /** Users and their permissions, as of the last applied entry. */
+  readonly access: AccessView;
+  /** The quotas on key prefixes, and their current usage. */
+  readonly quotas: QuotaView;
+  /** The reads that eviction takes into account. They are not replicated. */
+  readonly keyUses: Pick<KeyUses, 'takeReads' | 'addReads'>;
+  readonly alarms: Pick<Alarms, 'active' | 'isCorrupt' | 'refuses'>;
+  /** Lists of sessions, leases and leased keys, for operators. */
+  readonly listings: Listings;
+  /** Answers read-only Redis requests. */
+  readonly redis: Pick<
+    RedisExecutor,
+    | 'read'
+    | 'has'
+    | 'peek'
+    | 'scriptOf'
+    | 'cursors'
+    | 'scriptCount'
+    | 'keyStatistics'
+    | 'expiriesOf'
+    | 'countExpiries'
+    | 'reportAccesses'
+    | 'onException'
+  >;
+  readonly pubsub: PubSubView;
+  /** Reads keys as encoded records (`keys/records.ts`), without the policy of a server. */
+  readonly records: Pick<KeySpace, 'stored' | 'storedIn' | 'visible' | 'visibleIn'>;
+  readonly revisions: Revisions;
+  /** The disk space of the history and the value files. */
+  readonly space: FileSpace;
+  readonly memory: Omit<MemberMemory, 'load' | 'set'>;
+  /** Null if the storage never waits for a disk. */
+  readonly prefetch: StatePrefetch | null;
+
+  /** The state is empty until `load`. */
+  constructor(storage: StateStorage, options: Partial<KvOptions> = {}, limits: HistoryLimits = ENDLESS) {
+    const parts = createParts(storage, { ...defaultKvOptions, ...options }, limits, {
+      release: () => this.#release,
+      onChange: (version, key) => this.onKeyChange(version, key),
+      onSettingsChange: () => this.onSettingsChange(),
+    });
+    this.#parts = parts;
+    this.access = parts.access;
+    this.quotas = parts.quotas;
+    this.keyUses = parts.keys.uses;
+    this.alarms = parts.alarms;
+    this.redis = parts.redisExecutor;
+    this.records = parts.keys;
+    this.revisions = new Revisions(parts.past, this);
+    this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
+    this.space = parts.space;
+    this.memory = parts.settings.memberMemory;
+    this.prefetch = storage.prefetcher === undefined ? null : new StatePrefetch(storage.prefetcher, parts);
+    this.pubsub = parts.redis.pubsub;
+  }
+
+  apply(bytes: Uint8Array, stampMs: number, beginsEntry = true, index = 0): Reply {
+    assert(stampMs >= this.#stampMs, 'timestamps never decrease along the log');
+    this.#stampMs = stampMs;
+    this.#parts.history.stampMs = stampMs;
+    if (beginsEntry) {
+      this.#parts.txn.renewBudgets();
+      this.#parts.redisExecutor.beginEntry(index);
+    }
+    const { version } = this;
+    if (this.#parts.removal.flushAtMs <= stampMs) this.#parts.removal.flush(stampMs);
+    const command = decodeCommand(bytes, this.#release);
+    this.timer?.begin();
+    const reply: Reply = command === null ? { status: 'malformed' } : this.#execute(command, stampMs);
+    if (this.version !== version) this.onChange();
+    this.#parts.redis.observer?.applied();
+    return reply;
+  }
+
+  /** Sets or removes the only observer. */
+  observeKeys(observer: KeyObserver | null): void {
+    this.#parts.redis.observer = observer;
+  }
+
+  /** Opens the only change feed, for the keys with this prefix. Call this after `load`. */
+  openChangeFeed(prefix: string, listener: ChangeListener): ChangeFeed {
+    return new ChangeFeed(this.#parts, prefix, listener);
+  }
+
+  upgrade(release: number, stampMs: number): void {
+    const gains = (feature: Feature): boolean =>
+      !supports(this.#release, feature) && supports(release, feature);
+    if (gains('history')) {
+      this.#parts.migration.begin(stampMs);
+      this.#parts.keys.hasNewDeadlines = true;
+      this.#parts.keys.beginHistory();
+    }
+    // From release 3, a history that was never compacted includes the empty store.
+    if (gains('emptyStoreInHistory') && this.#parts.history.compactedTo === 1)
+      this.#parts.history.compactedTo = 0;
+    if (gains('collectionHistory') && this.#parts.redis.pages.lastId > 0)
+      noteUpgrade(this.#parts.history, stampMs);
+    if (gains('boundedReplies')) this.#parts.sessions.beginBound(stampMs);
+    this.#release = Math.max(this.#release, release);
+    this.#parts.storage.isOn = supports(this.#release, 'valueFiles');
+    this.#parts.storage.retainsHeads = supports(this.#release, 'unreadValues');
+  }
+
+  /** See `recoverState`. This is not a command: the caller must ensure that other replicas start from a snapshot. */
+  recover(version: number, stampMs: number): void {
+    recoverState(this.#parts, version, stampMs);
+  }
+
+  /** Direct access to the storage and the caches, only for tests. */
+  get internals(): Pick<Parts, 'storage' | 'redis'> {
+    return this.#parts;
+  }
+
+  /** The cluster version. Commands from newer releases must not be proposed yet. */
+  get release(): number {
+    return this.#release;
+  }
+
+  /** The replicated settings, as of the last applied entry. */
+  get settings(): SettingValues {
+    return this.#parts.settings.values;
+  }
+
+  /** The replicated settings that an administrator has set. */
+  get chosenSettings(): ChosenSettings {
+    return this.#parts.settings.chosen;
+  }
+
+  get logBytesMax(): number | undefined {
+    return this.chosenSettings.logBytesMax;
+  }
+
+  /** The size limit of the history on this server's disk. */
+  get historyBytesMax(): number {
+    return this.#parts.history.bytesMax;
+  }
+
+  /** True while records from an earlier release are being migrated to the current format. */
+  get isMigrating(): boolean {
+    return this.#parts.migration.nextMs !== null;
+  }
+
+  /** True while writes that add data are refused, because the servers' disks are nearly full. */
+  get isNearlyFull(): boolean {
+    return this.#parts.nearlyFull.value === true;
+  }
+
+  /** The byte quota on all keys, or null if there is none. */
+  get spaceQuota(): number | null {
+    return this.#parts.quotas.matching('')[0]?.limits.bytes ?? null;
+  }
+
+  /** True while a backup is only partly restored, and the state must not be read. */
+  get isHalfRestored(): boolean {
+    return this.#parts.restore.isInFlight;
+  }
+
+  /** Identifies the last restore; 0 if there has been none. */
+  get restoreAttempt(): number {
+    return this.#parts.restore.attempt;
+  }
+
+  /** The wall-clock time of the last backup in milliseconds, or null if none is known. */
+  get lastBackupMs(): number | null {
+    return this.#parts.restore.lastBackupMs;
+  }
+
+  get backupSchedule(): BackupSchedule | null {
+    return this.#parts.restore.schedule;
+  }
+
+  /** The Redis databases that a live import keeps read-only. */
+  get importedDatabases(): readonly number[] {
+    return this.#parts.liveImport.databases;
+  }
+
+  /** What the backup commands have reported, or null. */
+  get backupReport(): BackupReport | null {
+    const { report } = this.#parts.restore;
+    return report && withTexts(report, decodeUtf8);
+  }
+
+  get restoredFrom(): RestoreOrigin | null {
+    return this.#parts.restore.origin;
+  }
+
+  /** The progress of the continuous backup, or null if there has been none. */
+  get archived(): Archived | null {
+    return this.#parts.restore.archived;
+  }
+
+  /**
+   * Returns the key as of the last applied entry. See `ExpiryIndex` for why reads ignore log time. Throws
+   * `COMPACTED` if `at` is a compacted version.
+   */
+  get(key: string, options: ReadOptions = NOW): RecordView | undefined {
+    const record = this.#keysAt(options, key).visible(key);
+    if (record === undefined) return undefined;
+    const { withHistory = false, keysOnly } = options;
+    return withHistory ? decodeWithHistory(record, keysOnly) : decodeRecord(record, keysOnly);
+  }
+
+  /** Like `get`, but also returns an expired key that has not been removed yet, to show what an operation wrote. */
+  stored(key: string): RecordView | undefined {
+    const record = this.#parts.keys.read(key);
+    return record === undefined ? undefined : decodeRecord(record);
+  }
+
+  /** The size of the value that `stored` returns, without reading it. */
+  valueBytes(key: string): number {
+    const record = this.#parts.keys.read(key);
+    return record === undefined ? 0 : valueBytes(record);
+  }
+
+  /** Returns a page of keys as of the last applied entry. Throws like `get`. */
+  range(query: RangeQuery, options: Omit<ReadOptions, 'withHistory'> = NOW): RangePage {
+    return this.#keysAt(options, query).range(query);
+  }
+
+  /** Starts to measure keys by prefix, at log time `nowMs`. */
+  scanUsage(query: UsageQuery, nowMs: number): UsageScan {
+    return new UsageScan(this.#parts, query, nowMs);
+  }
+
+  /** True while the records or pages of deleted keys are still being removed. */
+  get isRemoving(): boolean {
+    const { keys, redis } = this.#parts;
+    return keys.flushedCount + keys.tombstones.list.length + redis.pages.discardedCount > 0;
+  }
+
+  /** True if the history of keys is kept, as it is from release 2 on. */
+  get hasHistory(): boolean {
+    return this.#parts.history.isOn;
+  }
+
+  /** The lowest version at which all keys can be read, and whose change is available with its previous record. */
+  get oldestVersion(): number {
+    return this.oldestVersionIn('all');
+  }
+
+  oldestVersionIn(scope: HistoryScope): number {
+    return this.#parts.history.isOn ? this.#parts.history.oldestVersion(scope) : this.version + 1;
+  }
+
+  /** Returns the store's version at a time, or null if that time is older than the history. */
+  versionAt(timeMs: number, base: TimeBase = timeBase.log): number | null {
+    return this.#parts.history.isOn ? this.#parts.clock.versionAt(timeMs, base) : null;
+  }
+
+  /** Returns the log time of the change with this version, less the downtime since, or null if it is older than the history. */
+  readonly madeAtMs = (version: number): number | null => {
+    const stampMs = this.#parts.history.madeAtMs(version);
+    return stampMs === null ? null : stampMs - this.#parts.clock.downtimeSinceMs(version);
+  };
+
+  /** The total time for which log time has stood still. */
+  get downtimeMs(): number {
+    return this.#parts.clock.offsets[timeBase.elapsed];
+  }
+
+  /** Pins the keys as of the last applied entry, for reads that span event-loop iterations. See `PinnedKeys`. */
+  pin(): KeyPin {
+    const pin = this.#parts.keys.pin();
+    return this.#parts.history.isOn ? lastingPin(pin, this.#parts.past) : pin;
+  }
+
+  /** The number of open pins and the bytes that they hold. */
+  get pinned(): { readonly count: number; readonly bytes: number } {
+    return this.#parts.keys.pinned;
+  }
+
+  /** Returns a lease as of the last applied entry, or undefined if it has expired or was revoked. */
+  lease(id: number): Lease | undefined {
+    return this.#parts.leases.isAlive(id, this.#parts.keys.goneThroughMs)
+      ? this.#parts.leases.get(id)
+      : undefined;
+  }
+
+  /** Returns the id of the lease with this name, or 0 if there is none. An unnamed lease has its id as its name. */
+  leaseId(name: bigint): number {
+    return this.#parts.leases.find(name, this.#parts.keys.goneThroughMs);
+  }
+
+  leaseName(id: number): bigint {
+    const isRemoved = this.#parts.leases.get(id) === undefined;
+    return (
+      (isRemoved ? formerLeaseName(this.#parts.history, id) : undefined) ?? this.#parts.leases.nameOf(id)
+    );
+  }
+
+  /** Returns all live leases, ordered by expiry. */
+  leases(): readonly (readonly [id: number, lease: Lease])[] {
+    return this.#parts.leases.living(this.#parts.keys.goneThroughMs);
+  }
+
+  /** Yields the visible keys attached to a lease. */
+  *leaseKeys(id: number): Generator<string, undefined> {
+    for (const key of this.#parts.leases.membersOf(id)) if (this.get(key, KEYS_ONLY)?.lease === id) yield key;
+    return undefined;
+  }
+
+  /** Returns the log time at which the record expires through its TTL or its lease, or 0 for never. */
+  endsAtMs({ expiresAtMs: storedMs, timeBase: base = timeBase.log, lease }: RecordView): number {
+    const expiresAtMs = inLogTime(storedMs, base, this.#parts.clock.offsets);
+    if (lease === 0) return expiresAtMs;
+    // If the lease has ended since the record was read, the key has already expired.
+    const leaseEndsAtMs = this.lease(lease)?.expiresAtMs ?? 1;
+    return expiresAtMs === 0 ? leaseEndsAtMs : Math.min(expiresAtMs, leaseEndsAtMs);
+  }
+
+  get leaseCount(): number {
+    return this.#parts.leases.count;
+  }
+
+  /** The log time of the last entry that was applied since `load`. */
+  get stampMs(): number {
+    return this.#stampMs;
+  }
+
+  /** The wall-clock time at log time 0, or null if it is unknown. */
+  get epochMs(): number | null {
+    return this.#parts.clock.epochMs ?? (this.#parts.redis.epochMs || null);
+  }
+
+  get epochMsMax(): number {
+    return this.#parts.clock.epochMsMax;
+  }
+
+  get keyCount(): number {
+    return this.#parts.keys.count;
+  }
+
+  /** The number of keys in a Redis database, including expired ones that are still stored. Null while they are not counted. */
+  redisKeyCount(database: number): number | null {
+    return this.#parts.redis.keyCount(database);
+  }
+
+  /** The number of keys that `range` would return, or null if finding it out needs a scan. */
+  get readableCount(): number | null {
+    return this.#parts.keys.readableCount;
+  }
+
+  /** The version of the last change of any key. */
+  get version(): number {
+    return this.#parts.keys.version;
+  }
+
+  get sessionCount(): number {
+    return this.#parts.sessions.count;
+  }
+
+  /** How long an idle session lives, in log time. */
+  get sessionTtlMs(): number {
+    return this.#parts.options.sessionTtlMs;
+  }
+
+  /**
+   * Predicts the verdict for a batch with these numbers, so that it can be rejected before it is proposed.
+   * The limit on the number of replies is exact. The limit on their size counts only applied requests.
+   */
+  preview(session: number, number: number, lowest: number): SessionVerdict['verdict'] {
+    return this.#parts.sessions.preview(session, number, lowest, this.#stampMs);
+  }
+
+  /** See `Sessions.canRetry`. `nowMs` is the current log time. */
+  canRetry(session: number, replyBytes: number, nowMs: number): boolean {
+    return this.#parts.sessions.canRetry(session, replyBytes, nowMs);
+  }
+
+  /** The accounted size of the replies that all sessions have recorded. */
+  get recordedReplyBytes(): number {
+    return this.#parts.sessions.replyBytes;
+  }
+
+  /** Returns the results of an executed batch until they are acknowledged or evicted, and null otherwise. */
+  recordedResults(session: number, number: number): readonly OpResult[] | null {
+    return this.#parts.sessions.recorded(session, number);
+  }
+
+  /**
+   * Returns up to `limit` changes from version `from`, or `compacted` if the first is no longer kept. With
+   * `withPrevious`, each includes its previous record and its transaction.
+   */
+  changes(
+    from: number,
+    limit: number,
+    bytesMax = Infinity,
+    {
+      withPrevious = false,
+      omits,
+      scope = 'all',
+    }: Partial<Pick<ChangesQuery, 'withPrevious' | 'scope' | 'omits'>> = {},
+  ): Change[] | 'compacted' {
+    return this.#parts.known.read({ from, limit, bytesMax, withPrevious, omits, scope });
+  }
+
+  /** Returns up to `limit` retained changes of a key before a version, newest first. */
+  changesOf(key: string, before: number, limit: number): KeyChange[] {
+    return this.#parts.history.isOn ? changesOfKey(this.#parts.past, key, before, limit) : [];
+  }
+
+  /** See `KnownChanges`. */
+  hiddenBy(version: number, query: RangeQuery): RangePage | 'compacted' {
+    return this.#parts.known.hiddenBy(version, query);
+  }
+
+  /**
+   * Returns the keys of up to `limit` changes from version `from` (empty for a flush), or `compacted` if the
+   * first is no longer kept.
+   */
+  changedKeys(from: number, limit = Infinity): readonly string[] | 'compacted' {
+    return this.#parts.known.keys(from, limit);
+  }
+
+  /** The accounted size of the changes kept in memory. */
+  get changeLogBytes(): number {
+    return this.#parts.changes.bytes;
+  }
+
+  /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
+  get safeFrom(): number {
+    return this.#parts.known.safeFrom;
+  }
+
+  get replayMs(): number {
+    return this.#parts.redisExecutor.spentMs;
+  }
+
+  save(bytesMax = Infinity): boolean {
+    if (!this.#parts.changes.save(bytesMax) || !this.#parts.redis.pages.save(bytesMax)) return false;
+    const { main, redis } = this.#parts.history;
+    if (!this.#parts.storage.separate(bytesMax, main.start, redis.start)) return false;
+    this.#parts.sessions.save();
+    this.#parts.quotas.save();
+    this.#parts.redis.save(supports(this.#release, 'savedExpiryTotals'));
+    this.#parts.redisExecutor.spentMs = 0;
+    this.#parts.history.save();
+    saveHeader(this.#parts.storage, this.#header());
+    this.#parts.storage.save();
+    this.#parts.redis.pages.endSave();
+    return true;
+  }
+
+  /** Replaces the in-memory state with the one saved in the storage. Throws `STORE_DAMAGED`. */
+  load(): void {
+    this.#parts.storage.load();
+    const header = loadHeader(this.#parts.storage);
+    this.#parts.storage.isOn = supports(header.release, 'valueFiles');
+    this.#parts.storage.retainsHeads = supports(header.release, 'unreadValues');
+    this.#stampMs = 0;
+    this.#parts.hash.restore(header.sums);
+    this.#parts.leases.load(header.lastLease);
+    this.#parts.clock.load();
+    this.#parts.keys.load(header);
+    this.#parts.expiryMigration.load();
+    this.#parts.removal.load(header);
+    this.#parts.migration.load(header.migration);
+    this.#release = header.release;
+    this.#parts.sessions.load(header.lastSession);
+    this.#parts.restore.load();
+    loadChanges(this.#parts.changes, header);
+    if (supports(this.#release, 'history')) this.#parts.history.load(header, header.historyFrom);
+    else this.#parts.history.end();
+    this.#parts.access.load();
+    this.#parts.quotas.load();
+    this.#parts.settings.load();
+    this.#parts.nearlyFull.load();
+    this.#parts.alarms.load();
+    this.#parts.redis.load();
+    this.#parts.redis.observer?.loaded();
+    this.#parts.liveImport.load();
+    this.onChange();
+  }
+
+  stateHash(): string {
+    this.#parts.redis.pages.updateHash();
+    return this.#parts.hash.digest([
+      ...hashedCounters(this.#header()),
+      ...this.#parts.quotas.counters,
+      ...this.#parts.redis.counters,
+    ]);
+  }
+
+  nextDeadlineMs(): number | null {
+    return this.#parts.maintenance.nextMs();
+  }
+
+  deadlineCommand(nowMs = this.#stampMs): Uint8Array {
+    return encodeCommand(this.#parts.maintenance.command(nowMs, this.#release));
+  }
+
+  resumeCommand(outage: Outage, isBehind: boolean): Uint8Array | null {
+    const isNeeded = isBehind || this.#parts.leases.count > 0 || this.#parts.sessions.isCrowded;
+    return isNeeded ? encodeCommand({ command: 'resume', ...outage }) : null;
+  }
+
+  clockCommand(reading: ClockReading): Uint8Array {
+    return encodeCommand({ command: 'clock', ...reading });
+  }
+
+  #execute(command: Command, stampMs: number): Reply {
+    if (command.command === 'batch') return this.#batch(command, stampMs);
+    this.#parts.keys.hasNewDeadlines = true;
+    switch (command.command) {
+      case 'register': {
+        const session = this.#parts.sessions.register(stampMs, command.sparedMs, command.user);
+        return session === null ? { status: 'too-many-sessions' } : { status: 'registered', session };
+      }
+      case 'keep-alive': {
+        const isAlive =
+          this.#mayUse(command) && this.#parts.sessions.keepAlive(command.session, stampMs, command.lowest);
+        return { status: isAlive ? 'kept-alive' : 'session-expired' };
+      }
+      case 'end-session':
+        if (this.#mayUse(command)) this.#parts.sessions.end(command.session);
+        return { status: 'ended' };
+      case 'expire':
+        return this.#parts.maintenance.run(command, stampMs);
+      case 'resume':
+        this.#parts.leases.resume(command, stampMs);
+        this.#parts.sessions.resume(stampMs);
+        return { status: 'kept-alive' };
+      case 'note-memory':
+        this.#parts.settings.noteMemory(command.server, command.bytes);
+        return { status: 'noted' };
+      case 'note-token-use':
+        this.#parts.access.noteUse(command.tokens, stampMs);
+        return { status: 'noted' };
+      case 'clock':
+        return this.#setClock(command, stampMs);
+      default:
+        return this.#manage(command, stampMs);
+    }
+  }
+
+  #setClock(reading: ClockReading, stampMs: number): Reply {
+    const { clock, redis, expiryMigration, atomicRemoval } = this.#parts;
+    if (clock.epochMs === null && redis.isOn) expiryMigration.begin(stampMs);
+    const offsets = clock.after(reading, this.epochMs, stampMs);
+    const setback = supports(this.#release, 'clockSetbacks')
+      ? clock.setbackAfter(offsets, reading, stampMs)
+      : null;
+    atomicRemoval.moveClock(offsets, reading.epochMsMax, stampMs, setback);
+    return { status: 'noted' };
+  }
+
+  #manage(command: ManagingCommand, stampMs: number): Reply {
+    // The sender may have lost the permission since the command was authorized.
+    if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
+    if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
+    const versionMax = this.version + Number(supports(this.#release, 'fullCompaction'));
+    if (command.version <= versionMax) this.#parts.known.compact(command.version);
+    return { status: 'compacted', version: this.oldestVersionIn('main') };
+  }
+
+  /** Returns the keys at a past version, or the current keys if `at` is undefined. */
+  #keysAt(
+    { at, ignoresCompaction }: ReadOptions,
+    wanted: string | RangeQuery,
+  ): Pick<KeySpace, 'visible' | 'range'> {
+    const { keys, history, past } = this.#parts;
+    if (at === undefined || (at === this.version && !history.isOn)) return keys;
+    const scope = typeof wanted === 'string' ? scopeOfKey(wanted) : scopeOf([wanted]);
+    const isKept =
+      ignoresCompaction === true &&
+      history.isOn &&
+      at + 1 >= history.firstChange(scope) &&
+      at <= this.version;
+    const refusal = isKept
+      ? null
+      : versionError(at, { version: this.version, oldestVersion: this.oldestVersionIn(scope) });
+    if (refusal !== null) throw refusal;
+    return new OldKeys(past, history.after(at));
+  }
+
+  /** With authentication enabled, only its owner may use a session. */
+  #mayUse({ session, user = 0 }: { readonly session: number; readonly user?: number }): boolean {
+    return !this.#parts.access.isOn || (user !== 0 && this.#parts.sessions.belongsTo(session, user));
+  }
+
+  #batch(batch: BatchCommand, stampMs: number): Reply {
+    this.#parts.maintenance.writtenMs = stampMs;
+    if (this.isHalfRestored) return { status: 'half-restored' };
+    const { session, number, lowest, access, isServer = false, ops } = batch;
+    if (!this.#mayUse({ session, user: access?.user ?? 0 })) {
+      // A batch sent before there were users can be retried, unless it was already executed: its results have
+      // no known owner.
+      const isUndone = this.preview(session, number, lowest) === 'execute';
+      return { status: access === undefined && isUndone ? 'access-changed' : 'session-expired' };
+    }
+    const { sessions, txn } = this.#parts;
+    const admission = sessions.admit(session, number, lowest, stampMs, isServer);
+    if (admission.verdict === 'repeated') {
+      const { results } = admission;
+      const isDeferred = results.length === 0 && supports(this.#release, 'boundedReplies');
+      return {
+        status: 'ok',
+        results: isDeferred ? ops.map(() => failed('deferred')) : withOutcomes(ops, results),
+      };
+    }
+    if (admission.verdict !== 'execute') return { status: admission.verdict };
+    if (!txn.open(batch, stampMs, this.#release)) return { status: 'access-changed' };
+    txn.replySpace = isServer ? null : sessions.spaceFor(session, ops.length, stampMs);
+    const results = runBatch(txn, batch, this.gate, this.timer);
+    sessions.record(session, number, results, stampMs, isServer);
+    const neededBytes = txn.replySpace?.neededBytes ?? 0;
+    return neededBytes === 0 ? { status: 'ok', results } : { status: 'ok', results, neededBytes };
+  }
+
+  #header(): StateHeader {
+    return {
+      ...this.#parts.keys.state,
+      ...this.#parts.removal.state,
+      release: this.#release,
+      migration: this.#parts.migration.state,
+      lastSession: this.#parts.sessions.lastId,
+      lastLease: this.#parts.leases.lastId,
+      changesCompactedThrough: this.#parts.changes.compactedThrough,
+      historyFrom: this.#parts.history.compactedTo,
+      sums: this.#parts.hash.sums,
+    };
+  }
+}
+
+const NOW: ReadOptions = {};
+const ENDLESS: HistoryLimits = { bytesMax: Infinity, msMax: Infinity };
