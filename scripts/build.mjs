@@ -17,6 +17,7 @@ import { join } from 'node:path';
 import { buildClientPackage } from './client-package.mjs';
 import { writeCommonJs } from './commonjs.mjs';
 import { buildLabPage } from './lab-page.mjs';
+import { ORDERS } from './layers-plugin.mjs';
 import { BROWSER_FOLDERS, bundlePages } from './pages.mjs';
 
 const root = join(import.meta.dirname, '..');
@@ -132,10 +133,11 @@ function compile(folder) {
   runCompiler('-p', folder, '--incremental', '--tsBuildInfoFile', known);
 }
 
-/** The compiler sees `server/` as one project, so the linter's rule checks the direction of its imports. */
-function checkServerImports() {
+/** The compiler sees a layer as one project, so the linter's rule checks the direction of the imports inside it. */
+function checkImportOrder() {
   const options = ['--config', 'scripts/layers.json', '--ignore-pattern', '*.test.ts', '--format', 'unix'];
-  run(process.execPath, [join(modules, 'oxlint', 'bin', 'oxlint'), ...options, 'src/server'], {
+  const layers = Object.keys(ORDERS).map((layer) => `src/${layer}`);
+  run(process.execPath, [join(modules, 'oxlint', 'bin', 'oxlint'), ...options, ...layers], {
     stdio: ['ignore', 2, 2],
   });
 }
@@ -167,6 +169,7 @@ export function build() {
     modified(join(root, 'docs', 'client.md')),
     modified(join(root, 'docs', 'bull-board.md')),
     modified(join(import.meta.dirname, 'lab-page.mjs')),
+    modified(join(import.meta.dirname, 'layers-plugin.mjs')),
     modified(join(import.meta.dirname, 'pages.mjs')),
   );
   const isWhole = hasAllTools();
@@ -183,7 +186,7 @@ export function build() {
   run(process.execPath, [join(import.meta.dirname, 'bundle.mjs')]);
   writeCommonJs(root, manifest.exports);
   if (isWhole) {
-    checkServerImports();
+    checkImportOrder();
     buildClientPackage();
     for (const folder of ['bench', 'examples', ...BROWSER_FOLDERS, 'src/web/lab/page']) compile(folder);
   }

@@ -84,12 +84,17 @@ const uses = {
   'web/lab/page': ['web/ui', 'web/lab', 'verification/sim/manual/'],
 };
 
-/** The directories of `server/`, from the bottom up. Each can import only those before it. */
-const SERVER_ORDER = [
-  ...['service', 'listeners', 'protocols', 'host', 'config', 'security', 'status', 'metrics', 'problems'],
-  ...['recovery', 'peers', 'members', 'integrity', 'space', 'cluster', 'admin', 'ports', 'runtime'],
-  ...['pod', 'embedded', 'library'],
-];
+/**
+ * The directories and files of each of these layers, from the bottom up. Each can import only those before it, even for types.
+ * The build checks every layer in this table.
+ */
+export const ORDERS = {
+  server: [
+    ...['service', 'listeners', 'protocols', 'host', 'config', 'security', 'status', 'metrics', 'problems'],
+    ...['recovery', 'peers', 'members', 'integrity', 'space', 'cluster', 'admin', 'ports', 'runtime'],
+    ...['pod', 'embedded', 'library'],
+  ],
+};
 
 /** Raft internals. Primary/backup shares only the log and its replication. */
 const RAFT_INTERNALS = /^replication\/raft\/(step[\w-]*|raw-node|raft|election|index)\.ts$/;
@@ -128,10 +133,12 @@ const codecsOf = (path) => /^server\/protocols\/[^/]+\/wire\//.exec(path)?.[0];
 /** Returns why the import is refused, or undefined if it is allowed. */
 function refusal(importer, target, isType) {
   const [from, to] = [directoryOf(importer), directoryOf(target)];
-  if (importer.startsWith('server/') && target.startsWith('server/')) {
-    const [own, other] = [importer, target].map((path) => SERVER_ORDER.indexOf(path.split('/')[1]));
-    if (own < 0 || other < 0) return 'every file of server/ belongs in a directory of SERVER_ORDER';
-    if (own < other) return `server/${SERVER_ORDER[own]} is below server/${SERVER_ORDER[other]}`;
+  for (const [layer, order] of Object.entries(ORDERS)) {
+    if (!importer.startsWith(`${layer}/`) || !target.startsWith(`${layer}/`)) continue;
+    const [own, other] = [importer, target].map((path) => path.slice(layer.length + 1).split('/')[0]);
+    const unlisted = [own, other].find((name) => !order.includes(name));
+    if (unlisted !== undefined) return `${layer}/${unlisted} is missing from ORDERS`;
+    if (order.indexOf(own) < order.indexOf(other)) return `${layer}/${own} is below ${layer}/${other}`;
   }
   if (from === undefined || to === 'base' || to === 'common') return undefined;
   if (from === 'replication/primary-backup' && RAFT_INTERNALS.test(target))

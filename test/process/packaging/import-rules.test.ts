@@ -91,12 +91,12 @@ for (const file of ['backup/archive/new.ts', 'migration/redis/new.ts'])
   test(`the linter keeps ${dirname(file)} away from the command line and the internals of the state machine`, async (t) => {
     const wrong = [
       "import type { A } from '../../cli/main.ts';",
-      "import type { B } from '../../state/parts.ts';",
+      "import type { B } from '../../state/machine/parts.ts';",
       "import type { C } from '../../server/service/service.ts';",
       'machine.internals.storage.save();',
       'const { internals } = machine;',
     ];
-    const lines = [...wrong, "import type { D } from '../../state/change-feed.ts';", 'machine.save();'];
+    const lines = [...wrong, "import type { D } from '../../state/machine/change-feed.ts';", 'machine.save();'];
     const { stdout, stderr } = await lint(t, { [file]: lines });
     const found = [...stdout.matchAll(/\.ts:(\d+):.*layers\(direction\)/g)].map(
       ([, line]) => lines[Number(line) - 1],
