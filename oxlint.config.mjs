@@ -59,7 +59,7 @@ const wrappers = {
     'src/base/node-clock.ts',
     'src/replication/wal/node-vfs.ts',
     'src/{backup,migration}/**',
-    'src/cli/**',
+    'src/{cli,operations}/**',
     'examples/**',
     'bin/**',
     'scripts/**',

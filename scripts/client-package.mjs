@@ -64,7 +64,7 @@ function copyTypes(files) {
 }
 
 /** The imports of the modules that need the server's native store. The commands find empty modules instead. */
-const SERVER_ONLY = ['./replay.js', '../migration/export-redis.js', '../aof/replay.js'];
+const SERVER_ONLY = ['./replay.js', './export-redis.js', '../aof/replay.js'];
 
 export function buildClientPackage() {
   rmSync(folder, { recursive: true, force: true });
@@ -72,7 +72,7 @@ export function buildClientPackage() {
     Object.fromEntries(entries.map(([name, { default: file }]) => [moduleOf(name), file])),
     join(folder, 'dist', 'library'),
   );
-  const commands = bundle({ main: './dist/cli/client/main.js' }, join(folder, 'dist', 'commands'), {
+  const commands = bundle({ main: './dist/cli/client-main.js' }, join(folder, 'dist', 'commands'), {
     external: [...Object.keys(manifest.peerDependencies), ...SERVER_ONLY],
     // Bundled CommonJS packages need `require`.
     banner: {

@@ -1,6 +1,6 @@
-import { loadCommands } from './commands.ts';
+import { loadCommands } from './registry/commands.ts';
 import { reexecServer } from './memory/allocator.ts';
-import { run } from './program/run.ts';
+import { run } from './registry/run.ts';
 
 /** Runs the command line of the full package. */
 export function main(argv: readonly string[]): Promise<void> {

@@ -1,4 +1,4 @@
-import { run } from './program/run.ts';
+import { run } from './registry/run.ts';
 import { registerServer } from './serve/server-command.ts';
 
 /** Runs `kvraft server`, `redis-server` and `pod`, which have a bundle of their own. The help for all commands is never shown from here. */
@@ -10,7 +10,7 @@ export function main(argv: readonly string[]): Promise<void> {
       program.enablePositionalOptions();
       if (name === 'pod') (await import('./serve/pod-command.ts')).registerPod(program);
       else if (name === 'server') registerServer(program);
-      else (await import('./redis-server/command.ts')).registerRedisServer(program);
+      else (await import('./serve/redis-server-command.ts')).registerRedisServer(program);
     },
   });
 }

@@ -8,9 +8,21 @@ const beforeLayers = (path: string): string =>
     ? path.replace(/^\w+/, 'kv')
     : path.replace(/^replication\//, '');
 
+/** Where builds up to release 5 keep the modules that have moved since. */
+const UP_TO_RELEASE_5: Readonly<Record<string, string>> = {
+  'cli/connection/servers.js': 'cli/client/servers.js',
+  'cli/registry/commands.js': 'cli/commands.js',
+  'cli/shell/shell-history.js': 'cli/client/shell-history.js',
+  'common/exit-codes.js': 'cli/program/exit-codes.js',
+  'operations/config/own-id.js': 'cli/serve/own-id.js',
+  'operations/redis-server/directives.js': 'cli/redis-server/directives.js',
+  'operations/redis-server/translate.js': 'cli/redis-server/translate.js',
+};
+
 /** Imports a module from any build by its path in today's `dist`, assuming that it has the current types. */
 export function moduleOf<Module>(build: string, path: string): Promise<Module> {
   const hasLayers = existsSync(join(build, 'dist', 'api'));
-  const file = join(build, 'dist', hasLayers ? path : beforeLayers(path));
+  const earlier = UP_TO_RELEASE_5[path] ?? (hasLayers ? path : beforeLayers(path));
+  const file = join(build, 'dist', existsSync(join(build, 'dist', path)) ? path : earlier);
   return import(pathToFileURL(file).href) as Promise<Module>;
 }

@@ -1,6 +1,6 @@
 /** One valid invocation of every command. Tests check this table against the command line's own. */
 import { Command } from 'commander';
-import { loadCommands } from '#dist/cli/commands.js';
+import { loadCommands } from '#dist/cli/registry/commands.js';
 
 export interface Invocation {
   /** The command with its subcommand, such as `user add`. */

@@ -1,7 +1,7 @@
 /** The generated part of docs/redis-server.md. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { namesOf, ROWS, type Row } from '#dist/cli/redis-server/directives.js';
+import { namesOf, ROWS, type Row } from '#dist/operations/redis-server/directives.js';
 import { formatted } from './formatted.ts';
 import { root } from './root.ts';
 

@@ -3,12 +3,12 @@ import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { addressText } from '../../client/address.ts';
 import type { AccessInfo, Client, ClusterServer } from '../../client/index.ts';
-import { jsonOption } from '../client/arguments.ts';
-import { connectBy } from '../client/one-shot-session.ts';
-import type { ClientSession } from '../client/session.ts';
+import { jsonOption } from '../keys/arguments.ts';
+import { connectBy } from '../connection/one-shot-session.ts';
+import type { ClientSession } from '../connection/session.ts';
 import { counted } from '../../base/counted.ts';
 import { reportNotice } from '../program/errors.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { change } from './change.ts';
 
 const POLL_MS = 1_000;

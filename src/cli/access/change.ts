@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { Access, CallOptions } from '../../client/index.ts';
-import type { ClientSession } from '../client/session.ts';
+import type { ClientSession } from '../connection/session.ts';
 
 /** Applies a change to users or roles and prints `OK`. */
 export const change = (

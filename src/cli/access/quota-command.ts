@@ -3,11 +3,11 @@ import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
-import { jsonOption } from '../client/arguments.ts';
-import { runOnKeys } from '../client/command-keys.ts';
-import { databaseOption, type KeyNaming } from '../client/key-naming.ts';
-import { jsonBytes } from '../client/output.ts';
-import type { ClientSession } from '../client/session.ts';
+import { jsonOption } from '../keys/arguments.ts';
+import { runOnKeys } from '../keys/command-keys.ts';
+import { databaseOption, type KeyNaming } from '../keys/key-naming.ts';
+import { jsonBytes } from '../keys/output.ts';
+import type { ClientSession } from '../connection/session.ts';
 import { tableOf } from '../terminal/table.ts';
 
 type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests' | 'evict'>;

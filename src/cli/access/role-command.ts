@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
-import { jsonOption } from '../client/arguments.ts';
-import { runOnKeys } from '../client/command-keys.ts';
-import { databaseOption, type KeyNaming } from '../client/key-naming.ts';
-import { jsonBytes } from '../client/output.ts';
-import type { ClientSession } from '../client/session.ts';
+import { jsonOption } from '../keys/arguments.ts';
+import { runOnKeys } from '../keys/command-keys.ts';
+import { databaseOption, type KeyNaming } from '../keys/key-naming.ts';
+import { jsonBytes } from '../keys/output.ts';
+import type { ClientSession } from '../connection/session.ts';
 import { tableOf } from '../terminal/table.ts';
 import { change, collect } from './change.ts';
 

@@ -3,8 +3,8 @@ import { AUTOMATIC, parseSetting, SETTINGS, settingNamed } from '../../api/setti
 import { KvraftError } from '../../common/errors.ts';
 import { BYTES_RULE, bytesText } from '../../common/input/parse-bytes.ts';
 import type { SettingInfo } from '../../client/index.ts';
-import { jsonOption } from '../client/arguments.ts';
-import type { ClientSession } from '../client/session.ts';
+import { jsonOption } from '../keys/arguments.ts';
+import type { ClientSession } from '../connection/session.ts';
 import { reportNotice } from '../program/errors.ts';
 import { tableOf } from '../terminal/table.ts';
 

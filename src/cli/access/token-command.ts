@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { jsonOption } from '../client/arguments.ts';
-import type { ClientSession } from '../client/session.ts';
+import { jsonOption } from '../keys/arguments.ts';
+import type { ClientSession } from '../connection/session.ts';
 import { durationOption } from '../program/options.ts';
 import { tableOf } from '../terminal/table.ts';
 import { change } from './change.ts';

@@ -8,17 +8,22 @@ import { readConfig } from '../../server/config/config.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import { planChange } from '../../server/members/plan.ts';
 import type { KnownAddress } from '../../server/status/status.ts';
-import type { ServerOptions } from '../client/servers.ts';
-import type { ManagedOptions } from '../secure/managed-cluster.ts';
-import { addManagedOptions, altNameOption, daysOption } from '../secure/options.ts';
-import type { ProvisionOptions } from '../secure/provision.ts';
-import type { AdminClient } from './admin-client.ts';
-import { addPortOptions, checkPorts } from './member-ports.ts';
-import { administer, findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
+import type { ServerOptions } from '../connection/servers.ts';
+import type { ManagedOptions } from '../../operations/secure/managed-cluster.ts';
+import { addManagedOptions, altNameOption, daysOption } from '../setup/options.ts';
+import type { ProvisionOptions } from '../../operations/secure/provision.ts';
+import type { AdminClient } from '../../operations/admin/admin-client.ts';
+import { addPortOptions, checkPorts } from '../../operations/admin/member-ports.ts';
+import {
+  administer,
+  findMembers,
+  reachPeerPorts,
+  type FoundMembers,
+} from '../../operations/admin/members.ts';
 import { addClusterOptions, parseServerId } from '../program/options.ts';
-import { variablesText } from '../terminal/printed-commands.ts';
+import { variablesText } from '../../operations/config/printed-commands.ts';
 import { absenceOf, isOfSecureCluster } from '../../server/status/status.ts';
-import { memberAddresses, type StatusRow } from './status-rows.ts';
+import { memberAddresses, type StatusRow } from '../../operations/admin/status-rows.ts';
 
 const CHANGE_CONFIG = 'change the configuration, then restart the monitors and servers one at a time';
 
@@ -36,13 +41,14 @@ const addBundleOptions = (command: Command): Command =>
 
 /** These load the X.509 library. */
 const usesDirectory = async (options: ManagedOptions): Promise<boolean> =>
-  (await import('../secure/managed-cluster.ts')).usesDirectory(options);
+  (await import('../../operations/secure/managed-cluster.ts')).usesDirectory(options);
 const provision = async (
   kind: 'add' | 'replace',
   server: number,
   host: string,
   options: ProvisionOptions,
-): Promise<void> => (await import('../secure/provision.ts')).provision(kind, server, host, options);
+): Promise<void> =>
+  (await import('../../operations/secure/provision.ts')).provision(kind, server, host, options);
 
 export function registerMember(program: Command): void {
   const member = program
@@ -118,7 +124,7 @@ function addRemove(command: Command): void {
     .description('permanently remove a server from the cluster, whether or not it is running')
     .argument('<id>', 'ID of the server, which need not be in the configuration', parseServerId)
     .action(async (server: number, options: ManagedOptions) => {
-      const { ManagedCluster } = await import('../secure/managed-cluster.ts');
+      const { ManagedCluster } = await import('../../operations/secure/managed-cluster.ts');
       const cluster = (await usesDirectory(options)) ? await ManagedCluster.open(options) : null;
       await change('remove', cluster?.options ?? options, () => ({ kind: 'remove', server }));
       await cluster?.refresh();

@@ -4,13 +4,28 @@ import { KvraftError } from '../../common/errors.ts';
 import { monitorAddress } from '../../server/config/addresses.ts';
 import { askToFinish, type FinishResponse } from '../../server/peers/admin-client.ts';
 import { programVersion } from '../../common/program-version.ts';
-import type { ServerOptions } from '../client/servers.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import type { ServerOptions } from '../connection/servers.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { administer, findMembers, reachPeerPorts, type FoundMembers } from './members.ts';
+import {
+  administer,
+  findMembers,
+  reachPeerPorts,
+  type FoundMembers,
+} from '../../operations/admin/members.ts';
 import { addClusterOptions } from '../program/options.ts';
-import { absenceExitCode, leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
-import { outdatedLeader, programOf, releaseLine, upgradeBlockers } from './upgrade-check.ts';
+import {
+  absenceExitCode,
+  leaderOf,
+  type MonitorRow,
+  type StatusRow,
+} from '../../operations/admin/status-rows.ts';
+import {
+  outdatedLeader,
+  programOf,
+  releaseLine,
+  upgradeBlockers,
+} from '../../operations/admin/upgrade-check.ts';
 
 interface UpgradeOptions extends ServerOptions {
   readonly check?: true;

@@ -1,7 +1,7 @@
 /** The options of `kvraft backup` and `kvraft restore` that select encryption keys and points in time. */
 import { InvalidArgumentError, Option } from 'commander';
 import { isPosition } from '../../common/fatal-request.ts';
-import { parseMoment } from '../client/arguments.ts';
+import { parseMoment } from '../keys/arguments.ts';
 import type { Point } from '../../backup/archive/selection.ts';
 
 const repeatable = (flags: string, description: string, variable: string): Option =>

@@ -1,11 +1,11 @@
 import { Option, type Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { jsonOption } from '../client/arguments.ts';
-import { databaseOption, KeyNaming, parseDatabase, type DatabaseOptions } from '../client/key-naming.ts';
-import { warningOfEvictions } from '../client/evictions.ts';
-import { createReporter } from '../client/reporter.ts';
-import type { ClientAction, ClientSession } from '../client/session.ts';
+import { jsonOption } from '../keys/arguments.ts';
+import { databaseOption, KeyNaming, parseDatabase, type DatabaseOptions } from '../keys/key-naming.ts';
+import { warningOfEvictions } from '../keys/evictions.ts';
+import { createReporter } from '../program/reporter.ts';
+import type { ClientAction, ClientSession } from '../connection/session.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { fromClusterOption, identityOption, pointOption, skipEntryOption } from './options.ts';
 import { existingChoices } from '../../backup/restore/prefix-keys.ts';

@@ -5,7 +5,7 @@ import { lineText } from '../../base/escape.ts';
 import type { Comparison, Existing, KeyGroup } from '../../backup/restore/prefix-keys.ts';
 import type { RestoreRequest, RestoreResult } from '../../backup/restore/restore.ts';
 import type { VerifiedBackup } from '../../backup/verify.ts';
-import type { KeyNaming } from '../client/key-naming.ts';
+import type { KeyNaming } from '../keys/key-naming.ts';
 
 export function reportText(
   result: RestoreResult,

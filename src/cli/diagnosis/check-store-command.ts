@@ -10,7 +10,7 @@ import { openReadOnly } from '../../replication/store/lmdb-read-only.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { counted } from '../../base/counted.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 
 const KVRAFT = join(packageRoot, 'bin', 'kvraft.js');

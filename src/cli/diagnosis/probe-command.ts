@@ -9,10 +9,10 @@ import { readConfig, serverDirectory } from '../../server/config/config.ts';
 import { hasProgressedSince } from '../../server/host/progress-mark.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { imageLayout, joinedId } from '../image/layout.ts';
+import { imageLayout, joinedId } from '../../operations/config/layout.ts';
 import { configOption, parseServerId } from '../program/options.ts';
-import { ownId } from '../serve/own-id.ts';
-import { explainRefusal } from '../admin/refusals.ts';
+import { ownId } from '../../operations/config/own-id.ts';
+import { explainRefusal } from '../../operations/admin/refusals.ts';
 
 /** The probe's timeout, which exceeds the time that a server needs for its readiness check. */
 const PATIENCE_MS = 3_000;

@@ -20,15 +20,20 @@ import {
 } from '../../server/cluster/slow-requests.ts';
 import { namedKey } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
-import type { AdminClient } from '../admin/admin-client.ts';
-import { databaseOption, type DatabaseOptions } from '../client/key-naming.ts';
-import { jsonBytes } from '../client/output.ts';
+import type { AdminClient } from '../../operations/admin/admin-client.ts';
+import { databaseOption, type DatabaseOptions } from '../keys/key-naming.ts';
+import { jsonBytes } from '../keys/output.ts';
 import { clientText, keyText } from './request-text.ts';
 import { tableOf } from '../terminal/table.ts';
-import type { ServerOptions } from '../client/servers.ts';
+import type { ServerOptions } from '../connection/servers.ts';
 import { coloured } from '../terminal/colours.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { administer, findMembers, reachPeerPorts, type FoundMembers } from '../admin/members.ts';
+import {
+  administer,
+  findMembers,
+  reachPeerPorts,
+  type FoundMembers,
+} from '../../operations/admin/members.ts';
 import { addClusterOptions, parseCount } from '../program/options.ts';
 
 const SHOWN = 5;

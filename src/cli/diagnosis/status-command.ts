@@ -5,23 +5,23 @@ import { unreachableLeader } from '../../server/problems/availability.ts';
 import { factsOf, type Observation } from '../../server/problems/facts.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
-import type { ServerOptions } from '../client/servers.ts';
+import type { ServerOptions } from '../connection/servers.ts';
 import { coloured } from '../terminal/colours.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { withExitCodes } from '../program/help.ts';
-import { findMembers } from '../admin/members.ts';
+import { findMembers } from '../../operations/admin/members.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
-import { clusterOptionsText } from '../terminal/printed-commands.ts';
+import { clusterOptionsText } from '../../operations/config/printed-commands.ts';
 import {
   absenceExitCode,
   leaderOf,
   memberAddresses,
   type MonitorRow,
   type StatusRow,
-} from '../admin/status-rows.ts';
+} from '../../operations/admin/status-rows.ts';
 import { tableOf } from '../terminal/table.ts';
-import { programOf } from '../admin/upgrade-check.ts';
-import { waitUntilSettled } from './settled.ts';
+import { programOf } from '../../operations/admin/upgrade-check.ts';
+import { waitUntilSettled } from '../../operations/admin/settled.ts';
 
 /** The indexes of the left-aligned text columns. All other columns are numeric. */
 const textColumns = new Set([1, 8, 9]);

@@ -6,7 +6,7 @@ import { dumpWal, NOT_USABLE } from '../../replication/wal/dump.ts';
 import { SLOTS_FILE } from '../../replication/wal/hard-state-slots.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { sequenceOf } from '../../replication/wal/segment.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 
 export function registerWal(program: Command): void {

@@ -1,6 +1,6 @@
 /** The options that the import and the export share. `kvraft export` loads this file even when it writes to a file. */
 import { Option } from 'commander';
-import type { ServerOptions } from '../client/servers.ts';
+import type { ServerOptions } from '../connection/servers.ts';
 
 export interface ConnectionOptions extends ServerOptions {
   readonly timeout: number;

@@ -1,7 +1,7 @@
 /** Runs `kvraft export etcd`. */
-import { createReporter } from '../client/reporter.ts';
+import { createReporter } from '../program/reporter.ts';
 import { exportEtcd, RETRY_ADVICE, type EtcdExportOptions } from '../../migration/etcd/export-etcd.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { connectBoth } from './etcd-connections.ts';
 import type { ConnectionOptions } from './etcd-options.ts';
 import { untilStopped } from './until-stopped.ts';

@@ -7,10 +7,10 @@ import { fileTargetOf } from '../../backup/target.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { connectorOf } from '../backup/connector.ts';
+import { connectorOf } from '../connection/connector.ts';
 import { warnOfImport } from '../backup/import-warning.ts';
-import { createReporter } from '../client/reporter.ts';
-import type { ClientSession } from '../client/session.ts';
+import { createReporter } from '../program/reporter.ts';
+import type { ClientSession } from '../connection/session.ts';
 import { exportRdb, type RdbExportOptions } from '../../migration/rdb/export-rdb.ts';
 
 interface RdbExportFlags extends RdbExportOptions {

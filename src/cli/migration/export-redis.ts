@@ -1,8 +1,8 @@
 /** Runs `kvraft export redis`. Import this module on demand: in kvraft-client, it is empty. */
 import type { Command } from 'commander';
-import { connectorOf } from '../backup/connector.ts';
-import { connectBy, connectWhenReachable } from '../client/one-shot-session.ts';
-import { createReporter } from '../client/reporter.ts';
+import { connectorOf } from '../connection/connector.ts';
+import { connectBy, connectWhenReachable } from '../connection/one-shot-session.ts';
+import { createReporter } from '../program/reporter.ts';
 import { exportRedis } from '../../migration/redis/export/export-redis.ts';
 import type { RedisExportOptions } from '../../migration/redis/export/options.ts';
 import { EXPORT_CLIENT_NAME, RedisConnection } from '../../migration/redis/redis-connection.ts';

@@ -1,7 +1,7 @@
 /** The command line of `kvraft import etcd`. */
 import { Option, type Command } from 'commander';
-import { addConnectionOptions } from '../client/one-shot-session.ts';
-import { createReporter } from '../client/reporter.ts';
+import { addConnectionOptions } from '../connection/one-shot-session.ts';
+import { createReporter } from '../program/reporter.ts';
 import { importEtcd, type EtcdImportOptions } from '../../migration/etcd/import-etcd.ts';
 import { connectBoth } from './etcd-connections.ts';
 import { etcdOptions, type ConnectionOptions } from './etcd-options.ts';

@@ -1,6 +1,6 @@
 /** The command line of `kvraft import redis`. */
 import { Option, type Command } from 'commander';
-import { addConnectionOptions } from '../client/one-shot-session.ts';
+import { addConnectionOptions } from '../connection/one-shot-session.ts';
 import { mapDbOption } from './map-db-option.ts';
 import { redisOptions } from './redis-options.ts';
 import type { RedisImportFlags } from './run-redis-import.ts';

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { trimWord } from '../../common/input/words.ts';
-import { parseDatabase } from '../client/key-naming.ts';
+import { parseDatabase } from '../keys/key-naming.ts';
 
 type Pair = readonly [from: number, to: number];
 

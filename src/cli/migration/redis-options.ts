@@ -1,7 +1,7 @@
 /** The options of the import from Redis and the export to it. `kvraft export` loads this file even when it writes to a file. */
 import { Option } from 'commander';
 import { trimWord } from '../../common/input/words.ts';
-import { parseDatabase } from '../client/key-naming.ts';
+import { parseDatabase } from '../keys/key-naming.ts';
 import type { RedisOptions } from '../../migration/redis/options.ts';
 
 export const databasesOption = (description: string): Option =>

@@ -2,10 +2,10 @@
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { warningOfEvictions } from '../client/evictions.ts';
-import { connectBy } from '../client/one-shot-session.ts';
-import { parseDatabase } from '../client/key-naming.ts';
-import { createReporter } from '../client/reporter.ts';
+import { warningOfEvictions } from '../keys/evictions.ts';
+import { connectBy } from '../connection/one-shot-session.ts';
+import { parseDatabase } from '../keys/key-naming.ts';
+import { createReporter } from '../program/reporter.ts';
 import { DatabaseMap } from '../../migration/database-map.ts';
 import type { CheckReport } from '../../migration/redis/check.ts';
 import { Switchover } from '../../migration/redis/follow/switchover.ts';
@@ -13,7 +13,7 @@ import type { ImportOptions } from '../../migration/redis/options.ts';
 import { RedisConnection } from '../../migration/redis/redis-connection.ts';
 import { checkImport, detachImport, importRedis } from '../../migration/redis/import-redis.ts';
 import { Selection } from '../../migration/redis/selection.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { withPasswords } from './redis-options.ts';
 import { untilStopped } from './until-stopped.ts';
 

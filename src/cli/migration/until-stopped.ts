@@ -1,5 +1,5 @@
 import { timerDelay } from '../../base/node-clock.ts';
-import { endBy, onSignals, STOP_SIGNALS } from '../program/signals.ts';
+import { endBy, onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 
 /** How long a copy can continue after a stop signal, to reach a clean end. */
 const GRACE_MS = 5_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Command } from 'commander';
-import { parseDatabase } from '../client/key-naming.ts';
+import { parseDatabase } from '../keys/key-naming.ts';
 import { reportError } from './errors.ts';
 
 test('an invalid value is reported once, whether an option or the action parses it', async (t) => {

@@ -1,7 +1,7 @@
 import { CommanderError, InvalidArgumentError, type Command } from 'commander';
 import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
 import { coloured } from '../terminal/colours.ts';
-import { exitCodeOf, exitCodes } from './exit-codes.ts';
+import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
 
 /**
  * True if the arguments pass `--json` to a command that supports it. In that case Commander's plain-text

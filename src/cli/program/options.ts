@@ -2,7 +2,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { DURATION_RULE, parseDuration as readDuration } from '../../common/input/parse-duration.ts';
 import { parseListen, type ListenerConfig } from '../../server/config/listeners.ts';
 import { textDialectNames } from '../../server/protocols/text/wire/text-dialects.ts';
-import { DEFAULT_CONFIG, impliedConfig } from '../image/layout.ts';
+import { DEFAULT_CONFIG, impliedConfig } from '../../operations/config/layout.ts';
 
 /** The `--config` option, shared by all commands that read a configuration. */
 export const configOption = (): Option =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Command } from 'commander';
-import { loadCommands } from '../commands.ts';
+import { loadCommands } from '../registry/commands.ts';
 import { noticePatterns } from './patterns.ts';
 
 test('a prefix that ends in * causes a notice in every command, and a key does not', async (t) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { homedir } from 'node:os';
 import { test } from 'node:test';
 import { Command } from 'commander';
-import { loadCommands } from '../commands.ts';
+import { loadCommands } from '../registry/commands.ts';
 import { cleanArguments, cleanVariables } from './typed-input.ts';
 
 /** Returns the arguments and the given options that a command receives. */

@@ -7,18 +7,18 @@ import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { isSecure, withCurrentMembers } from '../../server/members/cluster-record.ts';
-import { localServer } from '../install/installation.ts';
+import { localServer } from '../../operations/install/installation.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { joinedConfig } from '../serve/join.ts';
-import { DEFAULT_CONFIG } from '../image/layout.ts';
+import { joinedConfig } from '../../operations/serve/join.ts';
+import { DEFAULT_CONFIG } from '../../operations/config/layout.ts';
 import { configOption, parseServerId } from '../program/options.ts';
-import { ownId } from '../serve/own-id.ts';
-import { checkBackup, type BackupOptions } from './backup-check.ts';
-import { isAlone, objectionTo, type Survey } from './checks.ts';
-import { confirm, recoveredText, refused, silentText } from './dialog.ts';
-import { skipFatalRequests } from './skip-entry.ts';
-import { takeSurvey, type Cluster } from './survey.ts';
-import { withTarget, type Target } from './target.ts';
+import { ownId } from '../../operations/config/own-id.ts';
+import { checkBackup, type BackupOptions } from '../../operations/recover/backup-check.ts';
+import { isAlone, objectionTo, type Survey } from '../../operations/recover/checks.ts';
+import { confirm, recoveredText, refused, silentText } from '../../operations/recover/dialog.ts';
+import { skipFatalRequests } from '../../operations/recover/skip-entry.ts';
+import { takeSurvey, type Cluster } from '../../operations/recover/survey.ts';
+import { withTarget, type Target } from '../../operations/recover/target.ts';
 
 interface RecoverOptions extends BackupOptions {
   readonly config: string;

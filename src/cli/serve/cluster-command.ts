@@ -9,15 +9,15 @@ import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { TextDialectName } from '../../server/protocols/text/wire/text-dialects.ts';
 import { counted } from '../../base/counted.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
 import { SERVER_OPTION, serverEnvironment } from '../memory/allocator.ts';
 import { configOption, dialectOption, logLevelOption } from '../program/options.ts';
 import { findProblems } from '../../server/problems/problems.ts';
-import { configText, variablesText } from '../terminal/printed-commands.ts';
-import { onSignals, STOP_SIGNALS } from '../program/signals.ts';
-import { askStatus, leaderOf, type StatusRow } from '../admin/status-rows.ts';
+import { configText, variablesText } from '../../operations/config/printed-commands.ts';
+import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
+import { askStatus, leaderOf, type StatusRow } from '../../operations/admin/status-rows.ts';
 
 const POLL_MS = 100;
 /** If there is no leader after this time, print diagnostics and keep waiting. */

@@ -7,11 +7,11 @@ import { ALONE, multiServerError, startAlone } from '../../server/runtime/start-
 import { startServer } from '../../server/runtime/start-server.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
-import { imageLayout } from '../image/layout.ts';
-import { preparePassword } from '../image/password.ts';
-import { prepareSingle } from '../image/single-server.ts';
+import { imageLayout } from '../../operations/config/layout.ts';
+import { preparePassword } from '../../operations/image/password.ts';
+import { prepareSingle } from '../../operations/image/single-server.ts';
 import { logLevelOption } from '../program/options.ts';
-import { variablesText } from '../terminal/printed-commands.ts';
+import { variablesText } from '../../operations/config/printed-commands.ts';
 import { serve, type ServerIncarnation } from './serve.ts';
 
 const POLL_MS = 10;

@@ -4,7 +4,7 @@ import { startViewServer } from '../../server/runtime/view-server.ts';
 import { rebuildExitCodes, withExitCodes } from '../program/help.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { configOption, logLevelOption, parseServerId } from '../program/options.ts';
-import { ownId } from './own-id.ts';
+import { ownId } from '../../operations/config/own-id.ts';
 import { die, stopOnSignals, logOverrides } from './process-lifecycle.ts';
 
 interface MonitorOptions {

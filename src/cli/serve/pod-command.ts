@@ -77,7 +77,7 @@ async function runPod({ name, ordinal, domain, namespace }: PodName, options: Po
     logOverrides(own, incarnation.logger);
     const setup = { ...incarnation, serverId: ordinal, config, keys, statefulSet };
     if (options.users === undefined) return new Pod(setup);
-    const { DeclaredUsers } = await import('./declared-users.ts');
+    const { DeclaredUsers } = await import('../../operations/serve/declared-users.ts');
     const users = new DeclaredUsers(options.users, incarnation.logger);
     return new Pod({
       ...setup,

@@ -2,8 +2,8 @@ import { AssertionError } from '../../base/assert.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClusterConfig } from '../../server/config/config.ts';
-import { exitCodeOf, exitCodes } from '../program/exit-codes.ts';
-import { onSignals, STOP_SIGNALS } from '../program/signals.ts';
+import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
+import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 
 /** The time limit for a graceful shutdown. After a forced exit, the next start recovers from the log. */
 const STOP_MS_MAX = 5_000;

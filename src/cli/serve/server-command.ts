@@ -14,7 +14,7 @@ import {
   imageLayout,
   joinedId,
   type ImageLayout,
-} from '../image/layout.ts';
+} from '../../operations/config/layout.ts';
 import {
   configOption,
   dialectOption,
@@ -22,7 +22,7 @@ import {
   logLevelOption,
   parseServerId,
 } from '../program/options.ts';
-import { ownId } from './own-id.ts';
+import { ownId } from '../../operations/config/own-id.ts';
 import { logOverrides } from './process-lifecycle.ts';
 import { serve, type ServerIncarnation } from './serve.ts';
 
@@ -82,7 +82,7 @@ async function runServer(given: number | undefined, options: ServerOptions, comm
   const config = readConfig(file, { dialect, environment: process.env });
   const serverId = given ?? ownId('server', config.servers);
   if (image !== null && file !== image.singleFile && existsSync(image.singleFile))
-    (await import('../image/single-server.ts')).leaveSingle(image, config);
+    (await import('../../operations/image/single-server.ts')).leaveSingle(image, config);
   await serve(serverId, options.logLevel, (incarnation) => {
     logOverrides(config, incarnation.logger);
     return started(options, incarnation, { config, serverId, rebuild, listen });
@@ -97,14 +97,14 @@ function idOfEnvironment(): number | undefined {
 /** A server that joined without a configuration file also restarts without one. */
 async function joinedAs(id: number | undefined): Promise<string | undefined> {
   if (id === undefined) return undefined;
-  const { joinedBefore } = await import('./join.ts');
+  const { joinedBefore } = await import('../../operations/serve/join.ts');
   return joinedBefore(id, process.env) ?? undefined;
 }
 
 async function runSingle(image: ImageLayout, options: ServerOptions): Promise<void> {
   const { dialect, listen, logLevel } = options;
-  const { prepareSingle, refuseMember } = await import('../image/single-server.ts');
-  const { preparePassword } = await import('../image/password.ts');
+  const { prepareSingle, refuseMember } = await import('../../operations/image/single-server.ts');
+  const { preparePassword } = await import('../../operations/image/password.ts');
   refuseMember(image, process.env);
   const startWithPassword = preparePassword(process.env);
   const config = prepareSingle(image, { dialect, environment: process.env });
@@ -136,7 +136,7 @@ async function runJoining(
       'INVALID_CONFIG',
       `${image.volume} has the data of a single server: join with an empty volume`,
     );
-  const { joinCluster } = await import('./join.ts');
+  const { joinCluster } = await import('../../operations/serve/join.ts');
   const { config, joins, failure } = await joinCluster(serverId, target, process.env);
   await serve(serverId, logLevel, (incarnation) => {
     if (failure !== '')
@@ -158,19 +158,24 @@ async function started(
 ): Promise<RunningServer> {
   const { initialUsersFile } = setup.config;
   const createUsers =
-    initialUsersFile === null ? null : (await import('./initial-users.ts')).prepareUsers(initialUsersFile);
+    initialUsersFile === null
+      ? null
+      : (await import('../../operations/serve/initial-users.ts')).prepareUsers(initialUsersFile);
   const start = (listen = setup.listen ?? []): Promise<RunningServer> =>
     startServer({ ...setup, ...incarnation, listen });
   const server = await (defaultPorts
-    ? (await import('./default-ports.ts')).startWithDefaultPorts(setup, start)
+    ? (await import('../../operations/serve/default-ports.ts')).startWithDefaultPorts(setup, start)
     : start());
   void createUsers?.(server, incarnation.logger);
   const ignoresPassword =
     createUsers === null && setup.whyClosed === undefined && hasImagePassword(process.env);
   if (ignoresPassword)
-    void (await import('../image/password.ts')).warnOfUnusedPassword(server, incarnation.logger);
+    void (await import('../../operations/image/password.ts')).warnOfUnusedPassword(
+      server,
+      incarnation.logger,
+    );
   if (adminToken !== undefined) {
-    const { writeAdminToken } = await import('./admin-token.ts');
+    const { writeAdminToken } = await import('../../operations/serve/admin-token.ts');
     void writeAdminToken(server, adminToken, incarnation.logger);
   }
   return server;

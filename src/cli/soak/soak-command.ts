@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import type { Command } from 'commander';
 import { Totals } from '../../verification/sim/totals.ts';
 import { counted } from '../../base/counted.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { parseCount, parsePositive } from '../program/options.ts';
-import { onSignals } from '../program/signals.ts';
+import { onSignals } from '../terminal/signals.ts';
 import { runPool } from './pool.ts';
 
 const BAR_WIDTH = 30;

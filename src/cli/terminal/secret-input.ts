@@ -4,7 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import { KvraftError } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText, isGarbled, NOT_UTF_8 } from '../../common/input/text.ts';
-import { endBy } from '../program/signals.ts';
+import { endBy } from './signals.ts';
 import { printable } from './terminal.ts';
 
 /** Prompts for a secret on the terminal without echoing it. */

@@ -11,7 +11,7 @@ import {
 import { runPrimaryBackupWorld } from '../../verification/sim/primary-backup/world.ts';
 import { runWorld } from '../../verification/sim/world.ts';
 import { counted } from '../../base/counted.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { parseCount } from '../program/options.ts';
 import { describeFailure, describeScenarioFailure } from './sim-failure.ts';

@@ -27,10 +27,10 @@ import {
   type TextDialectName,
 } from '../../server/protocols/text/wire/text-dialects.ts';
 import { counted } from '../../base/counted.ts';
-import { exitCodes } from '../program/exit-codes.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption } from '../program/options.ts';
-import { onSignals, STOP_SIGNALS } from '../program/signals.ts';
+import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 
 interface TesterOptions {
   readonly config: string;

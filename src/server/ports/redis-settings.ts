@@ -1,4 +1,4 @@
-/** What a `redis.conf` asks of a running server. `cli/redis-server/` translates the file. */
+/** What a `redis.conf` asks of a running server. `operations/redis-server/` translates the file. */
 import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { nodeClock } from '../../base/node-clock.ts';

@@ -19,9 +19,9 @@ const STEP = 'a deliberate step';
 
 /** One reason for each call, in the order of the file. */
 const REASONS: Readonly<Record<string, readonly Reason[]>> = {
-  'cli/image/password.ts': [ADVICE, ADVICE],
-  'cli/serve/admin-token.ts': [STEP],
-  'cli/serve/initial-users.ts': ['restore-awaited'],
+  'operations/image/password.ts': [ADVICE, ADVICE],
+  'operations/serve/admin-token.ts': [STEP],
+  'operations/serve/initial-users.ts': ['restore-awaited'],
   'cli/serve/process-lifecycle.ts': ['server-down'],
   'cli/serve/server-command.ts': [ADVICE, STEP],
   'common/tls/key-files.ts': ['certificate-expiring'],
@@ -53,7 +53,15 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/service/refusals.ts': ['requests-refused'],
 };
 
-const DIRECTORIES = ['cli/image', 'cli/serve', 'common', 'replication', 'server', 'state'];
+const DIRECTORIES = [
+  'cli/serve',
+  'operations/image',
+  'operations/serve',
+  'common',
+  'replication',
+  'server',
+  'state',
+];
 const CALL = /\b(?:logger|failures)\s*\??\.(?:warn|error)\b|\blogger\[/g;
 
 test('every warning and error of a server is a reported failure, or has a listed reason', () => {

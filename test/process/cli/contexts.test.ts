@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { environmentFor } from '#dist/cli/client/contexts.js';
-import { findCluster, rememberMembers } from '#dist/cli/client/servers.js';
+import { environmentFor } from '#dist/cli/connection/contexts.js';
+import { findCluster, rememberMembers } from '#dist/cli/connection/servers.js';
 import { kvraftIn } from '../../support/command.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'kvraft-test-'));

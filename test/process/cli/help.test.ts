@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Command } from 'commander';
-import { loadCommands } from '#dist/cli/commands.js';
-import { candidatesFor } from '#dist/cli/program/completion-command.js';
+import { loadCommands } from '#dist/cli/registry/commands.js';
+import { candidatesFor } from '#dist/cli/shell/completion-command.js';
 import { configureHelp } from '#dist/cli/program/help.js';
 import { kvraft } from '../../support/command.ts';
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { ENDING_SIGNALS } from '#dist/cli/program/signals.js';
+import { ENDING_SIGNALS } from '#dist/cli/terminal/signals.js';
 import { Command, kvraft } from '../../support/command.ts';
 import { isAlive, ProcessCluster, until } from '../../support/processes.ts';
 import { root } from '../../support/root.ts';

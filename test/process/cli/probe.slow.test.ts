@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { exitCodes } from '#dist/cli/program/exit-codes.js';
+import { exitCodes } from '#dist/common/exit-codes.js';
 import { readConfig, serverDirectory } from '#dist/server/config/config.js';
 import { hasProgressedSince } from '#dist/server/host/progress-mark.js';
 import { Authority } from '../../support/common/tls/authority.ts';

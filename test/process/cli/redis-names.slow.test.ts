@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Command } from 'commander';
 import type { Top } from '#dist/api/http/top.js';
-import { loadCommands } from '#dist/cli/commands.js';
+import { loadCommands } from '#dist/cli/registry/commands.js';
 import { connect, type Client } from '#dist/client/index.js';
 import {
   kvraftIn,

@@ -5,7 +5,7 @@ import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { checkedAltName, checkedHost } from '#dist/cli/secure/hosts.js';
+import { checkedAltName, checkedHost } from '#dist/operations/secure/hosts.js';
 import { readConfig } from '#dist/server/config/config.js';
 import { kvraftIn } from '../../support/command.ts';
 

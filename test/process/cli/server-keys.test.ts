@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { createCluster } from '#dist/cli/secure/create-cluster.js';
+import { createCluster } from '#dist/operations/secure/create-cluster.js';
 import { readConfig } from '#dist/server/config/config.js';
 import { plainServers } from '#dist/server/config/plain-config.js';
 import { ClusterRecord, isFirstStart } from '#dist/server/members/cluster-record.js';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger as logger } from '#dist/base/logger.js';
-import { DeclaredUsers } from '#dist/cli/serve/declared-users.js';
+import { DeclaredUsers } from '#dist/operations/serve/declared-users.js';
 import { PodConfig } from '#dist/server/pod/pod-config.js';
 import { Pod } from '#dist/server/pod/pod.js';
 import { freePorts } from '../../support/ports.ts';

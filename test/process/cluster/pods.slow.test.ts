@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { connect } from 'kvraft';
 import { silentLogger } from '#dist/base/logger.js';
-import { connectAsOwner } from '#dist/cli/serve/owner-client.js';
+import { connectAsOwner } from '#dist/operations/serve/owner-client.js';
 import { statusesOf } from '#dist/server/peers/admin-client.js';
 import { PodConfig } from '#dist/server/pod/pod-config.js';
 import { Pod, type PodSetup } from '#dist/server/pod/pod.js';

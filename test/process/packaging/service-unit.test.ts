@@ -3,9 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { installationOf } from '#dist/cli/install/installation.js';
-import { unitText } from '#dist/cli/install/units.js';
-import { exitCodes } from '#dist/cli/program/exit-codes.js';
+import { installationOf } from '#dist/operations/install/installation.js';
+import { unitText } from '#dist/operations/install/units.js';
+import { exitCodes } from '#dist/common/exit-codes.js';
 import { root } from '../../support/root.ts';
 
 const file = join(root, 'deploy', 'kvraft.service');

@@ -1,5 +1,5 @@
 import { Command, type Option } from 'commander';
-import type * as Commands from '#dist/cli/commands.js';
+import type * as Commands from '#dist/cli/registry/commands.js';
 import { moduleOf } from '../../support/built-module.ts';
 import { setOf, type Interface } from './interface.ts';
 
@@ -28,7 +28,7 @@ export const commandLine: Interface<string> = {
 
 /** All commands by their full name, such as `wal dump`. */
 async function commandsOf(build: string): Promise<Map<string, Command>> {
-  const { loadCommands } = await moduleOf<typeof Commands>(build, 'cli/commands.js');
+  const { loadCommands } = await moduleOf<typeof Commands>(build, 'cli/registry/commands.js');
   const program = new Command();
   await loadCommands(program, '');
   const named = ({ commands }: Command, before: string): [string, Command][] =>

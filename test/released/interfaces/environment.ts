@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type * as Servers from '#dist/cli/client/servers.js';
-import type * as History from '#dist/cli/client/shell-history.js';
-import type * as OwnId from '#dist/cli/serve/own-id.js';
+import type * as Servers from '#dist/cli/connection/servers.js';
+import type * as History from '#dist/cli/shell/shell-history.js';
+import type * as OwnId from '#dist/operations/config/own-id.js';
 import type * as Config from '#dist/server/config/config.js';
 import { moduleOf } from '../../support/built-module.ts';
 import { AMPLE_MEMORY, settingsOf } from './configuration.ts';
@@ -44,13 +44,13 @@ export const environment: Interface<Environment> = {
     },
   ],
   async open({ build, cluster }) {
-    const { findCluster } = await moduleOf<typeof Servers>(build, 'cli/client/servers.js');
-    const { ShellHistory } = await moduleOf<typeof History>(build, 'cli/client/shell-history.js');
+    const { findCluster } = await moduleOf<typeof Servers>(build, 'cli/connection/servers.js');
+    const { ShellHistory } = await moduleOf<typeof History>(build, 'cli/shell/shell-history.js');
     return {
       async answer({ KVRAFT_HISTORY, ...variables }) {
         if ('KVRAFT_SERVERS' in variables) return findCluster({}, variables);
         if ('KVRAFT_ID' in variables) {
-          const { ownId } = await moduleOf<typeof OwnId>(build, 'cli/serve/own-id.js');
+          const { ownId } = await moduleOf<typeof OwnId>(build, 'operations/config/own-id.js');
           return ownId('server', [], variables);
         }
         if (KVRAFT_HISTORY === undefined) {

@@ -1,5 +1,5 @@
 import type * as Errors from '#dist/common/errors.js';
-import type * as ExitCodes from '#dist/cli/program/exit-codes.js';
+import type * as ExitCodes from '#dist/common/exit-codes.js';
 import { moduleOf } from '../../support/built-module.ts';
 import type { Interface } from './interface.ts';
 
@@ -13,7 +13,7 @@ export const exitCodes: Interface<Errors.ErrorCode> = {
   requests: async ({ build }) => (await moduleOf<typeof Errors>(build, 'common/errors.js')).errorCodes,
   async open({ build }) {
     const { KvraftError } = await moduleOf<typeof Errors>(build, 'common/errors.js');
-    const { exitCodeOf } = await moduleOf<typeof ExitCodes>(build, 'cli/program/exit-codes.js');
+    const { exitCodeOf } = await moduleOf<typeof ExitCodes>(build, 'common/exit-codes.js');
     return {
       answer(code) {
         const byOutcome = (['not-applied', 'unknown'] as const).map(

@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type * as Directives from '#dist/cli/redis-server/directives.js';
-import type * as Translate from '#dist/cli/redis-server/translate.js';
+import type * as Directives from '#dist/operations/redis-server/directives.js';
+import type * as Translate from '#dist/operations/redis-server/translate.js';
 import { moduleOf } from '../../support/built-module.ts';
 import { Program } from '../../support/command.ts';
 import { executableOf } from '../../support/processes.ts';
@@ -16,11 +16,14 @@ export const redisDirectives: Interface<string> = {
   name: 'redis-directives',
   users: 'servers with a redis.conf',
   async requests({ build }) {
-    const { namesOf, ROWS } = await moduleOf<typeof Directives>(build, 'cli/redis-server/directives.js');
+    const { namesOf, ROWS } = await moduleOf<typeof Directives>(
+      build,
+      'operations/redis-server/directives.js',
+    );
     return ROWS.filter(({ action }) => action !== 'refused').flatMap(namesOf);
   },
   async open({ build }) {
-    const { rowOf } = await moduleOf<typeof Translate>(build, 'cli/redis-server/translate.js');
+    const { rowOf } = await moduleOf<typeof Translate>(build, 'operations/redis-server/translate.js');
     return {
       answer(name) {
         const { action = 'refused' } = rowOf(name) ?? {};

@@ -11,9 +11,9 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { readBundle } from '#dist/cli/install/bundle.js';
-import { installationOf } from '#dist/cli/install/installation.js';
-import { unitText } from '#dist/cli/install/units.js';
+import { readBundle } from '#dist/operations/install/bundle.js';
+import { installationOf } from '#dist/operations/install/installation.js';
+import { unitText } from '#dist/operations/install/units.js';
 import { commandIn, kvraftIn, Program, type Surroundings } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { executableOf, STEADY, until } from '../../support/processes.ts';

@@ -3,7 +3,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { join } from 'node:path';
 import { RELEASE, versionFor } from '#dist/common/releases.js';
-import { exitCodes } from '#dist/cli/program/exit-codes.js';
+import { exitCodes } from '#dist/common/exit-codes.js';
 import { connect, type Client } from '#dist/client/index.js';
 import type { Operation } from '#dist/verification/linearizability/index.js';
 import { kvraft, Program, type CommandResult } from '../../support/command.ts';

@@ -1,0 +1,119 @@
+import { readFileSync, statSync } from 'node:fs';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { credentialsLines, doubtAboutLogin, tryPassword } from '../../common/input/credentials.ts';
+import { decodeLeniently, lineError } from '../../common/input/text.ts';
+import { addressText, parseAddress, type ServerAddress } from '../../client/address.ts';
+import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
+import type { Environment } from '../../server/config/fields.ts';
+import { imageLogin } from '../../operations/config/layout.ts';
+import { inHome } from '../../common/own-directories.ts';
+import { askSecret } from '../terminal/secret-input.ts';
+
+/** The group and other permission bits. Any user who can read the credentials file can impersonate its owner. */
+const OTHERS = 0o077;
+
+/** Caches the password prompt, so that a command that connects several times prompts only once. */
+let asked: Promise<string> | null = null;
+
+const unusable = (message: string): KvraftError => new KvraftError('INVALID_CONFIG', message);
+
+/**
+ * Finds the credentials in KVRAFT_TOKEN, then KVRAFT_USER and KVRAFT_PASSWORD, then the credentials file.
+ * Returns null if there are none. If a user is set without a password, prompts for it on a terminal.
+ */
+export async function findCredentials(
+  servers: readonly (string | ServerAddress)[],
+  environment: Environment,
+): Promise<Credentials | null> {
+  const { KVRAFT_TOKEN: token = '', KVRAFT_USER: user = '', KVRAFT_PASSWORD: password = '' } = environment;
+  if (token !== '') return { token };
+  if (user !== '' && password !== '') return { user, password };
+  const ofContainer = imageLogin(environment);
+  if (ofContainer !== null) return ofContainer;
+  if (password !== '') throw unusable('KVRAFT_PASSWORD is set without a user: also set KVRAFT_USER');
+  const known = savedCredentials(servers, environment, user);
+  if (known !== null || user === '') return known;
+  if (process.stdin.isTTY) return { user, password: await (asked ??= askSecret(`Password for ${user}: `)) };
+  throw unusable(
+    `KVRAFT_USER is ${user}, but there is no password: set KVRAFT_PASSWORD, or use KVRAFT_TOKEN instead`,
+  );
+}
+
+/** Whether a command would try to log in at these servers. */
+export const hasCredentials = (
+  servers: readonly (string | ServerAddress)[],
+  environment: Environment,
+): boolean =>
+  ['KVRAFT_TOKEN', 'KVRAFT_USER', 'KVRAFT_PASSWORD'].some((name) => (environment[name] ?? '') !== '') ||
+  savedCredentials(servers, environment, '') !== null;
+
+function savedCredentials(
+  servers: readonly (string | ServerAddress)[],
+  environment: Environment,
+  user: string,
+): Credentials | null {
+  const file = environment['KVRAFT_CREDENTIALS'] ?? inHome('.kvraft_credentials');
+  return file === null ? null : inFile(file, new Set(servers.map(normalAddress)), user);
+}
+
+/** Calls `attempt` to log in, again if the password has stray blanks. A rejection gets its likely cause. */
+export async function tryLogin<Login extends Pick<ConnectOptions, 'user' | 'password' | 'token'> | null, T>(
+  login: Login,
+  attempt: (login: Login) => Promise<T>,
+): Promise<T> {
+  try {
+    if (login?.password === undefined) return await attempt(login);
+    return await tryPassword(login.password, (password) => attempt({ ...login, password }), isRejection);
+  } catch (error) {
+    const doubt = login === null ? null : doubtAboutLogin(login);
+    if (doubt === null || !isRejection(error)) throw error;
+    throw new KvraftError('UNAUTHENTICATED', `${messageOf(error)} (${doubt})`, { cause: error });
+  }
+}
+
+/** `connect`, for options that include the result of `findCredentials`. */
+export const logIn = (options: ConnectOptions): Promise<Client> => tryLogin(options, connect);
+
+const isRejection = (error: unknown): boolean =>
+  error instanceof KvraftError && error.code === 'UNAUTHENTICATED';
+
+const normalAddress = (server: unknown): string => addressText(parseAddress(server)).toLowerCase();
+
+/** Returns the credentials from the first matching line. */
+function inFile(file: string, servers: ReadonlySet<string>, wanted: string): Credentials | null {
+  const bytes = readOwn(file);
+  if (bytes === null) return null;
+  const isForCluster = (server: string, number: number): boolean => {
+    try {
+      return server === '*' || servers.has(normalAddress(server));
+    } catch {
+      // The message omits the text, which is a secret if the address is missing.
+      throw lineError(
+        file,
+        number,
+        'the line must start with a server address such as localhost:8000, or with *',
+      );
+    }
+  };
+  try {
+    for (const { number, server, login } of credentialsLines(file, decodeLeniently(file, bytes)))
+      if (isForCluster(server, number) && (wanted === '' || ('user' in login && login.user === wanted)))
+        return login;
+  } catch (error) {
+    throw unusable(messageOf(error));
+  }
+  return null;
+}
+
+/** Reads a file that only its owner may access. Returns null if the file does not exist. */
+function readOwn(file: string): Buffer | null {
+  try {
+    // Windows has no such permission bits, and keeps home directories private.
+    if (process.platform !== 'win32' && (statSync(file).mode & OTHERS) !== 0)
+      throw unusable(`${file} is accessible to other users: run chmod 600 ${file}`);
+    return readFileSync(file);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw error;
+  }
+}

@@ -1,0 +1,34 @@
+import type { Command } from 'commander';
+import type { Fence } from '../../client/index.ts';
+import { fenceOption, jsonOption, readValue } from './arguments.ts';
+import { runOnKeys } from './command-keys.ts';
+import { databaseOption } from './key-naming.ts';
+import { writeVersion } from './output.ts';
+import type { ClientSession } from '../connection/session.ts';
+
+interface AppendOptions {
+  readonly fence?: Fence;
+  readonly json?: true;
+}
+
+export function registerAppend(program: Command, session: ClientSession): void {
+  session
+    .addOptions(program.command('append'))
+    .summary('append to a value')
+    .description('append to a value, creating the key if needed')
+    .argument('<key>')
+    .argument('<value>', 'value to append, or - for standard input')
+    .addOption(fenceOption())
+    .addOption(databaseOption())
+    .addOption(jsonOption())
+    .action(async (key: string, argument: string, { fence, json }: AppendOptions, command: Command) => {
+      const value = await readValue(session, argument);
+      await runOnKeys(session, command, async (client, signal, keys) => {
+        await writeVersion(
+          session,
+          await client.append(keys.key(key), value, { signal, ...(fence === undefined ? {} : { fence }) }),
+          json,
+        );
+      });
+    });
+}

@@ -1,0 +1,306 @@
+import { Option, type Command } from 'commander';
+import type { Send } from '../../api/collections/commands.ts';
+import { collectionLines } from '../../api/export/collection-lines.ts';
+import { isHidden } from '../../api/export/own-keys.ts';
+import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
+import { prefixEnd } from '../../api/transaction.ts';
+import { textOf } from '../../base/byte-strings.ts';
+import { counted } from '../../base/counted.ts';
+import { redisOf } from '../../client/collections.ts';
+import type { Client, Entry } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import { noProgress, type Progress } from '../../common/reporter.ts';
+import { KeyNames } from '../../migration/key-names.ts';
+import { etcdExportOptions } from './etcd-options.ts';
+import type { EtcdExportFlags } from './export-etcd.ts';
+import type { runRedisExport, RedisExportFlags } from './export-redis.ts';
+import { databasesOption, redisExportOptions } from './redis-options.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
+import { consistency, staleOption } from '../keys/arguments.ts';
+import { collectionsIn, ExportFile, type ExportedCollection, type ExportTarget } from './export-file.ts';
+import { runOnKeys, type CommandKeys } from '../keys/command-keys.ts';
+import { KeyNaming } from '../keys/key-naming.ts';
+import { entryJson } from '../keys/output.ts';
+import { createProgress } from '../terminal/progress.ts';
+import type { ClientSession } from '../connection/session.ts';
+
+const WAITING_MAX = 100;
+
+interface ExportOptions {
+  readonly prefix?: string;
+  readonly format?: 'json' | 'rdb';
+  readonly rdbVersion?: string;
+  readonly rdbListpacks?: ListpackForm;
+  readonly resume?: true;
+  readonly quiet?: true;
+  readonly stale?: true;
+}
+
+type AllOptions = ExportOptions & EtcdExportFlags & RedisExportFlags;
+
+/**
+ * `export etcd <endpoints>` and `export redis <url>` are not subcommands, because `export etcd` and `export help` write to files with those names.
+ * The number of arguments distinguishes the forms.
+ */
+export function registerExport(program: Command, session: ClientSession): void {
+  const [forEtcd, forRedis] = [etcdExportOptions(), redisExportOptions()];
+  const exporting = session
+    .addOptions(program.command('export'))
+    .summary('write keys as JSON')
+    .usage(
+      '[options] [file]\n       kvraft export [options] etcd <endpoints>\n       kvraft export [options] redis <url>',
+    )
+    .description('export a consistent snapshot of all keys as JSON lines, or copy it to etcd or Redis')
+    .argument('[file]', 'output file; - or none for standard output')
+    .argument(
+      '[endpoints]',
+      'after etcd: its endpoints, such as host:2379,host:2379; after redis: its URL, such as redis://host:6379',
+    )
+    .option('--prefix <prefix>', 'export only keys with this prefix')
+    .addOption(
+      databasesOption(
+        'export only this Redis database, under its Redis names; to Redis, these databases (default: the one in the URL, or all)',
+      ),
+    )
+    .addOption(
+      new Option(
+        '--format <format>',
+        'rdb writes the Redis keys as a snapshot for Redis or Valkey (default: json)',
+      ).choices(['json', 'rdb']),
+    )
+    .addOption(
+      new Option(
+        '--rdb-version <version>',
+        'for an older Redis (default: the oldest that loses nothing)',
+      ).choices(['9', '10', '11']),
+    )
+    .addOption(
+      new Option(
+        '--rdb-listpacks <form>',
+        'for the rare stream entries that versions of Redis encode differently',
+      ).choices(['padded', 'compact']),
+    )
+    .addOption(staleOption())
+    .option('-q, --quiet', 'print only errors and warnings')
+    .option('--resume', 'resume an interrupted export from <file>.partial')
+    .option(
+      '--overwrite',
+      'write to an etcd that already has keys, users or roles, or replace the data of Redis',
+    )
+    .addHelpText(
+      'after',
+      '\nA server keeps a snapshot for at most 60 s. A resumed export reads a new' +
+        '\nsnapshot, so the two parts of the file come from different points in time.',
+    )
+    .action(
+      (name: string | undefined, endpoints: string | undefined, options: AllOptions, command: Command) => {
+        if (/^rediss?(\+sentinel)?:\/\//.test(name ?? ''))
+          throw new KvraftError('INVALID_ARGUMENT', 'to export to Redis, run kvraft export redis <url>');
+        checkFormat(options, endpoints === undefined);
+        const store = endpoints === undefined ? undefined : name;
+        if (store !== 'etcd') refuseOptions(command, forEtcd, 'etcd <endpoints>');
+        if (store !== 'redis') refuseOptions(command, forRedis, 'redis <url>');
+        if (endpoints !== undefined) return exportToStore(name, endpoints, options, command);
+        if (options.overwrite)
+          throw new KvraftError(
+            'INVALID_ARGUMENT',
+            '--overwrite requires kvraft export etcd <endpoints> or redis <url>',
+          );
+        const [database, ...others] = options.db ?? [];
+        if (others.length > 0)
+          throw new KvraftError('INVALID_ARGUMENT', 'an export to a file takes only one database in --db');
+        if (options.format === 'rdb')
+          return import('./export-rdb.ts').then(({ runRdbExport }) =>
+            runRdbExport(session, command, name ?? '-', {
+              ...options,
+              prefix: new KeyNaming(database).stored(options.prefix ?? ''),
+            }),
+          );
+        const file = name === '-' ? undefined : name;
+        if (options.resume && file === undefined) {
+          throw new KvraftError('INVALID_ARGUMENT', '--resume requires an output file');
+        }
+        return runOnKeys(
+          session,
+          command,
+          async (client, signal, keys) => {
+            const target =
+              file === undefined
+                ? stream(session)
+                : await ExportFile.open(file, options.resume === true, keys.base);
+            const progress = options.quiet ? noProgress : createProgress('exporting', 'keys');
+            try {
+              const { count, changed } = await exportAll(client, keys, target, options, signal, progress);
+              await target.finish();
+              progress.end();
+              if (!options.quiet) console.error(`exported ${counted(count, 'key')}${destination(file)}`);
+              if (count === 0) await keys.hint();
+              if (changed.count === 0) return exitCodes.done;
+              console.error(
+                `kvraft: ${counted(changed.count, 'collection')} changed during the export and may be inconsistent: ${changed.text}; ` +
+                  'stop the writers, or use kvraft backup',
+              );
+              return exitCodes.failed;
+            } catch (error) {
+              await target.leave();
+              throw target.partial === null ? error : resumable(error, target.partial);
+            } finally {
+              progress.end();
+            }
+          },
+          database,
+        );
+      },
+    );
+  exporting.optionsGroup('Options for etcd:');
+  for (const option of forEtcd) exporting.addOption(option);
+  exporting.optionsGroup('Options for Redis:');
+  for (const option of forRedis) exporting.addOption(option);
+}
+
+async function exportToStore(
+  store: string | undefined,
+  endpoints: string,
+  options: AllOptions,
+  command: Command,
+): Promise<void> {
+  if (store !== 'etcd' && store !== 'redis')
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      'too many arguments: expected one file, or etcd <endpoints>, or redis <url>',
+    );
+  if (options.resume ?? options.stale)
+    throw new KvraftError('INVALID_ARGUMENT', '--resume and --stale apply only to an export to a file');
+  if (store === 'etcd' && options.db !== undefined)
+    throw new KvraftError('INVALID_ARGUMENT', '--db does not apply to an export to etcd');
+  if (store === 'etcd') return (await import('./export-etcd.ts')).runEtcdExport(endpoints, options);
+  if (options.prefix !== undefined)
+    throw new KvraftError(
+      'INVALID_ARGUMENT',
+      'an export to Redis copies whole databases: use --db instead of --prefix',
+    );
+  const module: { readonly runRedisExport?: typeof runRedisExport } = await import('./export-redis.ts');
+  if (module.runRedisExport === undefined)
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      'an export to Redis needs the kvraft package, instead of kvraft-client',
+    );
+  await module.runRedisExport(endpoints, options, command);
+}
+
+function refuseOptions(command: Command, options: readonly Option[], form: string): void {
+  const given = options.find((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
+  if (given !== undefined)
+    throw new KvraftError('INVALID_ARGUMENT', `${given.long} requires kvraft export ${form}`);
+}
+
+function destination(file: string | undefined): string {
+  if (file?.endsWith('.rdb') === true) return ` to ${file} as JSON; for an RDB file, add --format rdb`;
+  if (file === 'etcd') return ' to a file named etcd; to copy them to an etcd cluster, add its endpoints';
+  if (file === 'redis') return ' to a file named redis; to copy them to Redis, add its URL';
+  return file === undefined ? '' : ` to ${file}`;
+}
+
+function checkFormat({ format, rdbVersion, rdbListpacks }: ExportOptions, isToFile: boolean): void {
+  if ((rdbVersion ?? rdbListpacks) !== undefined && format !== 'rdb')
+    throw new KvraftError('INVALID_ARGUMENT', '--rdb-version and --rdb-listpacks require --format rdb');
+  if (format !== undefined && !isToFile)
+    throw new KvraftError('INVALID_ARGUMENT', '--format applies only to an export to a file');
+}
+
+async function exportAll(
+  client: Client,
+  keys: CommandKeys,
+  target: ExportTarget,
+  { prefix: typed, stale }: ExportOptions,
+  signal: AbortSignal,
+  progress: Progress,
+): Promise<{ readonly count: number; readonly changed: KeyNames }> {
+  const prefix = keys.prefix(typed);
+  const total = prefix === '' && !stale ? (await client.status({ signal })).keys : null;
+  let count = 0;
+  const query = { ...selection(prefix, target.lastKey), ...consistency(stale), signal };
+  const range = client.range(query);
+  const { send } = redisOf(client, signal);
+  const changed = new KeyNames();
+  const check = async (collections: readonly ExportedCollection[]): Promise<void> => {
+    const now = await client.getMany(
+      collections.map(({ keyBytes }) => keyBytes),
+      { signal },
+    );
+    for (const [at, { keyBytes, version }] of collections.entries())
+      if (now[at]?.version !== version) changed.add(keys.nameOf(keyBytes));
+  };
+  // The interrupted export has not reported its changed collections, and may not have checked the last ones.
+  if (target.partial !== null && target.lastKey !== null) {
+    const earlier: ExportedCollection[] = [];
+    for await (const collection of collectionsIn(target.partial, keys.base))
+      if (earlier.push(collection) === WAITING_MAX) await check(earlier.splice(0));
+    await check(earlier);
+  }
+  // From the first collection on, entries wait here, so that many small collections are read concurrently.
+  const waiting: Entry[] = [];
+  const writeWaiting = async (): Promise<void> => {
+    const entries = waiting.splice(0);
+    await writeEntries(entries, keys, send, target);
+    await check(entries.filter(({ collection }) => collection !== undefined));
+  };
+  for await (const entry of range) {
+    // The progress markers of loads are meaningless in another cluster.
+    if (isHidden(entry.key)) continue;
+    if (entry.collection === undefined && waiting.length === 0) await target.write(lineOf(entry, keys));
+    else if (waiting.push(entry) === WAITING_MAX) await writeWaiting();
+    count++;
+    if (total !== null) progress.update(Math.min(count, total), total);
+  }
+  await writeWaiting();
+  if (range.isPartial)
+    console.error('kvraft: the export may be incomplete: you do not have permission to read the whole range');
+  return { count, changed };
+}
+
+const lineOf = (entry: Entry, naming: KeyNaming): string => `${JSON.stringify(entryJson(entry, naming))}\n`;
+
+/** The elements of a collection are not part of the range's snapshot, so they are read from the current state. */
+async function writeEntries(
+  entries: readonly Entry[],
+  naming: KeyNaming,
+  send: Send,
+  target: ExportTarget,
+): Promise<void> {
+  const started = entries.map(async (entry) => {
+    const { keyBytes, collection } = entry;
+    const lines =
+      collection === undefined
+        ? [lineOf(entry, naming)].values()
+        : collectionLines(send, textOf(keyBytes), collection, entry, textOf(naming.nameOf(keyBytes)));
+    return { first: await lines.next(), lines };
+  });
+  for (const { first, lines } of await Promise.all(started))
+    for (let line = first; line.done !== true; line = await lines.next()) await target.write(line.value);
+}
+
+/** Returns the range that remains to be exported after `lastKey`. */
+function selection(prefix: string, lastKey: Uint8Array | null): object {
+  if (lastKey === null) return { prefix };
+  const end = prefixEnd(Buffer.from(prefix).toString('latin1'));
+  return {
+    start: Buffer.concat([lastKey, Buffer.of(0)]),
+    ...(end !== null && { end: Buffer.from(end, 'latin1') }),
+  };
+}
+
+function resumable(error: unknown, partial: string): unknown {
+  if (!(error instanceof KvraftError)) return error;
+  const { code, outcome, retryable } = error;
+  const message = `${error.message}; the partial export is in ${partial}: use --resume to continue`;
+  return new KvraftError(code, message, { outcome, retryable, cause: error });
+}
+
+const stream = (session: ClientSession): ExportTarget => ({
+  lastKey: null,
+  partial: null,
+  write: (line) => session.write(line),
+  finish: () => Promise.resolve(),
+  leave: () => Promise.resolve(),
+});

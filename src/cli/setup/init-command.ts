@@ -1,0 +1,127 @@
+import { writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { KvraftError } from '../../common/errors.ts';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { parseConfig, type ClusterConfig } from '../../server/config/config.ts';
+import { localServers, plainServers, withSentinel } from '../../server/config/plain-config.ts';
+import { counted } from '../../base/counted.ts';
+import { basicExitCodes, withExitCodes } from '../program/help.ts';
+import { configFileText, newSecret, SECRET_FILE } from '../../operations/config/new-config.ts';
+import { configOption } from '../program/options.ts';
+import { configText } from '../../operations/config/printed-commands.ts';
+import { checkedHost, checkReachable } from '../../operations/secure/hosts.ts';
+import { altNameOption, daysOption, directoryOption, type IssueOptions } from './options.ts';
+
+const SECURE_OPTIONS = ['dir', 'altName', 'days', 'restore'];
+const PLAIN_OPTIONS = ['config', 'force'];
+
+interface InitOptions extends IssueOptions {
+  readonly secure?: true;
+  readonly restore?: true;
+  readonly config: string;
+  readonly servers?: number;
+  readonly sentinel?: true;
+  readonly force?: true;
+}
+
+export function registerInit(program: Command): void {
+  withExitCodes(program.command('init'), basicExitCodes)
+    .summary('write a config.json')
+    .description(
+      'write a config.json for one or more servers, and a secret with which the servers authenticate each other',
+    )
+    .argument('[hosts...]', 'host of each server, such as kv-0.example or 10.0.0.10 (default: this machine)')
+    .addOption(
+      new Option('--servers <count>', 'number of servers to run on this machine').argParser(parseSize),
+    )
+    .addOption(configOption())
+    .option('--sentinel', 'give each server a Redis port and a separate Sentinel port')
+    .option('--force', 'overwrite an existing configuration file')
+    .option(
+      '--secure',
+      'write a directory for each server, with TLS, users and a systemd unit, and the credentials of clients',
+    )
+    .option(
+      '--restore',
+      "with --secure, after all servers are lost: write new servers into the cluster's directory, which wait for a restore",
+    )
+    .addOption(directoryOption('with --secure, the directory to create'))
+    .addOption(altNameOption())
+    .addOption(daysOption())
+    .action(async (given: readonly string[], options: InitOptions, command: Command) => {
+      checkOptions(command, options.secure === true);
+      const hosts = options.secure ? given.map(checkedHost) : given;
+      const { config: file, servers = hosts.length || 1, force = false } = options;
+      if (hosts.length > 0 && servers !== hosts.length) {
+        const message = `--servers ${servers} does not match ${counted(hosts.length, 'host')}: specify one host per server, or none`;
+        throw new KvraftError('INVALID_ARGUMENT', message);
+      }
+      const plain = hosts.length > 0 ? plainServers(hosts) : localServers(servers);
+      const entries = options.sentinel ? plain.map(withSentinel) : plain;
+      if (options.secure) {
+        checkReachable(hosts);
+        if (options.restore) {
+          const { dir, days, altName = [] } = options;
+          const { provisionAll } = await import('../../operations/secure/provision.ts');
+          const isNamed = command.getOptionValueSource('dir') === 'cli';
+          return console.log(await provisionAll(entries, { days, altName, ...(isNamed && { dir }) }));
+        }
+        const { createCluster } = await import('../../operations/secure/create-cluster.ts');
+        return console.log(await createCluster(entries, options));
+      }
+      const text = configFileText(entries);
+      const config = parseConfig(text, file);
+      write(file, text, force);
+      writeSecret(join(dirname(file), SECRET_FILE));
+      console.log(nextSteps(file, config));
+    });
+}
+
+function parseSize(text: string): number {
+  if (!/^[1-9]$/.test(text)) throw new InvalidArgumentError('a cluster must have 1 to 9 servers');
+  return Number(text);
+}
+
+/** Throws for an option that has an effect only with, or only without, `--secure`. */
+function checkOptions(command: Command, isSecure: boolean): void {
+  const names = isSecure ? PLAIN_OPTIONS : SECURE_OPTIONS;
+  const name = names.find((each) => command.getOptionValueSource(each) === 'cli');
+  if (name === undefined) return;
+  const flag = command.options.find((option) => option.attributeName() === name)?.long;
+  const reason = isSecure
+    ? 'cannot be used with --secure, which writes a new directory: name it with --dir'
+    : 'requires --secure';
+  throw new KvraftError('INVALID_ARGUMENT', `${flag} ${reason}`);
+}
+
+function write(file: string, text: string, force: boolean): void {
+  try {
+    writeFileSync(file, text, { flag: force ? 'w' : 'wx' });
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause;
+    throw new KvraftError('INVALID_ARGUMENT', `${file} already exists: use --force to overwrite it`, {
+      cause,
+    });
+  }
+}
+
+/** Keeps an existing secret, because running servers may be using it. */
+function writeSecret(file: string): void {
+  try {
+    writeFileSync(file, newSecret(), { flag: 'wx', mode: PRIVATE_FILE });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+  }
+}
+
+function nextSteps(file: string, { servers }: ClusterConfig): string {
+  const config = configText(file);
+  const hosts = new Set(servers.map(({ hostname }) => hostname));
+  const named = `${file} defines ${counted(servers.length, 'server')}`;
+  if (hosts.size === 1 && hosts.has('localhost'))
+    return `${named} on this machine. Run:\n  npx kvraft cluster${config}`;
+  const starts = servers.map(({ id, hostname }) => `  kvraft server ${id}${config}   # on ${hostname}`);
+  const secret = join(dirname(file), SECRET_FILE);
+  return [`${named}. Copy this file and ${secret} to each machine, and run:`, ...starts].join('\n');
+}

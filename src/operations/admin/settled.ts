@@ -1,0 +1,69 @@
+/** Decides when `kvraft status --wait` is over. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KvraftError } from '../../common/errors.ts';
+import { factsOf, type Observation } from '../../server/problems/facts.ts';
+import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
+import { isOfClosedServer } from './refusals.ts';
+
+const POLL_MS = 500;
+
+/** The problems that `--wait` waits for, because it is not safe to stop a server while they last. */
+const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
+  'connection-refused',
+  'server-down',
+  'monitor-down',
+  'monitor-excluded',
+  'single-copy',
+  'server-closed',
+  'server-waiting',
+  'server-isolated',
+  'server-unheard',
+  'server-lagging',
+  'voter-unlisted',
+  'member-pending',
+  'disk-stalled',
+  'disk-unwritable',
+]);
+
+/** Whether a server has yet to become a voter. */
+function hasLearner(observation: Observation): boolean {
+  const { engine, newest: { places = [], learners = [] } = {} } = factsOf(observation);
+  return engine === 'raft' && places.some(({ id, copy }) => learners.includes(id) && copy !== true);
+}
+
+const isSettled = (observation: Observation): boolean =>
+  !hasLearner(observation) &&
+  findProblems(observation).every(({ code, severity }) => severity !== 'critical' && !UNSETTLED.has(code));
+
+const isTemporary = (error: unknown): boolean =>
+  error instanceof KvraftError && (error.retryable || isOfClosedServer(error));
+
+/**
+ * Returns an observation of a settled cluster, or null after the timeout. A lag takes seconds to become a problem, so each member
+ * must also have applied what was committed when the cluster first looked settled.
+ */
+export async function waitUntilSettled(
+  observe: () => Promise<Observation>,
+  timeoutMs: number,
+): Promise<Observation | null> {
+  const deadlineMs = performance.now() + timeoutMs;
+  for (let goal: number | null = null; ; await sleep(POLL_MS)) {
+    const observation = await observe().catch((error: unknown) => {
+      if (isTemporary(error)) return null;
+      throw error;
+    });
+    if (observation !== null && isSettled(observation)) {
+      goal ??= factsOf(observation).newest?.commitIndex ?? 0;
+      if (lowestApplied(observation) >= goal) return observation;
+    } else goal = null;
+    if (performance.now() >= deadlineMs) return null;
+  }
+}
+
+/** Ignores servers that receive no log, such as the spares of the primary/backup engine. */
+function lowestApplied(observation: Observation): number {
+  const { engine, running, newest } = factsOf(observation);
+  const { voters = [], learners = [] } = newest ?? {};
+  const members = engine === 'raft' ? [...voters, ...learners] : voters;
+  return Math.min(...running.flatMap(({ id, lastApplied }) => (members.includes(id) ? lastApplied : [])));
+}

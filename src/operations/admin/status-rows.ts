@@ -1,0 +1,45 @@
+import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import { monitorAddress, serverAddress } from '../../server/config/addresses.ts';
+import { askAt, statusRow } from '../../server/peers/admin-client.ts';
+import type { Members } from '../../server/status/description.ts';
+import type { MemberRow } from '../../server/problems/facts.ts';
+import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status/status.ts';
+import { exitCodes } from '../../common/exit-codes.ts';
+
+export type StatusRow<Status = ServerStatus> = MemberRow<Status>;
+export type MonitorRow = StatusRow<MonitorStatus>;
+
+export const askStatus = (servers: Members['servers'], keys: ClusterKeys): Promise<StatusRow[]> =>
+  Promise.all(servers.map((server) => statusRow(server.id, askAt(serverAddress(server, keys)))));
+
+export const askMonitors = (monitors: Members['monitors'], keys: ClusterKeys): Promise<MonitorRow[]> =>
+  Promise.all(
+    monitors.map((monitor) => statusRow<MonitorStatus>(monitor.id, askAt(monitorAddress(monitor, keys)))),
+  );
+
+/**
+ * Returns the member addresses reported by the server with the highest commit index, or none if no server reports them.
+ */
+export function memberAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] {
+  const reporting = rows.flatMap((row) => (row.up && row.places !== undefined ? [row] : []));
+  return reporting.toSorted((a, b) => b.commitIndex - a.commitIndex)[0]?.places ?? [];
+}
+
+/**
+ * Returns the replicated member addresses. Empty while the servers still use their configuration files, in
+ * which case the command's own configuration applies.
+ */
+export const replicatedServers = (rows: readonly StatusRow[]): Members['servers'] =>
+  rows.some((row) => row.up && row.arePlacesReplicated === true)
+    ? memberAddresses(rows).flatMap(({ id, at }) =>
+        at === null ? [] : [{ id, hostname: at.host, logPort: at.logPort }],
+      )
+    : [];
+
+/** Returns the server that reports itself as the leader. Followers may still name a leader that has failed. */
+export const leaderOf = (rows: readonly StatusRow[]): StatusRow | undefined =>
+  rows.find((row) => row.up && row.leaderId === row.id);
+
+/** The exit code if no server returned its status. */
+export const absenceExitCode = (rows: readonly StatusRow[]): number =>
+  rows.some(({ refused }) => refused) ? exitCodes.usage : exitCodes.unreachable;

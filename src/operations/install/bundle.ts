@@ -1,0 +1,135 @@
+/** Reads a bundle: the directory of a server or of the backup, as `kvraft init` or `kvraft member replace` wrote it. */
+import { spawnSync } from 'node:child_process';
+import {
+  closeSync,
+  constants,
+  lstatSync,
+  openSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { join, resolve } from 'node:path';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { decodeLeniently } from '../../common/input/text.ts';
+import { parseVariables } from '../../common/input/variables.ts';
+import { temporaryDirectory } from '../../common/own-directories.ts';
+import { parseConfig } from '../../server/config/config.ts';
+import type { Files } from '../secure/cluster-directory.ts';
+import { ownId } from '../config/own-id.ts';
+import { BACKUP_UNIT, idInUnit, installationOf, SERVER_UNIT } from './installation.ts';
+
+const BUNDLE_BYTES_MAX = 16 * 1024 * 1024;
+const UNIT_FILE = /^(kvraft(?:-\d+|-backup)?)\.service$/;
+
+export interface Bundle {
+  /** The name of its unit. */
+  readonly name: string;
+  /** Null for the backup. */
+  readonly serverId: number | null;
+  /** True if the bundle is the directory into which it is installed. */
+  readonly isInPlace: boolean;
+  /** All files but the unit. */
+  readonly files: Files;
+}
+
+const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
+
+/** `source` is a directory, a tar archive, or `-` for an archive on standard input. */
+export async function readBundle(source: string, id: number | undefined): Promise<Bundle> {
+  if (source !== '-' && statSync(source).isDirectory()) return bundleOf(filesIn(source), source, id);
+  const what = source === '-' ? 'standard input' : source;
+  const scratch = mkdtempSync(join(temporaryDirectory(), 'kvraft-'));
+  try {
+    const archive = source === '-' ? join(scratch, 'archive') : source;
+    if (source === '-') writeFileSync(archive, await readInput());
+    let directory = join(scratch, 'bundle');
+    mkdirSync(directory);
+    const { status, stderr, error } = spawnSync('tar', ['-xf', archive, '--no-same-owner', '-C', directory]);
+    if (status !== 0)
+      throw invalid(
+        `${what} is not a complete tar archive: ${error === undefined ? String(stderr).trim() : messageOf(error)}`,
+      );
+    if (isCut(readFileSync(archive)))
+      throw invalid(`${what} is not a complete tar archive: its end is missing`);
+    // The archive can have the directory itself, below any path.
+    for (
+      let names = visibleIn(directory);
+      names.length === 1 && lstatSync(join(directory, names[0] ?? '')).isDirectory();
+      names = visibleIn(directory)
+    )
+      directory = join(directory, names[0] ?? '');
+    return bundleOf(ownFilesIn(directory), what, id);
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
+
+/** tar accepts an archive that is cut between two files, which lacks the two empty blocks at the end. */
+const isCut = (archive: Buffer): boolean =>
+  archive.toString('latin1', 257, 262) === 'ustar' && archive.subarray(-1_024).some((byte) => byte !== 0);
+
+async function readInput(): Promise<Buffer> {
+  const example = 'as in: tar -c kvraft-cluster/server-0 | ssh <host> sudo kvraft install -';
+  if (process.stdin.isTTY) throw invalid(`pass the bundle on standard input, ${example}`);
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    if ((bytes += chunk.length) > BUNDLE_BYTES_MAX)
+      throw invalid(`standard input is too large for a bundle; pass one directory, ${example}`);
+    chunks.push(chunk);
+  }
+  if (bytes === 0) throw invalid(`standard input is empty; pass the bundle ${example}`);
+  return Buffer.concat(chunks);
+}
+
+/** Leaves out hidden files, such as those that tar adds on macOS. */
+const visibleIn = (directory: string): string[] =>
+  readdirSync(directory).filter((name) => !name.startsWith('.'));
+
+/** One character per byte, because an operator may have added files of any kind. */
+const filesIn = (directory: string, followsLinks = true): Files =>
+  Object.fromEntries(
+    visibleIn(directory)
+      .filter((name) => (followsLinks ? statSync : lstatSync)(join(directory, name)).isFile())
+      .map((name) => {
+        const file = openSync(join(directory, name), followsLinks ? 'r' : constants.O_NOFOLLOW);
+        try {
+          return [name, readFileSync(file, 'latin1')];
+        } finally {
+          closeSync(file);
+        }
+      }),
+  );
+
+/** Leaves out links. */
+export const ownFilesIn = (directory: string): Files => filesIn(directory, false);
+
+/** Decodes a text file of a bundle. It is empty if there is none. */
+export const textIn = (files: Files, name: string): string =>
+  decodeLeniently(name, Buffer.from(files[name] ?? '', 'latin1'));
+
+function bundleOf(all: Files, what: string, given: number | undefined): Bundle {
+  const names = Object.keys(all).flatMap((file) => UNIT_FILE.exec(file)?.[1] ?? []);
+  const inPlace = names.find((each) => resolve(what) === installationOf(each).directory);
+  const name = inPlace ?? names[0] ?? SERVER_UNIT;
+  const files = Object.fromEntries(Object.entries(all).filter(([file]) => !file.endsWith('.service')));
+  const isInPlace = resolve(what) === installationOf(name).directory;
+  if ('ca.key' in files) throw invalid(`${what} has the key of the CA, which must stay off the servers`);
+  if (name === BACKUP_UNIT && 'environment' in files) return { name, serverId: null, files, isInPlace };
+  if (!('config.json' in files))
+    throw invalid(
+      `${what} is not a bundle: pass one directory, such as kvraft-cluster/server-0 or kvraft-cluster/clients/backup`,
+    );
+  const { servers } = parseConfig(textIn(files, 'config.json'), join(what, 'config.json'));
+  const { KVRAFT_ID = idInUnit(all[`${name}.service`] ?? '') } = parseVariables(textIn(files, 'environment'));
+  const serverId = given ?? ownId('server', servers, { KVRAFT_ID });
+  if (servers.some((server) => server.id === serverId)) return { name, serverId, files, isInPlace };
+  throw invalid(
+    `the configuration in ${what} has no server ${serverId}: it may have been removed from the cluster`,
+  );
+}

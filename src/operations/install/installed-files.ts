@@ -1,0 +1,111 @@
+/** Decides what an installation's files are after a bundle is installed. An older bundle never undoes a later change. */
+import { applyEdits, modify, parse } from 'jsonc-parser';
+import { KvraftError } from '../../common/errors.ts';
+import { parseVariables, withVariables } from '../../common/input/variables.ts';
+import { trimWord } from '../../common/input/words.ts';
+import { certificatesIn } from '../../common/tls/certificates.ts';
+import { RECORD_FILE } from '../../server/members/cluster-record.ts';
+import { SECRET_FILE } from '../config/new-config.ts';
+import { secretsOf } from '../../server/security/cluster-secret.ts';
+import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
+import type { Files } from '../secure/cluster-directory.ts';
+import { textIn, type Bundle } from './bundle.ts';
+
+export interface Merged {
+  /** One character per byte. An installed file that is missing here is left as it is. */
+  readonly files: Files;
+  readonly removed: readonly string[];
+  /** What the operator may not expect. */
+  readonly notes: readonly string[];
+}
+
+const bytesOf = (text: string): string => Buffer.from(text).toString('latin1');
+const versionOf = (files: Files): number => Number(files[KEYS_VERSION_FILE]) || 0;
+
+const secretsIn = (files: Files): string[] => secretsOf(textIn(files, SECRET_FILE));
+
+/** Whether both directories have CAs, and none in common. */
+export function isOfOtherCluster(installed: Files, files: Files): boolean {
+  const [before, after] = [installed, files].map((each) => {
+    try {
+      return 'ca.pem' in each
+        ? certificatesIn(textIn(each, 'ca.pem')).map(({ fingerprint256 }) => fingerprint256)
+        : [];
+    } catch {
+      if (each === installed) return [];
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        'ca.pem in the bundle contains no PEM certificate, or a truncated one',
+      );
+    }
+  }) as [string[], string[]];
+  return before.length > 0 && after.length > 0 && !after.some((each) => before.includes(each));
+}
+
+export const isOutdated = (installed: Files, { files }: Bundle): boolean =>
+  versionOf(files) < versionOf(installed);
+
+export function mergeFiles(installed: Files, bundle: Bundle): Merged {
+  const { files, serverId, isInPlace } = bundle;
+  if (isOutdated(installed, bundle))
+    return {
+      files: {},
+      removed: [],
+      notes: ['keeping the installed files, because they are newer than the bundle'],
+    };
+  const variables = {
+    ...parseVariables(textIn(files, 'environment')),
+    ...(serverId !== null && { KVRAFT_ID: String(serverId) }),
+    // The operator may have replaced only the token's file. A conversion in place keeps the variables that are in use.
+    ...(serverId === null &&
+      'token' in files &&
+      !isInPlace && { KVRAFT_TOKEN: trimWord(textIn(files, 'token')) }),
+  };
+  const environment = bytesOf(withVariables(textIn(installed, 'environment'), variables));
+  // The service user can add links to its directory, whose targets root must not copy.
+  if (isInPlace) return { files: { environment }, removed: [], notes: [] };
+  if (serverId === null) return { files: { ...files, environment }, removed: [], notes: [] };
+  const isNewCluster = isOfOtherCluster(installed, files);
+  const config = isNewCluster || !('config.json' in installed) ? null : mergeConfig(installed, files);
+  const { [RECORD_FILE]: record, ...others } = files;
+  // The server keeps its own record up to date. Only the bundles for a restore come with an unrelated secret.
+  const isRestore = secretsIn(files).every((secret) => !secretsIn(installed).includes(secret));
+  const keepsRecord = RECORD_FILE in installed && !isNewCluster && !isRestore;
+  return {
+    files: {
+      ...others,
+      environment,
+      ...(config !== null && { 'config.json': config.text }),
+      ...(record !== undefined && !keepsRecord && { [RECORD_FILE]: record }),
+    },
+    removed: record === undefined && isNewCluster && RECORD_FILE in installed ? [RECORD_FILE] : [],
+    notes: config?.notes ?? [],
+  };
+}
+
+/** The bundle provides the servers. The other settings stay, because the operator edits those on the machine. */
+function mergeConfig(
+  installed: Files,
+  files: Files,
+): { readonly text: string; readonly notes: readonly string[] } {
+  const text = textIn(installed, 'config.json');
+  const [before, after] = [text, textIn(files, 'config.json')].map(
+    (each) => Object(parse(each)) as Record<string, unknown>,
+  ) as [Record<string, unknown>, Record<string, unknown>];
+  const differing = Object.keys({ ...before, ...after }).filter(
+    (name) => JSON.stringify(before[name]) !== JSON.stringify(after[name]),
+  );
+  const kept = differing.filter((name) => name !== 'servers');
+  const formattingOptions = { insertSpaces: true, tabSize: 2 };
+  return {
+    text: differing.includes('servers')
+      ? bytesOf(applyEdits(text, modify(text, ['servers'], after['servers'], { formattingOptions })))
+      : (installed['config.json'] ?? ''),
+    notes:
+      kept.length === 0
+        ? []
+        : [
+            `keeping the installed settings ${kept.join(', ')}, which differ in the bundle; to use the bundle's, delete config.json first`,
+          ],
+  };
+}

@@ -1,0 +1,155 @@
+/** Runs the server. It loads Redis's data and sets the users before it opens a Redis port. */
+import { resolve } from 'node:path';
+import type { Logger } from '../../base/logger.ts';
+import { isLoopback } from '../../base/loopback.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import { openTls } from '../../common/tls/open-tls.ts';
+import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import type { RedisSettings } from '../../server/ports/redis-settings.ts';
+import type { RunningServer } from '../../server/runtime/server.ts';
+import { ALONE } from '../../server/runtime/start-alone.ts';
+import { connectAsOwner } from '../serve/owner-client.ts';
+import { serve } from '../../cli/serve/serve.ts';
+import { usersOf, type RedisUser } from './acl.ts';
+import { load, planLoad } from './first-load.ts';
+import { prepareOwnServer } from './own-server.ts';
+import { checkEnvironment, redisRunningIn } from './surroundings.ts';
+import { saveApart } from '../../cli/serve/redis-save.ts';
+import type { Translation } from './translate.ts';
+import { setUsers } from './users.ts';
+import { Volume } from './volume.ts';
+
+/** For each request of the server to itself, which can follow the replay of a long log. */
+export const OWN_TIMEOUT_MS = 600_000;
+
+const isOpenTo = (users: readonly RedisUser[]): boolean => users.some(({ password }) => password === null);
+
+async function redisSettingsOf(
+  translation: Translation,
+  users: readonly RedisUser[],
+  logger: Logger,
+): Promise<RedisSettings> {
+  const { directory, tls, socket } = translation;
+  const [cert, key, ca] = [
+    resolve(directory, tls.cert),
+    resolve(directory, tls.key),
+    resolve(directory, tls.ca),
+  ];
+  const keys = await openTls(tls.port === 0 ? null : { cert, key, ...(tls.ca !== '' && { ca }) }, logger);
+  return {
+    ...translation,
+    save: saveApart(translation, logger),
+    tls: keys && { ...tls, keys },
+    socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
+    isDefaultUserOpen: isOpenTo(users),
+  };
+}
+
+function logReady(
+  { bind, port, tls, socket, isDefaultUserOpen, isProtected }: RedisSettings,
+  logger: Logger,
+): void {
+  const isLocal =
+    bind.every((address) => isLoopback(address.replace(/^-/, ''))) || (port === 0 && tls === null);
+  if (isDefaultUserOpen && !isLocal) {
+    if (isProtected)
+      logger.warn(
+        {},
+        'protected mode refuses clients on other addresses: set requirepass, or protected-mode no',
+      );
+    else if (port !== 0 || tls?.wantsCertificate !== true)
+      logger.warn(
+        {},
+        'NO PASSWORD IS SET: any client that can reach the Redis port can use it. Set requirepass',
+      );
+  }
+  // Tools such as Testcontainers wait for these words.
+  logger.info({ bind, port, tlsPort: tls?.port, unixsocket: socket?.path }, 'Ready to accept connections');
+}
+
+/** Call this when the server has stopped. */
+function recordStop(volume: Volume, { version }: RunningServer, logger: Logger): void {
+  try {
+    if (!volume.isLoaded) return;
+    const { record } = volume;
+    if (record.version === version) volume.mark('unchanged');
+    else if (record.isWriteBack)
+      logger.warn(
+        {},
+        'keys have changed since the last write-back: before you start Redis, run kvraft redis-server --write-back again',
+      );
+  } catch (error) {
+    logger.warn({}, `cannot record the stop: ${messageOf(error)}`);
+  }
+}
+
+export async function serveRedis(translation: Translation): Promise<void> {
+  const { directory, ignored, warnings, logLevel, isSupervised } = translation;
+  const users = usersOf(translation, directory);
+  checkEnvironment(process.env, { isOpen: isOpenTo(users), isSupervised });
+  const volume = new Volume(directory);
+  await lockDirectory(volume.volume);
+  let phase: 'starting' | 'serving' | 'stopping' = 'starting';
+  let open = (): Promise<void> => Promise.resolve();
+  await serve(ALONE, process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, async (incarnation) => {
+    const { logger } = incarnation;
+    if (ignored.length > 0)
+      logger.info({}, `ignoring directives that do not apply to kvraft: ${ignored.join(' ')}`);
+    for (const warning of warnings) logger.warn({}, warning);
+    const redis = redisRunningIn(directory);
+    if (redis !== null)
+      logger.warn(
+        {},
+        `Redis is running in ${directory} as process ${redis}: if it uses the same files, kvraft lacks its latest writes; stop both, and start kvraft again`,
+      );
+    const settings = await redisSettingsOf(translation, users, logger);
+    // A write-back must not replace files while they are compared or loaded.
+    const lock = await lockDirectory(resolve(volume.volume, 'write-back'));
+    const start = await prepareOwnServer(volume, translation.connectionsMax);
+    const plan = await planLoad(volume, translation, logger);
+    volume.unmark('unchanged');
+    const server = await start({
+      ...incarnation,
+      whyClosed: () => (phase === 'starting' ? 'the server is loading its data' : ''),
+    });
+    const prepare = async (): Promise<void> => {
+      const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
+      try {
+        if (plan !== null) await load(plan, volume, client, translation, logger);
+        await setUsers(server, client, users, volume.tokenFile);
+      } finally {
+        await client.close();
+      }
+      lock.release();
+      await server.serveRedis(settings);
+      if (phase === 'starting') phase = 'serving';
+      logReady(settings, logger);
+    };
+    open = () =>
+      prepare().catch(async (error: unknown) => {
+        if (phase === 'stopping') return;
+        await server.stop();
+        recordStop(volume, server, logger);
+        if (volume.isLoaded) throw error;
+        volume.discardLoad();
+        if (!(error instanceof KvraftError)) throw error;
+        throw new KvraftError(
+          error.code,
+          `${error.message}\nRedis's files are unchanged, and the next start loads them from the beginning.`,
+        );
+      });
+    return {
+      memory: server.memory,
+      get heldBytes() {
+        return server.heldBytes;
+      },
+      async stop() {
+        phase = 'stopping';
+        await server.stop();
+        recordStop(volume, server, logger);
+      },
+    };
+  });
+  // Only now does the process manage its heap, which a load needs.
+  await open();
+}

@@ -1,0 +1,170 @@
+/**
+ * The directory `kvraft` beside Redis's files.
+ *
+ *     server-0/         the data
+ *     single-server/    the generated configuration, the secret, the token, and:
+ *       redis.json      the `SyncRecord`
+ *       loading         exists until the first load is complete
+ *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
+ *     replaced/         data that a write-back or a new load has replaced
+ *     tmp/              temporary files of a load
+ *     write-back/       those of a write-back
+ */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
+import { replaceFile } from '../../base/replace-file.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { lastEndpoints } from '../../server/members/known-addresses.ts';
+import { ALONE } from '../../server/runtime/start-alone.ts';
+import { dataDirectories, REDIS_TOKEN_FILE, REDIS_VOLUME, singleFileOf } from '../config/layout.ts';
+import { fingerprintsOf, type Fingerprint } from './redis-files.ts';
+import type { FileNames } from './settings.ts';
+import { invalid } from './syntax.ts';
+
+/** Describes the last sync, which is a load or a write-back. */
+export interface SyncRecord {
+  readonly files: readonly Fingerprint[];
+  /** The version of the store that has the same keys as the files, or null. */
+  readonly version: number | null;
+  readonly isWriteBack: boolean;
+  /** As of the last start. */
+  readonly names?: FileNames;
+  readonly rdbVersion?: string | undefined;
+}
+
+type Mark = 'loading' | 'unchanged';
+
+export interface Comparison {
+  readonly files: readonly Fingerprint[];
+  /** The names of the files that are new or different since the last sync. A deleted file has no data to miss. */
+  readonly changed: readonly string[];
+  /** The values of `--use-data`. They depend on the files, so that a forgotten flag does not decide a later conflict. */
+  readonly choices: { readonly redis: string; readonly kvraft: string };
+}
+
+export class Volume {
+  /** Redis's directory. */
+  readonly directory: string;
+  readonly volume: string;
+  readonly singleFile: string;
+  readonly tokenFile: string;
+  readonly #data: string;
+
+  /** Throws if the data belongs to a server with a configuration of its own. */
+  constructor(directory: string) {
+    this.directory = directory;
+    this.volume = join(directory, REDIS_VOLUME);
+    this.singleFile = singleFileOf(this.volume);
+    this.tokenFile = this.#path(REDIS_TOKEN_FILE);
+    this.#data = join(this.volume, `server-${ALONE}`);
+    const own = existsSync(this.singleFile) ? this.#data : '';
+    const other = dataDirectories(this).find((name) => join(this.volume, name) !== own);
+    const hasGrown = lastEndpoints(nodeVfs, this.#data) !== null;
+    if (other !== undefined || hasGrown)
+      throw invalid(
+        `${other === undefined ? this.#data : join(this.volume, other)} belongs to a server with a configuration: run kvraft server with that configuration, ` +
+          'or copy its data with kvraft export',
+      );
+  }
+
+  get isLoaded(): boolean {
+    return existsSync(this.#data) && !this.has('loading');
+  }
+
+  /** Whether the data of a completed load is missing. Redis's files then lack the writes since the last sync. */
+  get hasLostData(): boolean {
+    return !existsSync(this.#data) && !this.has('loading') && existsSync(this.#path('redis.json'));
+  }
+
+  /** Without a readable record, all of Redis's files count as changed. */
+  get record(): SyncRecord {
+    try {
+      return JSON.parse(readFileSync(this.#path('redis.json'), 'utf8')) as SyncRecord;
+    } catch (error) {
+      if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT')
+        return { files: [], version: null, isWriteBack: false };
+      throw error;
+    }
+  }
+
+  updateRecord(fields: Partial<SyncRecord>): void {
+    const before = this.record;
+    const text = JSON.stringify({ ...before, ...fields });
+    if (text !== JSON.stringify(before)) replaceFile(this.#path('redis.json'), `${text}\n`, PRIVATE_FILE);
+  }
+
+  has(mark: Mark): boolean {
+    return existsSync(this.#path(mark));
+  }
+
+  mark(mark: Mark): void {
+    replaceFile(this.#path(mark), '', PRIVATE_FILE);
+  }
+
+  unmark(mark: Mark): void {
+    if (!this.has(mark)) return;
+    rmSync(this.#path(mark));
+    nodeVfs.syncDirectory(dirname(this.singleFile));
+  }
+
+  async compare(names: FileNames): Promise<Comparison> {
+    const known = this.record.files;
+    const files = await fingerprintsOf(this.directory, names, known);
+    const changed = files.filter(
+      ({ name, hash }) => !known.some((each) => each.name === name && each.hash === hash),
+    );
+    const hashes = [...known, ...files].map(({ hash }) => hash).join();
+    const id = createHash('sha256').update(hashes).digest('hex').slice(0, 8);
+    return {
+      files,
+      changed: changed.map(({ name }) => name),
+      choices: { redis: `redis-${id}`, kvraft: `kvraft-${id}` },
+    };
+  }
+
+  /** Creates a directory for replaced data. */
+  newArchive(): string {
+    const parent = join(this.volume, 'replaced');
+    nodeVfs.makeDirectory(parent);
+    const archive = mkdtempSync(join(parent, `${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}-`));
+    nodeVfs.syncDirectory(parent);
+    return archive;
+  }
+
+  /** Returns the new path of the server's data. */
+  archiveData(): string {
+    const path = join(this.newArchive(), `server-${ALONE}`);
+    renameSync(this.#data, path);
+    // The mark of the next load must never apply to this data.
+    for (const directory of [dirname(path), this.volume]) nodeVfs.syncDirectory(directory);
+    return path;
+  }
+
+  /** Deletes what an incomplete load has left. */
+  discardLoad(): void {
+    if (this.isLoaded) return;
+    for (const path of [this.#data, join(this.volume, 'tmp')]) rmSync(path, { recursive: true, force: true });
+  }
+
+  /** Runs `work` with its temporary files in an empty subdirectory, unless TMPDIR is set. A container may have no other space. */
+  async withTemporaryFiles<T>(name: string, work: (path: string) => Promise<T>): Promise<T> {
+    const path = join(this.volume, name);
+    const { TMPDIR: before } = process.env;
+    rmSync(path, { recursive: true, force: true });
+    mkdirSync(path, { mode: PRIVATE_DIRECTORY });
+    process.env['TMPDIR'] ||= path;
+    try {
+      return await work(path);
+    } finally {
+      if (before === undefined) delete process.env['TMPDIR'];
+      else process.env['TMPDIR'] = before;
+      rmSync(path, { recursive: true, force: true });
+    }
+  }
+
+  #path(name: string): string {
+    return join(dirname(this.singleFile), name);
+  }
+}

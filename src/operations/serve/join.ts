@@ -1,0 +1,160 @@
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KvraftError } from '../../common/errors.ts';
+import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
+import { parseAddress, type ServerAddress } from '../../client/address.ts';
+import { TLS_ADVICE } from '../../client/link.ts';
+import { askAdmin, Unwelcome } from '../../replication/net/admin-client.ts';
+import { addressText, type Address, type ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import { serverAddress } from '../../server/config/addresses.ts';
+import type { ServerInput } from '../../server/config/input.ts';
+import type { Environment } from '../../server/config/fields.ts';
+import { serverDirectory, parseConfig, type ClusterConfig } from '../../server/config/config.ts';
+import { openClusterKeys } from '../../server/security/cluster-secret.ts';
+import { entryAt, type JoinAnswer } from '../../server/members/join.ts';
+import { lastEndpoints } from '../../server/members/known-addresses.ts';
+import type { JoinConfig } from '../../server/members/shared-settings.ts';
+import type { NewIncarnation } from '../../server/members/join.ts';
+import { outgoingTls } from '../../common/tls/tls-mode.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
+import { AdminClient } from '../admin/admin-client.ts';
+import { findCredentials } from '../../cli/connection/credentials.ts';
+import { JOINED_FILE } from '../config/layout.ts';
+import { explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
+
+const ASK_MS_MAX = 3_000;
+/** How long to keep retrying, since the cluster may be electing a leader. */
+const JOIN_TIMEOUT_MS = 10_000;
+const ASK_EVERY_MS = 200;
+
+export interface JoinedCluster {
+  readonly config: ClusterConfig;
+  /** Null if the cluster did not respond and the server starts from the cached configuration. */
+  readonly joins: NewIncarnation | null;
+  /** Why the cluster did not respond. Empty if it responded. */
+  readonly failure: string;
+}
+
+/** A placeholder configuration that contains only the settings from this machine's environment. */
+const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
+  parseConfig(
+    JSON.stringify({ servers: [{ id: serverId, clientPort: 1, logPort: 2 }] } satisfies JoinConfig),
+    'the environment',
+    { environment },
+  );
+
+/** The configuration that this server received when it joined a cluster, or null if it never did. */
+export function joinedConfig(serverId: number, environment: Environment): ClusterConfig | null {
+  const file = join(serverDirectory(ownConfig(serverId, environment), serverId), JOINED_FILE);
+  // The name has no directory, because relative paths refer to the working directory.
+  return existsSync(file) ? parseConfig(readFileSync(file, 'utf8'), JOINED_FILE, { environment }) : null;
+}
+
+/** If this server has joined a cluster before, returns the address of another member. Otherwise returns null. */
+export function joinedBefore(serverId: number, environment: Environment): string | null {
+  const other = joinedConfig(serverId, environment)?.servers.find(({ id }) => id !== serverId);
+  return other === undefined ? null : addressText({ host: other.hostname, port: other.logPort });
+}
+
+/**
+ * Fetches the server addresses and shared settings from a running cluster, for a server without a
+ * configuration file. `target` is the ClientPort or LogPort of any member. The data directory and the TLS
+ * files come from the local environment.
+ */
+export async function joinCluster(
+  serverId: number,
+  target: string,
+  environment: Environment,
+): Promise<JoinedCluster> {
+  const address = parseAddress(target);
+  const parse = (received: JoinConfig): ClusterConfig =>
+    parseConfig(JSON.stringify(received), `the configuration received from ${target}`, { environment });
+  const own = ownConfig(serverId, environment);
+  const directory = serverDirectory(own, serverId);
+  const file = join(directory, JOINED_FILE);
+  const withOwnAddress = ({ servers, ...shared }: JoinConfig): ClusterConfig => {
+    // A server that is being moved may restart at its old address. The address that the cluster reports is
+    // for the new machine.
+    const place = lastEndpoints(nodeVfs, directory);
+    const others = servers.filter((server) => (server as ServerInput).id !== serverId);
+    return parse({ ...shared, servers: place === null ? servers : [...others, entryAt(serverId, place)] });
+  };
+  try {
+    const answer = await askToJoin(address, await openClusterKeys(own), serverId);
+    mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
+    writeFileSync(file, `${JSON.stringify(answer.config, null, 2)}\n`, { mode: PRIVATE_FILE });
+    return { config: withOwnAddress(answer.config), joins: answer, failure: '' };
+  } catch (error) {
+    if (!(error instanceof KvraftError)) throw error;
+    const isAnonymous = error.code === 'UNAUTHENTICATED';
+    if ((error.retryable || isAnonymous) && existsSync(file)) {
+      const received = JSON.parse(readFileSync(file, 'utf8')) as JoinConfig;
+      return { config: withOwnAddress(received), joins: null, failure: error.message };
+    }
+    if (isAnonymous) throw withLogPortHint(target, error);
+    throw await explainRefusal(error, {
+      addresses: [address],
+      usesTls: outgoingTls(own.tls) !== null,
+      tlsAdvice: SERVER_TLS,
+    });
+  }
+}
+
+/** Suggests the LogPort, which needs no user because servers authenticate with the cluster secret. */
+const withLogPortHint = (target: string, { code, message }: KvraftError): KvraftError =>
+  new KvraftError(
+    code,
+    `${target}: ${message}. Alternatively, pass a server's LogPort to --join, which requires only the cluster secret`,
+  );
+
+/** A server takes its TLS files from the environment, not from the options of a client. */
+const withServerTlsAdvice = ({ code, message, retryable }: KvraftError): KvraftError =>
+  new KvraftError(code, message.replace(TLS_ADVICE, SERVER_TLS), { retryable });
+
+type Expected = Extract<JoinAnswer, { state: 'expected' }>;
+
+/** Retries the join request until the cluster expects this server. */
+async function askToJoin(target: ServerAddress, keys: ClusterKeys, server: number): Promise<Expected> {
+  const endMs = performance.now() + JOIN_TIMEOUT_MS;
+  for (;;) {
+    const answer = await ask(target, keys, { ask: 'join', server });
+    if (answer.state === 'expected') return answer;
+    if (answer.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
+    if (performance.now() > endMs) throw new KvraftError('TIMEOUT', answer.reason, { retryable: true });
+    await sleep(ASK_EVERY_MS);
+  }
+}
+
+async function ask(target: ServerAddress, keys: ClusterKeys, request: object): Promise<JoinAnswer> {
+  try {
+    return await askServer({ ...target, ...keys }, request);
+  } catch (error) {
+    if (error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION') throw error;
+    // The target is a LogPort, so retrying it as a client port would not help.
+    if (error instanceof Unwelcome) throw error;
+    // Users usually know a server by its ClientPort. Look up its LogPort there.
+    const credentials = await findCredentials([target], process.env);
+    const { status, members } = await new AdminClient({ addresses: [target], tls: keys.tls, credentials })
+      .describe(target)
+      .catch((cause: unknown) => {
+        throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
+      });
+    const server = members.servers.find(({ id }) => id === status.id);
+    if (server === undefined) throw error;
+    return askServer(serverAddress(server, keys), request);
+  }
+}
+
+async function askServer(address: Address, request: object): Promise<JoinAnswer> {
+  const answer = (await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, request)) as
+    | JoinAnswer
+    | object
+    | null;
+  if (answer === null) return { state: 'not-yet', reason: 'the server is still starting' };
+  if ('state' in answer) return answer;
+  const message =
+    'the contacted server does not support --join: it uses the primary-backup engine, or its version of kvraft is too old. ' +
+    'Start the new server with a configuration file';
+  throw new KvraftError('UNSUPPORTED_VERSION', message);
+}
