@@ -1,6 +1,5 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { repeat } from '../base/retry.ts';
 import type { BackupNote } from '../api/backup-notes.ts';
-import { timerDelay } from '../base/node-clock.ts';
 import { KvraftError, messageOf } from '../common/errors.ts';
 import type { Reporter } from '../common/reporter.ts';
 import { ownerOf, timeOf } from './catalog.ts';
@@ -42,12 +41,9 @@ export async function keepBackingUp(writer: LocationWriter, schedule: Schedule):
       await note({ topic: 'garbage', number: leftovers.objects, text: leftovers.cause });
     noted = leftovers.objects;
   };
-  while (!signal.aborted) {
+  const backUpIfDue = async (): Promise<void> => {
     const startMs = Date.now();
-    if (startMs < dueMs) {
-      await sleep(timerDelay(dueMs - startMs), undefined, { signal }).catch(() => undefined);
-      continue;
-    }
+    if (startMs < dueMs) return;
     try {
       const taken = await take();
       [clusterId, dueMs] = [taken.clusterId, startMs + everyMs];
@@ -62,7 +58,8 @@ export async function keepBackingUp(writer: LocationWriter, schedule: Schedule):
     await removeGarbage().catch((error: unknown) => {
       if (!signal.aborted) reporter.warn(`the removal of old backups failed: ${messageOf(error)}`);
     });
-  }
+  };
+  await repeat(backUpIfDue, { signal, delayMs: () => dueMs - Date.now() });
 }
 
 /** Returns -Infinity if there is no backup, or if the storage is down. Throws if it is misconfigured. */

@@ -1,6 +1,5 @@
 /** Verifies on a schedule that a cluster's backups can be restored, and records the result in the cluster. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { timerDelay } from '../base/node-clock.ts';
+import { repeat } from '../base/retry.ts';
 import type { Client } from '../client/index.ts';
 import { messageOf } from '../common/errors.ts';
 import type { Reporter } from '../common/reporter.ts';
@@ -73,11 +72,11 @@ export async function keepVerifying({
     own = { clusterId, dueMs: dueAfter(Date.now(), failure) };
   };
   let warned = '';
-  while (!signal.aborted) {
+  const checkAndWarn = async (): Promise<void> => {
     const problem = await check().then(() => '', messageOf);
     if (problem !== '' && problem !== warned && !signal.aborted)
       reporter.warn(`the backup is not being verified, retrying: ${problem}`);
     warned = problem;
-    await sleep(timerDelay(Math.min(everyMs, CHECK_MS)), undefined, { signal }).catch(() => undefined);
-  }
+  };
+  await repeat(checkAndWarn, { signal, delayMs: Math.min(everyMs, CHECK_MS) });
 }

@@ -1,9 +1,8 @@
 /** `kvraft backup --continuous`. See docs/adr/0044-continuous-backup.md. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { repeat, retry } from '../../base/retry.ts';
 import type { BackupNote } from '../../api/backup-notes.ts';
 import { MARGIN } from '../../api/version-margin.ts';
-import { timerDelay } from '../../base/node-clock.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { collect, leftoversText } from '../collector.ts';
@@ -99,26 +98,27 @@ export class Archiver {
   /** Runs until it is interrupted. Throws if it is misconfigured from the start, or cannot store the last writes. */
   async run(): Promise<void> {
     const { signal, reporter } = this.#options;
-    try {
-      for (let isFirst = true; !signal.aborted; isFirst = false) {
-        const nextMs = performance.now() + POLL_MS;
-        try {
-          const isCaughtUp = await this.step();
+    let [isFirst, nextMs] = [true, 0];
+    const copy = async (): Promise<void> => {
+      try {
+        for (let isCaughtUp = false; !isCaughtUp && !signal.aborted; isFirst = false) {
+          nextMs = performance.now() + POLL_MS;
+          isCaughtUp = await this.step();
           if (this.#warnedMs.delete(LOG_FAILED)) reporter.info('the log is being backed up again');
-          if (!isCaughtUp) continue;
-        } catch (error) {
-          // A storage that can be listed but refuses a write may only be full.
-          const isRefused =
-            error instanceof StorageError
-              ? !error.retryable && this.#current === null
-              : hasCode(error, 'PERMISSION_DENIED');
-          if ((isFirst && isRefused) || error instanceof EncryptionDropped) throw error;
-          this.#warn(LOG_FAILED, error);
         }
-        await sleep(timerDelay(Math.max(0, nextMs - performance.now())), undefined, { signal }).catch(
-          () => undefined,
-        );
+      } catch (error) {
+        // A storage that can be listed but refuses a write may only be full.
+        const isRefused =
+          error instanceof StorageError
+            ? !error.retryable && this.#current === null
+            : hasCode(error, 'PERMISSION_DENIED');
+        if ((isFirst && isRefused) || error instanceof EncryptionDropped) throw error;
+        isFirst = false;
+        this.#warn(LOG_FAILED, error);
       }
+    };
+    try {
+      await repeat(copy, { signal, delayMs: () => nextMs - performance.now() });
       await this.finish();
     } finally {
       await this.#disconnect();
@@ -162,18 +162,21 @@ export class Archiver {
           : 'may be incomplete';
       return new KvraftError('UNREACHABLE', `the backup has stopped, and ${state}: ${cause}`);
     };
-    for (let [isDone, failure] = [false, 'the cluster has not delivered them in time']; !isDone;) {
-      if (deadline.aborted) {
-        await this.#current?.writer.flush().catch(() => undefined);
-        throw incomplete(failure);
-      }
-      isDone = await this.step().catch(async (error: unknown) => {
-        if (error instanceof EncryptionDropped) throw error;
-        if (!deadline.aborted) failure = messageOf(error);
-        await sleep(POLL_MS, undefined, { signal: deadline }).catch(() => undefined);
-        return false;
-      });
-    }
+    let failure = 'the cluster has not delivered them in time';
+    const catchUp = async (): Promise<void> => {
+      do deadline.throwIfAborted();
+      while (!(await this.step()));
+    };
+    await retry(catchUp, {
+      signal: deadline,
+      delayMs: POLL_MS,
+      faultOf: (error) =>
+        error instanceof EncryptionDropped || deadline.aborted ? null : (failure = messageOf(error)),
+    }).catch(async (error: unknown) => {
+      if (error instanceof EncryptionDropped) throw error;
+      await this.#current?.writer.flush().catch(() => undefined);
+      throw incomplete(failure);
+    });
     const { writer } = this.#current as Current;
     const timeline = await this.#listTimeline(writer).catch((error: unknown) => {
       throw incomplete(messageOf(error));

@@ -2,8 +2,8 @@
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { poll } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -94,11 +94,13 @@ export class TemporaryState implements AsyncDisposable {
 
   /** A checkpoint on a full disk is retried without end, so this polls instead of waiting for a callback. */
   async checkpoint(): Promise<void> {
-    while (this.store.durablePosition.index < this.index) {
+    const isDurable = (attempts: number): boolean => {
+      if (attempts > 0) this.check();
+      if (this.store.durablePosition.index >= this.index) return true;
       this.store.checkpoint();
-      await sleep(DISK_POLL_MS);
-      this.check();
-    }
+      return false;
+    };
+    await poll(isDurable, { delayMs: DISK_POLL_MS });
   }
 
   /** Checkpoints if that is needed, and tolerates a full disk. Returns why no entry can be applied for now, or null. */

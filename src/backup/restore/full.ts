@@ -1,12 +1,12 @@
 /** Restores a whole backup into an empty cluster. */
 import { randomInt } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { retry } from '../../base/retry.ts';
 import { parseReply, type RpcRestore } from '../../api/rpc/rpc-replies.ts';
 import { counted } from '../../base/counted.ts';
 import type { AccessInfo, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Restorer } from '../../client/restorer.ts';
-import { hasCode, KvraftError } from '../../common/errors.ts';
+import { hasCode, isRefusal, KvraftError, messageOf } from '../../common/errors.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
 import { wallTimeOf } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
@@ -129,7 +129,7 @@ function explained(error: unknown): unknown {
       ? 'use --prefix "" to restore all keys alongside the existing ones'
       : code === 'RESTORING'
         ? 'resume that restore, or abandon it with kvraft restore --discard'
-        : ['UNSUPPORTED_VERSION', 'INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(code)
+        : isRefusal(error)
           ? null
           : 'run the same command again to resume; until then the cluster may hold part of the backup and reject clients';
   const message = next === null ? error.message : `${error.message}; ${next}`;
@@ -191,19 +191,19 @@ async function begin(
   { signal, onWait }: RestoreAllOptions,
 ): Promise<RpcRestore> {
   const attempt = randomInt(ATTEMPT_MAX);
-  for (let isFirst = true; ; isFirst = false) {
-    try {
-      return await promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
-    } catch (error) {
-      // The cluster reports the records of a flush with OVERLOADED, and those of a deleted range as keys.
-      const isRemoving =
-        hasCode(error, 'OVERLOADED') ||
-        (hasCode(error, 'EXISTS') && (await hasOnlyDeletedKeys(client, signal)));
-      if (!isRemoving) throw error;
-    }
-    if (isFirst) onWait();
-    await sleep(REMOVAL_POLL_MS);
-  }
+  // The cluster reports the records of a flush with OVERLOADED, and those of a deleted range as keys.
+  const isRemoving = async (error: unknown): Promise<boolean> =>
+    hasCode(error, 'OVERLOADED') || (hasCode(error, 'EXISTS') && (await hasOnlyDeletedKeys(client, signal)));
+  return retry(
+    ({ failures }) => {
+      if (failures === 1) onWait();
+      return promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
+    },
+    {
+      delayMs: REMOVAL_POLL_MS,
+      faultOf: async (error) => ((await isRemoving(error)) ? messageOf(error) : null),
+    },
+  );
 }
 
 /** Abandons an interrupted restore, and deletes its data. */

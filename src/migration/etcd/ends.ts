@@ -1,5 +1,5 @@
 /** The two ends of a copy between etcd and kvraft, and their checks before anything is copied. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pause } from '../../base/retry.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { grpcCode } from '../../server/protocols/etcd/etcd-error.ts';
@@ -47,7 +47,7 @@ async function identityOf(client: EtcdClient, { diagnose, reporter }: Probing): 
     () => true,
     () => true,
   );
-  for (let round = 0; !(await Promise.race([settled, sleep(PATIENCE_MS, false, { ref: false })])); round++) {
+  for (let round = 0; !(await Promise.race([settled, pause(PATIENCE_MS, { ref: false })])); round++) {
     await diagnose(client);
     if (round === 0)
       reporter.notice(`${client.endpoint} is not responding: retrying${because(client.fault)}`);

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { connect, type ClientHttp2Session, type SecureClientSessionOptions } from 'node:http2';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pause } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { tryPassword } from '../../common/input/credentials.ts';
 import { timerDelay } from '../../base/node-clock.ts';
@@ -172,7 +172,7 @@ export class EtcdClient {
 
   /** Waits between the rounds of a loop. It rejects when the client is closed, which ends the loop. */
   pause(ms: number): Promise<void> {
-    return sleep(timerDelay(ms), undefined, { signal: this.#closed.signal });
+    return pause(ms, { signal: this.#closed.signal });
   }
 
   /**

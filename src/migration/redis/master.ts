@@ -1,5 +1,5 @@
 /** A replica whose link has stalled looks like a Redis without writers, so the switch also asks its master. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { poll } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { positionOf } from './follow/checkpoint.ts';
 import type { RedisConnection } from './redis-connection.ts';
@@ -24,15 +24,14 @@ export class MasterUnreachable extends KvraftError {
 
 /** Resolves once the source has all writes that its master, if any, has accepted so far. */
 export async function awaitMaster({ send, endpoint }: RedisConnection): Promise<void> {
-  let info = await readInfo(send);
-  const master = positionOf((await masterOf({ endpoint, info })).info);
-  const deadlineMs = performance.now() + endpoint.timeoutMs;
-  while (positionOf(info).replicationId !== master.replicationId || positionOf(info).offset < master.offset) {
-    if (performance.now() > deadlineMs)
-      throw new KvraftError('ABORTED', unconfirmed('lacks the last writes of its master'));
-    await sleep(POLL_MS);
-    info = await readInfo(send);
-  }
+  const first = await readInfo(send);
+  const master = positionOf((await masterOf({ endpoint, info: first })).info);
+  const hasCaughtUp = async (attempts: number): Promise<boolean> => {
+    const { replicationId, offset } = positionOf(attempts === 0 ? first : await readInfo(send));
+    return replicationId === master.replicationId && offset >= master.offset;
+  };
+  if (!(await poll(hasCaughtUp, { delayMs: POLL_MS, timeoutMs: endpoint.timeoutMs })))
+    throw new KvraftError('ABORTED', unconfirmed('lacks the last writes of its master'));
 }
 
 /** Follows a chain of replicas to its start, with the same credentials and TLS files. */

@@ -1,3 +1,4 @@
+import { pause } from '../../base/retry.ts';
 import { assert } from '../../base/assert.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { sortedRecords, type StoredRecord } from './batch-format.ts';
@@ -174,7 +175,7 @@ export class EnvWriter {
       await this.#transact(withLinks(records.slice(from, to)), to === records.length ? position : null);
       const tookMs = nodeClock.monotonicMs() - startMs;
       if (keysWithin(freeBytes) < TRANSACTION_KEYS && this.#freeBytes < freeBytes)
-        await new Promise<void>((resolve) => nodeClock.setTimer(READER_PAUSE_MS, resolve));
+        await pause(READER_PAUSE_MS);
       size = Math.max(this.#keysMin, Math.round(size * Math.min(2, TRANSACTION_MS / tookMs)));
       from = to;
     }

@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
+import { pause, retry } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 
@@ -66,11 +67,11 @@ export class ApiStatefulSet implements StatefulSet {
   async hasVolume(ordinal: number): Promise<boolean> {
     const { name, namespace } = this.#location;
     const path = `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${CLAIM}-${name}-${ordinal}`;
-    const read = (): Promise<ApiObject | null> => this.#get(path, 'PersistentVolumeClaim');
-    let reading = read();
-    for (let retry = 0; retry < CLAIM_RETRIES; retry++)
-      reading = reading.catch(() => pause(RETRY_MS).then(read));
-    const claim = await reading;
+    let failures = 0;
+    const claim = await retry(() => this.#get(path, 'PersistentVolumeClaim'), {
+      delayMs: RETRY_MS,
+      faultOf: (error) => (failures++ < CLAIM_RETRIES ? messageOf(error) : null),
+    });
     // A claim that was never bound, such as that of a pod which could not be scheduled, holds no data.
     return claim?.spec?.volumeName !== undefined;
   }
@@ -113,8 +114,6 @@ export class ApiStatefulSet implements StatefulSet {
     return { status, body: Object(body) as ApiObject };
   }
 }
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ms, resolve));
 
 const failure = (path: string, reason: string): KvraftError =>
   new KvraftError('UNREACHABLE', `cannot read ${path} from the Kubernetes API: ${reason}`, {

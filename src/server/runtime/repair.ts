@@ -1,4 +1,5 @@
 /** Opens a damaged server as a new member, exactly as `--rebuild` does, once the others do not need its data. */
+import { poll } from '../../base/retry.ts';
 import { isDamage } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -42,7 +43,7 @@ async function repairAtStart(setup: OpenSetup, damage: KvraftError): Promise<Ope
   const { config, serverId } = setup;
   const identity = Identity.peek(nodeVfs, serverDirectory(config, serverId));
   const endMs = nodeClock.monotonicMs() + WAIT_TIMEOUTS * config.replica.electionTimeoutMs;
-  for (;;) {
+  const attempt = async () => {
     const isClone = await isOriginalRunning(setup);
     const result = isClone
       ? IS_CLONE
@@ -52,8 +53,9 @@ async function repairAtStart(setup: OpenSetup, damage: KvraftError): Promise<Ope
       const message = `${damage.message} (this server keeps its files and cannot repair itself: ${result})`;
       throw new KvraftError(damage.code, message, { cause: damage });
     }
-    await new Promise<void>((resolve) => nodeClock.setTimer(RETRY_MS, resolve));
-  }
+    return false;
+  };
+  return poll(attempt, { delayMs: RETRY_MS });
 }
 
 /** A copy of a running server's files is often inconsistent. This process is not listening, so only the original can respond. */

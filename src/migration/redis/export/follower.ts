@@ -1,8 +1,7 @@
 /** `kvraft export redis --follow`: keeps Redis equal to a recent state of kvraft, through failures of both. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { retry, type Attempt } from '../../../base/retry.ts';
 import { ReplyError } from '../../../api/collections/commands.ts';
-import { timerDelay } from '../../../base/node-clock.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { isRefusal, KvraftError } from '../../../common/errors.ts';
 import { asksToSwitch } from '../../stop-signal.ts';
 import { ChangeTracker } from './changes/change-tracker.ts';
 import { ComparisonNeeded, Refusal, replacedCluster, TargetFailure } from './failures.ts';
@@ -22,8 +21,6 @@ const SPOOLED_BYTES_MAX = 1024 * 1024 * 1024;
 const FIRST_COPIES_MAX = 3;
 /** A switch fails if writes continue for this long after Redis has caught up. */
 const LAST_WRITES_MS_MAX = 3_000;
-/** Errors of kvraft that waiting does not fix. */
-const FINAL = ['INVALID_CONFIG', 'UNSUPPORTED_VERSION', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 
 export interface FollowOptions extends MirrorOptions, CopyOptions {
   /** Removes the time limit that follows the stop signal. */
@@ -60,42 +57,40 @@ export class ExportFollower {
     }
   }
 
-  async #open(): Promise<Mirror> {
-    for (;;) {
-      try {
-        return await Mirror.open(this.#options);
-      } catch (error) {
-        if (
-          !(error instanceof KvraftError) ||
-          this.#options.stopped.aborted ||
-          error instanceof Refusal ||
-          FINAL.includes(error.code)
-        )
-          throw error;
-        this.#status.fail(`kvraft: ${error.message}`);
-        await sleep(RETRY_MS, undefined, { signal: this.#options.stopped });
-      }
-    }
+  #open(): Promise<Mirror> {
+    const { stopped } = this.#options;
+    return retry(() => Mirror.open(this.#options), {
+      signal: stopped,
+      delayMs: RETRY_MS,
+      faultOf: (error) =>
+        error instanceof KvraftError && !(stopped.aborted || error instanceof Refusal || isRefusal(error))
+          ? `kvraft: ${error.message}`
+          : null,
+      onFault: this.#onFault,
+    });
   }
 
-  async #follow(mirror: Mirror): Promise<void> {
+  #follow(mirror: Mirror): Promise<void> {
     const changes = new ChangeTracker(mirror.machine, this.#target.isExported);
-    for (let failures = 0; ;) {
-      try {
-        await this.#retrying(mirror, () => this.#copy(mirror, changes));
-        failures = 0;
-        do await this.#step(mirror, changes);
-        while (!this.#options.stopped.aborted);
-        return await this.#finish(mirror, changes);
-      } catch (error) {
-        if (!(error instanceof ComparisonNeeded) || (++failures === FIRST_COPIES_MAX && !this.#hasCopied))
-          throw error;
-        this.#status.fail(`${error.message}; comparing all keys again`);
-        const delayMs = Math.min(RETRY_MS * (2 ** (failures - 1) - 1), RETRY_MS_MAX);
-        await sleep(timerDelay(delayMs), undefined, { signal: this.#options.stopped });
-        await this.#target.reconnect();
-      }
-    }
+    let copies = 0;
+    const follow = async ({ failures, recovered }: Attempt): Promise<void> => {
+      if (failures > 0) await this.#target.reconnect();
+      copies++;
+      await this.#retrying(mirror, () => this.#copy(mirror, changes));
+      recovered();
+      do await this.#step(mirror, changes);
+      while (!this.#options.stopped.aborted);
+      return this.#finish(mirror, changes);
+    };
+    return retry(follow, {
+      signal: this.#options.stopped,
+      delayMs: (failures) => Math.min(RETRY_MS * (2 ** (failures - 1) - 1), RETRY_MS_MAX),
+      faultOf: (error) =>
+        error instanceof ComparisonNeeded && (this.#hasCopied || copies < FIRST_COPIES_MAX)
+          ? `${error.message}; comparing all keys again`
+          : null,
+      onFault: this.#onFault,
+    });
   }
 
   /** Throws the stop signal, and keeps the checkpoint, unless the operator has asked to switch and the writers have stopped. */
@@ -156,20 +151,28 @@ export class ExportFollower {
   }
 
   /** Repeats an action while Redis fails. A mistake in the setup ends the export only before its first copy is complete. */
-  async #retrying(mirror: Mirror, action: () => Promise<void>): Promise<void> {
-    for (;;) {
-      try {
-        return await action();
-      } catch (caught) {
-        const error =
-          caught instanceof ReplyError ? new TargetFailure(caught, `Redis: ${caught.message}`) : caught;
-        if (!(error instanceof TargetFailure && (error.isTransient || this.#hasCopied))) throw error;
-        this.#status.fail(error.message);
-      }
-      if ((mirror.spool?.bytes ?? 0) > SPOOLED_BYTES_MAX)
-        throw new ComparisonNeeded('too many changes are waiting for Redis');
-      await sleep(RETRY_MS, undefined, { signal: this.#options.closed });
-      await this.#target.reconnect();
-    }
+  #retrying(mirror: Mirror, action: () => Promise<void>): Promise<void> {
+    const attempt = async ({ failures }: Attempt): Promise<void> => {
+      if (failures > 0) await this.#target.reconnect();
+      await action().catch((error: unknown) => {
+        throw error instanceof ReplyError ? new TargetFailure(error, `Redis: ${error.message}`) : error;
+      });
+    };
+    const faultOf = (error: unknown): string | null => {
+      if (!(error instanceof TargetFailure && (error.isTransient || this.#hasCopied))) return null;
+      if ((mirror.spool?.bytes ?? 0) <= SPOOLED_BYTES_MAX) return error.message;
+      throw new ComparisonNeeded('too many changes are waiting for Redis');
+    };
+    return retry(attempt, {
+      signal: this.#options.closed,
+      delayMs: RETRY_MS,
+      faultOf,
+      onFault: this.#onFault,
+    });
   }
+
+  /** Only `#step` ends a fault, because Redis is not in sync before the next batch. */
+  readonly #onFault = (fault: string | null): void => {
+    if (fault !== null) this.#status.fail(fault);
+  };
 }

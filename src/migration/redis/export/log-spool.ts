@@ -1,5 +1,5 @@
 /** Reads the committed log into temporary files, because the servers do not keep it while a copy runs or Redis is down. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pause, retry, type Attempt } from '../../../base/retry.ts';
 import type { RpcLogPage } from '../../../api/rpc/rpc-replies.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { EntryId } from '../../../replication/replica/log/log-export.ts';
@@ -55,7 +55,7 @@ export class LogSpool implements AsyncDisposable {
   async wait(): Promise<void> {
     if (this.#pages.length > 0) return;
     if (this.#failure !== null) throw this.#failure;
-    await Promise.race([sleep(RETRY_MS), new Promise<void>((resolve) => (this.#wake = resolve))]);
+    await Promise.race([pause(RETRY_MS), new Promise<void>((resolve) => (this.#wake = resolve))]);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -64,24 +64,25 @@ export class LogSpool implements AsyncDisposable {
     await this.#entries[Symbol.asyncDispose]();
   }
 
-  async #read(connect: Connect): Promise<void> {
+  #read(connect: Connect): Promise<never> {
     const { signal } = this.#closed;
-    for (;;) {
-      try {
-        await using feed = await connect(signal);
-        for (;;) {
-          const askedMs = performance.now();
-          const page = await feed.readLog(this.#end);
-          await this.#add(page, askedMs);
-          if (page.state !== null) await sleep(POLL_MS, undefined, { signal });
-        }
-      } catch (error) {
-        if (!(error instanceof KvraftError) || error instanceof Refusal || error.code === 'COMPACTED')
-          throw error;
-        this.fault = error instanceof TemporaryDirectoryFull ? error.message : `kvraft: ${error.message}`;
-        await sleep(RETRY_MS, undefined, { signal });
+    const read = async ({ recovered }: Attempt): Promise<never> => {
+      await using feed = await connect(signal);
+      for (;;) {
+        const askedMs = performance.now();
+        const page = await feed.readLog(this.#end);
+        await this.#add(page, askedMs);
+        recovered();
+        this.#wake();
+        if (page.state !== null) await pause(POLL_MS, { signal });
       }
-    }
+    };
+    const faultOf = (error: unknown): string | null => {
+      if (!(error instanceof KvraftError) || error instanceof Refusal || error.code === 'COMPACTED')
+        return null;
+      return error instanceof TemporaryDirectoryFull ? error.message : `kvraft: ${error.message}`;
+    };
+    return retry(read, { signal, delayMs: RETRY_MS, faultOf, onFault: (fault) => (this.fault = fault) });
   }
 
   async #add({ entries, ...page }: RpcLogPage, askedMs: number): Promise<void> {
@@ -90,7 +91,5 @@ export class LogSpool implements AsyncDisposable {
     if (this.#pages.at(-1)?.length === 0) this.#pages.pop();
     this.#pages.push({ ...page, after: this.#end.index, askedMs, length: entries.length });
     this.#end = { index: page.index, term: page.term };
-    this.fault = null;
-    this.#wake();
   }
 }

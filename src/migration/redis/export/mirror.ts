@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { pause } from '../../../base/retry.ts';
 import type { Feed } from '../../../backup/archive/cluster-feed.ts';
 import { TemporaryState } from '../../../backup/archive/temporary-state.ts';
 import { KvraftError } from '../../../common/errors.ts';
@@ -85,7 +86,7 @@ export class Mirror implements AsyncDisposable {
     await nextTurn();
     if (this.#current === null && !changes.hasBacklog) await this.spool?.wait();
     this.#diskFault = await this.#state.prepareToApply();
-    if (this.#diskFault !== null) await sleep(DISK_RETRY_MS);
+    if (this.#diskFault !== null) await pause(DISK_RETRY_MS);
     const { restoreAttempt } = this.machine;
     changes.clear();
     const endMs = performance.now() + BATCH_MS_MAX;

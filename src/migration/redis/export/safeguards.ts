@@ -1,11 +1,10 @@
 /** The checks that run before an export changes Redis. They catch the mistakes that would destroy its data. */
 import { randomUUID } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pause } from '../../../base/retry.ts';
 import { ReplyError } from '../../../api/collections/commands.ts';
 import { LOAD_PREFIX } from '../../../api/export/own-keys.ts';
 import { textOf } from '../../../base/byte-strings.ts';
 import { counted } from '../../../base/counted.ts';
-import { timerDelay } from '../../../base/node-clock.ts';
 import type { Client } from '../../../client/index.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { recordValue } from '../../../state/format/records.ts';
@@ -106,7 +105,7 @@ export async function refuseMistakes(
       );
   }
   // The first transaction fails if a client has written to Redis since the first survey.
-  await sleep(timerDelay(Math.max(0, surveyedMs + QUIET_MS - performance.now())));
+  await pause(surveyedMs + QUIET_MS - performance.now());
 }
 
 /** The data of an unfinished import is incomplete or old, and the two commands could copy each other's writes. */

@@ -1,5 +1,5 @@
 /** The steps of `kvraft import redis --follow`. See docs/adr/0049-live-import-from-redis.md. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { retry, type Attempt } from '../../../base/retry.ts';
 import type { ImportStatus } from '../../../api/redis/import.ts';
 import { counted } from '../../../base/counted.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
@@ -105,26 +105,28 @@ async function warnOfClockSkew(
 
 async function followUntilSwitch(ends: LiveEnds, begin: () => Promise<void>): Promise<void> {
   const { source, target, switchover, reporter } = ends;
-  for (let canReplicate = true; ;) {
-    try {
-      // After a failover, the clock is that of another machine.
-      const current = { ...ends, side: await sideOf(source) };
-      if (canReplicate) return await replicate(current, begin);
-      await begin();
-      return await followInPasses(current);
-    } catch (error) {
-      if ((error instanceof Diverged || error instanceof SnapshotNeeded) && target.checkpoint !== null)
-        await target.advance(incompleteAt(target.checkpoint));
-      const recovery = describeRecovery(error);
-      // The writers are paused during the switch, so the operator must learn of an outage at once.
-      if (recovery === null || (switchover.stop.aborted && isTransient(error))) throw error;
-      if (error instanceof ReplicationForbidden) canReplicate = false;
-      switchover.withdraw();
-      reporter.notice(recovery);
-      await sleep(RETRY_MS, undefined, { signal: switchover.signal });
-      source.relocate();
-    }
-  }
+  let canReplicate = true;
+  const follow = async ({ failures }: Attempt): Promise<void> => {
+    if (failures > 0) source.relocate();
+    // After a failover, the clock is that of another machine.
+    const current = { ...ends, side: await sideOf(source) };
+    if (canReplicate) return replicate(current, begin);
+    await begin();
+    return followInPasses(current);
+  };
+  const faultOf = async (error: unknown): Promise<string | null> => {
+    if ((error instanceof Diverged || error instanceof SnapshotNeeded) && target.checkpoint !== null)
+      await target.advance(incompleteAt(target.checkpoint));
+    if (error instanceof ReplicationForbidden) canReplicate = false;
+    // The writers are paused during the switch, so the operator must learn of an outage at once.
+    return switchover.stop.aborted && isTransient(error) ? null : describeRecovery(error);
+  };
+  const onFault = (recovery: string | null): void => {
+    if (recovery === null) return;
+    switchover.withdraw();
+    reporter.notice(recovery);
+  };
+  await retry(follow, { signal: switchover.signal, delayMs: RETRY_MS, faultOf, onFault });
 }
 
 /** Returns null if the error ends the import. */

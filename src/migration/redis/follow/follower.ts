@@ -2,7 +2,7 @@
  * Keeps kvraft in step with Redis. A stream is silent both when nothing changes and when it is cut off, so each round reads the offset
  * of Redis and applies the stream exactly that far. Both sides must then have the same number of keys.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pause } from '../../../base/retry.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { counted } from '../../../base/counted.ts';
 import { databaseSizes } from '../import-target.ts';
@@ -50,7 +50,7 @@ export class Follower {
       while (!switchover.isRequested) {
         const isConfirmed = (await this.#round()) === null;
         if (verification.isComplete() && isConfirmed && this.#isInSync) switchover.announce();
-        await (isConfirmed ? sleep(ROUND_MS) : sleep(RETRY_MS));
+        await pause(isConfirmed ? ROUND_MS : RETRY_MS);
       }
       await this.#finish(verification);
       this.#report();
@@ -79,7 +79,7 @@ export class Follower {
     const differing = await verification.compareBusyKeys();
     await this.#ends.master.confirm();
     do {
-      await sleep(ROUND_MS);
+      await pause(ROUND_MS);
       await this.#confirm();
       const { lastWrite } = this.#applier;
       if (lastWrite !== null && lastWrite !== before) throw stillWritten(lastWrite.text);
@@ -141,7 +141,7 @@ export class Follower {
     ) {
       await applier.apply(offset);
       if (applier.offset === offset) return true;
-      await sleep(POLL_MS, undefined, { signal: this.#ends.switchover.signal });
+      await pause(POLL_MS, { signal: this.#ends.switchover.signal });
     }
     if (link.fault === null) this.#sourceFault = LINK_INTERRUPTED;
     // After a failover, the address may lead to another server.

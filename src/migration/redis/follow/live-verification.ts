@@ -3,8 +3,8 @@
  * stream is watched: if it still differs, and no command has named it by the time that kvraft has caught up, the copy is wrong.
  * If a command has, the key is busy, and is compared once the writers have stopped.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { poll } from '../../../base/retry.ts';
 import type { Commands } from '../../../api/collections/commands.ts';
 import { isOvertaken, type Row } from '../../../api/collections/read.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
@@ -213,7 +213,7 @@ export class LiveVerification implements Disposable {
 
   async #catchUp(): Promise<void> {
     const nowMs = performance.now();
-    while (this.#confirmedMs() < nowMs) await sleep(POLL_MS, undefined, { signal: this.#ended.signal });
+    await poll(() => this.#confirmedMs() >= nowMs, { delayMs: POLL_MS, signal: this.#ended.signal });
   }
 }
 

@@ -1,5 +1,5 @@
 /** Follows a Redis that forbids replication, by comparing all keys again and again. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pause, repeat } from '../../../base/retry.ts';
 import { counted } from '../../../base/counted.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { KeyNames } from '../../key-names.ts';
@@ -18,16 +18,16 @@ const PAUSE_MS = 1_000;
 /** Resolves when the operator has asked for the switch, and kvraft has everything. */
 export async function followInPasses(ends: LiveEnds): Promise<void> {
   const { switchover, reporter } = ends;
-  while (!switchover.stop.aborted) {
+  const passAndAnnounce = async (): Promise<void> => {
     // A pass that began before the request proves nothing, so the request ends it.
     try {
       await pass(ends, switchover.stop);
       switchover.announce();
-      await sleep(PAUSE_MS, undefined, { signal: switchover.stop });
     } catch (error) {
       if (!switchover.stop.aborted) throw error;
     }
-  }
+  };
+  await repeat(passAndAnnounce, { signal: switchover.stop, delayMs: PAUSE_MS });
   switchover.signal.throwIfAborted();
   reporter.notice('copying the last changes');
   await finish(ends);
@@ -43,7 +43,7 @@ async function finish(ends: LiveEnds): Promise<void> {
   await ends.master.confirm();
   const quietAtMs = performance.now() + QUIET_MS;
   if ((await finalPass()).count > 0 || performance.now() < quietAtMs) {
-    await sleep(QUIET_MS);
+    await pause(QUIET_MS);
     const changed = await finalPass();
     if (changed.count > 0) throw stillWritten(changed.text);
   }

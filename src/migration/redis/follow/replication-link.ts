@@ -6,7 +6,7 @@
  * for it in other ways (`attachment.ts`).
  */
 import { statfsSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { pause, retry, type Attempt } from '../../../base/retry.ts';
 import { ReplyError } from '../../../api/collections/commands.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
 import { temporaryDirectory, TemporaryDirectoryFull } from '../../../common/own-directories.ts';
@@ -112,10 +112,10 @@ export class ReplicationLink implements AsyncDisposable {
         return null;
       });
       if (objection !== null) {
-        if (this.position.offset < (objection.lastOffset ?? 0)) await sleep(WATCH_MS);
+        if (this.position.offset < (objection.lastOffset ?? 0)) await pause(WATCH_MS);
         socket?.close(objection.error.message);
       }
-      await sleep(WATCH_MS);
+      await pause(WATCH_MS);
     }
   }
 
@@ -147,16 +147,22 @@ export class ReplicationLink implements AsyncDisposable {
 
   /** Reconnects for as long as the stream can continue. */
   async #receive(first: AsyncIterable<Buffer>): Promise<void> {
-    for (let bytes: AsyncIterable<Buffer> | null = first; !this.#isClosed; bytes = null) {
-      try {
-        await this.#drain(bytes ?? (await this.#reattach()));
-      } catch (error) {
+    const receive = async ({ failures, recovered }: Attempt): Promise<void> => {
+      if (this.#isClosed) return;
+      const bytes = failures === 0 ? first : await this.#reattach();
+      recovered();
+      await this.#drain(bytes);
+    };
+    await retry(receive, {
+      // A stream that has worked is resumed at once.
+      delayMs: (failures) => (failures === 1 ? 0 : RETRY_MS),
+      faultOf: (error) => {
         this.#socket?.close();
-        if (this.#isClosed || !(isTransient(error) || error instanceof TemporaryDirectoryFull)) throw error;
-        this.fault = messageOf(error);
-        if (bytes === null) await sleep(RETRY_MS);
-      }
-    }
+        const mayPass = isTransient(error) || error instanceof TemporaryDirectoryFull;
+        return mayPass && !this.#isClosed ? messageOf(error) : null;
+      },
+      onFault: (fault) => (this.fault = fault),
+    });
   }
 
   async #reattach(): Promise<AsyncIterable<Buffer>> {
@@ -164,7 +170,6 @@ export class ReplicationLink implements AsyncDisposable {
     const { bytes, hasSnapshot, start } = await this.#attach(this.position, true);
     if (hasSnapshot) throw new SnapshotNeeded(BACKLOG_LOST);
     this.position = start;
-    this.fault = null;
     return bytes;
   }
 

@@ -1,5 +1,5 @@
 /** Lets a live import wait for kvraft. Giving up would discard the received changes, which Redis may no longer have. */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { retry } from '../../../base/retry.ts';
 import type { Send } from '../../../api/collections/commands.ts';
 import { timerDelay } from '../../../base/node-clock.ts';
 import { redisOf, type RedisAccess } from '../../../client/collections.ts';
@@ -10,10 +10,12 @@ import type { Reporter } from '../../../common/reporter.ts';
 const RETRY_MS = 1_000;
 const REPORT_MS = 10_000;
 
-const canSucceedLater = (error: unknown): error is KvraftError =>
+const faultOf = (error: unknown): string | null =>
   error instanceof KvraftError &&
   error.outcome === 'not-applied' &&
-  (error.retryable || error.code === 'QUOTA_EXCEEDED' || error.code === 'NO_SPACE');
+  (error.retryable || error.code === 'QUOTA_EXCEEDED' || error.code === 'NO_SPACE')
+    ? error.message
+    : null;
 
 /** Calls have no deadline, so the client's session resends a write until it is applied once. `timeoutMs` only triggers a message. */
 export function waitingAccess(
@@ -23,27 +25,25 @@ export function waitingAccess(
   reporter: Reporter,
 ): RedisAccess {
   let reportedMs = -Infinity;
-  const report = (reason: string): void => {
-    if (performance.now() - reportedMs < REPORT_MS) return;
+  const report = (reason: string | null): void => {
+    if (reason === null || performance.now() - reportedMs < REPORT_MS) return;
     reportedMs = performance.now();
     reporter.notice(`waiting for kvraft: ${reason}`);
   };
   const waiting =
     (send: Send): Send =>
-    async (database, commands) => {
-      for (;;) {
-        const timer = setInterval(report, timerDelay(timeoutMs), 'the cluster is unavailable or overloaded');
-        try {
-          return await send(database, commands);
-        } catch (error) {
-          if (!canSucceedLater(error)) throw error;
-          report(error.message);
-        } finally {
-          clearInterval(timer);
-        }
-        await sleep(RETRY_MS, undefined, { signal });
-      }
-    };
+    (database, commands) =>
+      retry(
+        () => {
+          const timer = setInterval(
+            report,
+            timerDelay(timeoutMs),
+            'the cluster is unavailable or overloaded',
+          );
+          return send(database, commands).finally(() => clearInterval(timer));
+        },
+        { signal, delayMs: RETRY_MS, faultOf, onFault: report },
+      );
   const { send, write } = redisOf(client, signal, { timeout: Infinity });
   return { send: waiting(send), write: waiting(write) };
 }

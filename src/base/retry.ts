@@ -1,0 +1,93 @@
+/** Waiting, polling and retrying on the real clock, for code that uses promises. Code that the simulator runs takes a `Clock`. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { nodeClock, timerDelay } from './node-clock.ts';
+
+export interface Waiting {
+  /** Ends a wait, which then rejects with an `AbortError`. */
+  readonly signal?: AbortSignal | undefined;
+  /** False if a wait must not keep the process alive. */
+  readonly ref?: boolean;
+}
+
+export interface Polling extends Waiting {
+  /** The wait after each attempt. A function gets the number of attempts so far. */
+  readonly delayMs: number | ((attempts: number) => number);
+}
+
+export interface Retrying extends Polling {
+  /** Describes an error that a later attempt may not have. Returns null if the error is final. It can also throw another one. */
+  readonly faultOf: (error: unknown) => string | null | Promise<string | null>;
+  /** Receives each fault before the wait, and null once the fault is over. */
+  readonly onFault?: (fault: string | null) => void;
+}
+
+export interface Attempt {
+  /** The number of attempts that have failed since the last recovery. */
+  readonly failures: number;
+  /** For an attempt that keeps running, such as a stream: reports that it works, which ends the fault and the backoff. */
+  readonly recovered: () => void;
+}
+
+type Check<T> = (attempts: number) => T | false | undefined | Promise<T | false | undefined>;
+
+/** Waits once. After 24.8 days, the limit of a timer, it resolves early. */
+export const pause = (delayMs: number, { signal, ref = true }: Waiting = {}): Promise<void> =>
+  sleep(timerDelay(Math.max(0, delayMs)), undefined, { signal, ref });
+
+const delayAfter = (attempts: number, { delayMs }: Polling): number =>
+  typeof delayMs === 'number' ? delayMs : delayMs(attempts);
+
+/**
+ * Returns the first result of `check` other than false or undefined. `check` gets the number of earlier attempts. With
+ * `timeoutMs`, it returns undefined if a check ends without a result after that time.
+ */
+export function poll<T>(
+  check: Check<T>,
+  options: Polling & { readonly timeoutMs: number },
+): Promise<T | undefined>;
+export function poll<T>(check: Check<T>, options: Polling): Promise<T>;
+export async function poll<T>(
+  check: Check<T>,
+  options: Polling & { readonly timeoutMs?: number },
+): Promise<T | undefined> {
+  const endMs = nodeClock.monotonicMs() + (options.timeoutMs ?? Infinity);
+  for (let attempts = 0; ;) {
+    const result = await check(attempts++);
+    if (result !== false && result !== undefined) return result;
+    if (nodeClock.monotonicMs() >= endMs) return undefined;
+    await pause(delayAfter(attempts, options), options);
+  }
+}
+
+/** Runs `task` again and again. Resolves once the signal has been aborted and the current run has ended. */
+export async function repeat(
+  task: () => Promise<void>,
+  options: Polling & { readonly signal: AbortSignal },
+): Promise<void> {
+  for (let runs = 1; !options.signal.aborted; runs++) {
+    await task();
+    await pause(delayAfter(runs, options), options).catch(() => undefined);
+  }
+}
+
+/** Repeats `action` until it succeeds, or fails with a final error. */
+export async function retry<T>(action: (attempt: Attempt) => Promise<T>, options: Retrying): Promise<T> {
+  const { faultOf, onFault } = options;
+  let failures = 0;
+  const recovered = (): void => {
+    if (failures > 0) onFault?.(null);
+    failures = 0;
+  };
+  for (;;) {
+    try {
+      const result = await action({ failures, recovered });
+      recovered();
+      return result;
+    } catch (error) {
+      const fault = await faultOf(error);
+      if (fault === null) throw error;
+      onFault?.(fault);
+    }
+    await pause(delayAfter(++failures, options), options);
+  }
+}
