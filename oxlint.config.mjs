@@ -26,7 +26,7 @@ function wrappedImports([pattern, allowed]) {
 /** Files that exist to wrap sockets, files and time. */
 const wrappers = {
   imports: [
-    'src/base/{direct-socket,replace-file}.ts',
+    'src/base/{direct-socket,replace-file,retry}.ts',
     'src/common/input/files.ts',
     'src/common/program-version.ts',
     'src/common/{crash-record,output-files,own-directories,process-limits,source-file}.ts',
@@ -73,7 +73,11 @@ const takeAClock = ['setTimeout', 'setInterval', 'setImmediate', 'Date', 'perfor
 
 export default {
   plugins: ['typescript', 'import', 'unicorn', 'node'],
-  jsPlugins: ['./scripts/layers-plugin.mjs', './scripts/exact-math-plugin.mjs'],
+  jsPlugins: [
+    './scripts/layers-plugin.mjs',
+    './scripts/exact-math-plugin.mjs',
+    './scripts/one-way-plugin.mjs',
+  ],
   categories: { correctness: 'error', suspicious: 'error', perf: 'error' },
   options: { typeAware: true },
   ignorePatterns: ['dist/**', '.build/**', 'data/**', 'test/released/**/*.d.ts'],
@@ -102,6 +106,14 @@ export default {
   },
   overrides: [
     { files: ['src/**'], rules: { 'layers/direction': 'error' } },
+    { files: ['src/**'], rules: { 'one-way/retry': 'error', 'one-way/replace-file': 'error' } },
+    { files: ['src/base/retry.ts', 'src/web/**'], rules: { 'one-way/retry': 'off' } },
+    // The store switches between whole LMDB environments, with its own protocol for crashes.
+    {
+      files: ['src/base/replace-file.ts', 'src/replication/store/lmdb-{directory,file}.ts'],
+      rules: { 'one-way/replace-file': 'off' },
+    },
+    { files: ['src/{cli,operations}/**', 'src/server/peers/**'], rules: { 'one-way/retry': 'off', 'one-way/replace-file': 'off' } },
     { files: ['src/{state,api}/**'], rules: { 'exact-math/only': 'error' } },
     ...Object.entries(mayUse).map(wrappedImports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },
@@ -128,6 +140,8 @@ export default {
       rules: {
         'layers/direction': 'off',
         'exact-math/only': 'off',
+        'one-way/retry': 'off',
+        'one-way/replace-file': 'off',
         'no-restricted-imports': 'off',
         'no-restricted-globals': 'off',
         'typescript/no-floating-promises': 'off',

@@ -1,5 +1,5 @@
 /** Reads the collections of a backup with the commands of the state machine, as if they were in a cluster. */
-import { closeSync, readSync, writeFileSync, ftruncateSync } from 'node:fs';
+import { closeSync, readSync, appendFileSync, ftruncateSync } from 'node:fs';
 import { parseAnswer, ReplyError, type CollectionType, type Send } from '../api/collections/commands.ts';
 import { KvraftError } from '../common/errors.ts';
 import { RELEASE } from '../common/releases.ts';
@@ -69,7 +69,7 @@ export class SavedCollections implements Disposable {
 
   addPage([key, bytes]: BackupEntry): void {
     this.#file ??= openTemporaryFile();
-    writeFileSync(this.#file, bytes);
+    appendFileSync(this.#file, bytes);
     this.#pages.set(key, [this.#bytes, bytes.length]);
     this.#bytes += bytes.length;
   }

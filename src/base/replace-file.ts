@@ -1,3 +1,4 @@
+/** Writes whole files, so that a failed write leaves no truncated one. The linter refuses the other ways. */
 import {
   closeSync,
   fchmodSync,
@@ -31,33 +32,46 @@ export const replaceFile = (path: string, text: NewFile['text'], mode: number, o
 export function replaceFiles(files: readonly NewFile[]): void {
   const temporaryOf = (path: string): string => join(dirname(path), `.new-${process.pid}-${basename(path)}`);
   try {
-    for (const file of files) write({ ...file, path: temporaryOf(file.path) });
+    for (const file of files) {
+      rmSync(temporaryOf(file.path), { force: true });
+      write({ ...file, path: temporaryOf(file.path) });
+    }
   } catch (error) {
     for (const path of files.map((file) => temporaryOf(file.path)))
       if (lstatSync(path, { throwIfNoEntry: false })?.isFile() === true) rmSync(path);
     throw error;
   }
   for (const { path } of files) renameSync(temporaryOf(path), path);
+  for (const directory of new Set(files.map((file) => dirname(file.path)))) syncDirectory(directory);
+}
+
+/** Creates a file durably. Throws `EEXIST` if the name is taken. A failed write leaves no file that would later count as complete. */
+export function createFile(path: string, text: NewFile['text'], mode: number): void {
+  write({ path, text, mode });
+  syncDirectory(dirname(path));
+}
+
+function syncDirectory(path: string): void {
   // Windows cannot sync a directory.
   if (process.platform === 'win32') return;
-  for (const path of new Set(files.map((file) => dirname(file.path)))) {
-    const directory = openSync(path, 'r');
-    try {
-      fsyncSync(directory);
-    } finally {
-      closeSync(directory);
-    }
+  const directory = openSync(path, 'r');
+  try {
+    fsyncSync(directory);
+  } finally {
+    closeSync(directory);
   }
 }
 
 function write({ path, text, mode, owner }: NewFile): void {
-  rmSync(path, { force: true });
   const file = openSync(path, 'wx', mode);
   try {
     fchmodSync(file, mode);
     if (owner !== undefined) fchownSync(file, owner.uid, owner.gid);
     writeFileSync(file, text);
     fsyncSync(file);
+  } catch (error) {
+    rmSync(path);
+    throw error;
   } finally {
     closeSync(file);
   }

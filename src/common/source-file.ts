@@ -25,9 +25,13 @@ export async function withSourceFile<T>(
   const directory = await mkdtemp(join(temporaryDirectory(), 'kvraft-'));
   try {
     const path = join(directory, 'input');
-    await pipeline(isInput ? process.stdin : createReadStream(file), createWriteStream(path), {
-      signal,
-    }).catch((cause: NodeJS.ErrnoException) => {
+    await pipeline(
+      isInput ? process.stdin : createReadStream(file),
+      createWriteStream(path, { flags: 'wx' }),
+      {
+        signal,
+      },
+    ).catch((cause: NodeJS.ErrnoException) => {
       if (cause.code !== 'ENOSPC') throw cause;
       cause.message = `no space for a copy of ${name} in ${dirname(directory)}: set TMPDIR, or pass a regular file`;
       throw cause;

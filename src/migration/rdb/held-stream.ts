@@ -2,7 +2,7 @@
  * Holds a stream until its last row. Commands cannot make a deleted entry pending, so it needs a placeholder among the entries, but RDB
  * data has the pending entries last. The entries of a large stream wait in a temporary file.
  */
-import { closeSync, readSync, writeFileSync } from 'node:fs';
+import { closeSync, readSync, appendFileSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import { encodePayload } from '../../api/redis/rdb/payload.ts';
@@ -60,7 +60,7 @@ export class HeldStream implements Disposable {
     this.#file ??= openTemporaryFile();
     const chunk = serialize(this.#entries.splice(0));
     try {
-      writeFileSync(this.#file, chunk);
+      appendFileSync(this.#file, chunk);
     } catch (error) {
       failTemporaryWrite(error);
     }

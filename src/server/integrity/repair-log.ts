@@ -1,7 +1,8 @@
 /** `repairs.json` in a data directory lists the latest automatic repairs, oldest first. A rebuild leaves it in place. */
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -100,11 +101,10 @@ export async function recordRepair(
   const repairs = [...readRepairs(directory), { at: nodeClock.wallMs(), damage }].slice(
     -REPAIRS_PER_HOUR_MAX,
   );
-  const options = { mode: PRIVATE_FILE, flush: true };
   try {
-    writeFileSync(pathOf(directory), `${JSON.stringify(repairs, null, 2)}\n`, options);
+    replaceFile(pathOf(directory), `${JSON.stringify(repairs, null, 2)}\n`, PRIVATE_FILE);
     for (const copy of replacedIn(directory)) {
-      if (!earlier.includes(copy)) writeFileSync(join(copy, NOTE), `${damage}\n`, options);
+      if (!earlier.includes(copy)) replaceFile(join(copy, NOTE), `${damage}\n`, PRIVATE_FILE);
       else if (isDamagedCopy(copy)) await rm(copy, { recursive: true });
     }
   } catch (error) {

@@ -9,6 +9,7 @@
  * Neither is synced, because losing them only delays a repair.
  */
 import fs from 'node:fs';
+import { replaceFile } from '../../base/replace-file.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
@@ -59,7 +60,7 @@ async function continueVerifying(directory: string, clock: Clock): Promise<boole
   for (;;) {
     const next = verifyClosedStore(`${directory}/state`, from, STEP_BYTES);
     if (next === null) break;
-    attempt(() => fs.writeFileSync(file, next, { encoding: 'latin1', mode: PRIVATE_FILE }));
+    attempt(() => replaceFile(file, Buffer.from(next, 'latin1'), PRIVATE_FILE));
     if (clock.monotonicMs() >= endMs) return false;
     from = next;
     // Let the process handle stop signals.

@@ -1,4 +1,5 @@
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { replaceFile } from '../../base/replace-file.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Environment } from '../config/fields.ts';
@@ -65,8 +66,7 @@ export class PodConfig {
     const text = this.#textWith(ids);
     if (readIfPresent(file) === text) return;
     // If a power failure emptied the file, the server could not start without the Kubernetes API.
-    writeFileSync(`${file}.new`, text, { flush: true });
-    renameSync(`${file}.new`, file);
+    replaceFile(file, text, 0o644);
   }
 
   #textWith(ids: readonly number[]): string {

@@ -4,9 +4,11 @@
  * apply. Each step starts from the current state and can be repeated: a pod can be killed at any time.
  * See docs/adr/0039-pods-manage-their-membership.md.
  */
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { createFile } from '../../base/replace-file.ts';
+import { pause } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { limits } from '../../common/limits.ts';
@@ -303,7 +305,7 @@ export class Pod {
     if (!this.#awaitsUsers) rmSync(this.#awaitsUsersFile, { force: true });
     else if (!existsSync(this.#awaitsUsersFile)) {
       mkdirSync(dirname(this.#awaitsUsersFile), { recursive: true });
-      writeFileSync(this.#awaitsUsersFile, '', { flush: true });
+      createFile(this.#awaitsUsersFile, '', 0o644);
     }
   }
 
@@ -376,6 +378,6 @@ export class Pod {
   }
 
   #pause(checks: number): Promise<void> {
-    return new Promise((resolve) => nodeClock.setTimer(checks * this.#checkEveryMs, resolve));
+    return pause(checks * this.#checkEveryMs);
   }
 }

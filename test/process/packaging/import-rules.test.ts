@@ -104,6 +104,47 @@ for (const file of ['backup/archive/new.ts', 'migration/redis/new.ts'])
     assert.deepEqual(found.toSorted(), wrong.toSorted(), stderr);
   });
 
+for (const [rule, wrong, right] of [
+  [
+    'retry',
+    [
+      "import { setTimeout as sleep } from 'node:timers/promises';",
+      "import timers from 'node:timers/promises';",
+      'await new Promise((resolve) => setTimeout(resolve, 5));',
+      'await new Promise((resolve) => nodeClock.setTimer(5, resolve));',
+      'for (;;) try { await ask(); break; } catch { await pause(5); }',
+      'while (true) { try { await ask(); break; } catch {} await pause(5); }',
+      'await ask().catch(() => pause(5).then(ask));',
+    ],
+    [
+      "import { setImmediate as nextTurn } from 'node:timers/promises';",
+      'await retry(ask, { delayMs: 5, faultOf });',
+      'try { for (;;) await pause(5); } catch {}',
+    ],
+  ],
+  [
+    'replace-file',
+    [
+      'writeFileSync(path, text);',
+      "await fs.promises.writeFile(path, text, { flag: 'w' });",
+      "writeFileSync(path, text, { flag: 'wx' });",
+      'createWriteStream(path);',
+      'copyFileSync(from, path);',
+    ],
+    [
+      'replaceFile(path, text, mode);',
+      "writeFileSync(path, text, { flag: 'a' });",
+      "createWriteStream(path, { flags: 'wx' });",
+    ],
+  ],
+] as const)
+  test(`the linter refuses what bypasses base/${rule}.ts`, async (t) => {
+    const lines = [...wrong, ...right];
+    const { stdout, stderr } = await lint(t, { 'backup/new.ts': lines });
+    const found = [...stdout.matchAll(new RegExp(`\\.ts:(\\d+):.*one-way\\(${rule}\\)`, 'g'))];
+    assert.deepEqual(found.map(([, line]) => lines[Number(line) - 1]).toSorted(), wrong.toSorted(), stderr);
+  });
+
 test('the linter keeps inexact arithmetic out of the state machine', async (t) => {
   const inexact = [
     'Math.sin(x);',
