@@ -2,9 +2,10 @@
  * The server that the container image runs without a configuration. It must never take the place of a cluster member whose
  * configuration is missing: see docs/adr/0063-image-defaults.md.
  */
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
+import { replaceFile } from '../../base/replace-file.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import type { Environment } from '../../server/config/fields.ts';
@@ -78,8 +79,8 @@ export function writeSingle(
   const secretFile = join(dirname(singleFile), SECRET_FILE);
   try {
     mkdirSync(dirname(singleFile), { recursive: true, mode: PRIVATE_DIRECTORY });
-    if (!existsSync(secretFile)) replace(secretFile, newSecret());
-    replace(singleFile, text);
+    if (!existsSync(secretFile)) replaceFile(secretFile, newSecret(), PRIVATE_FILE);
+    replaceFile(singleFile, text, PRIVATE_FILE);
   } catch (cause) {
     // A server with a full disk must start, so that clients can delete keys.
     if (isNew)
@@ -89,11 +90,6 @@ export function writeSingle(
       );
   }
   return config;
-}
-
-function replace(file: string, text: string): void {
-  writeFileSync(`${file}.new`, text, { mode: PRIVATE_FILE, flush: true });
-  renameSync(`${file}.new`, file);
 }
 
 /**

@@ -1,7 +1,8 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { KvraftError } from '../../common/errors.ts';
+import { replaceFile } from '../../base/replace-file.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
 import { TLS_ADVICE } from '../../client/link.ts';
@@ -32,8 +33,8 @@ export interface JoinedCluster {
   readonly config: ClusterConfig;
   /** Null if the cluster did not respond and the server starts from the cached configuration. */
   readonly joins: NewIncarnation | null;
-  /** Why the cluster did not respond. Empty if it responded. */
-  readonly failure: string;
+  /** What the server has to log about its cached configuration, or null. */
+  readonly warning: string | null;
 }
 
 /** A placeholder configuration that contains only the settings from this machine's environment. */
@@ -48,7 +49,30 @@ const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
 export function joinedConfig(serverId: number, environment: Environment): ClusterConfig | null {
   const file = join(serverDirectory(ownConfig(serverId, environment), serverId), JOINED_FILE);
   // The name has no directory, because relative paths refer to the working directory.
-  return existsSync(file) ? parseConfig(readFileSync(file, 'utf8'), JOINED_FILE, { environment }) : null;
+  return existsSync(file) ? parseConfig(readJoined(file), JOINED_FILE, { environment }) : null;
+}
+
+/** A failed write of version 0.5.0 or earlier has left an empty file. */
+function readJoined(file: string): string {
+  const text = readFileSync(file, 'utf8');
+  if (text !== '') return text;
+  throw new KvraftError(
+    'INVALID_CONFIG',
+    `${file} is empty: start this server once with --join and the address of a running server`,
+  );
+}
+
+/** Caches the configuration. If an older copy is left, returns a warning instead of throwing, so that a server starts on a full disk. */
+function saveJoined(file: string, config: JoinConfig): string | null {
+  const text = `${JSON.stringify(config, null, 2)}\n`;
+  const saved = existsSync(file) ? readFileSync(file, 'utf8') : '';
+  try {
+    if (text !== saved) replaceFile(file, text, PRIVATE_FILE);
+    return null;
+  } catch (error) {
+    if (saved === '') throw error;
+    return `cannot update the cached cluster configuration until the next start: ${messageOf(error)}`;
+  }
 }
 
 /** If this server has joined a cluster before, returns the address of another member. Otherwise returns null. */
@@ -83,14 +107,15 @@ export async function joinCluster(
   try {
     const answer = await askToJoin(address, await openClusterKeys(own), serverId);
     mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
-    writeFileSync(file, `${JSON.stringify(answer.config, null, 2)}\n`, { mode: PRIVATE_FILE });
-    return { config: withOwnAddress(answer.config), joins: answer, failure: '' };
+    const warning = saveJoined(file, answer.config);
+    return { config: withOwnAddress(answer.config), joins: answer, warning };
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     const isAnonymous = error.code === 'UNAUTHENTICATED';
     if ((error.retryable || isAnonymous) && existsSync(file)) {
-      const received = JSON.parse(readFileSync(file, 'utf8')) as JoinConfig;
-      return { config: withOwnAddress(received), joins: null, failure: error.message };
+      const received = JSON.parse(readJoined(file)) as JoinConfig;
+      const warning = `starting with the cached cluster configuration: ${error.message}`;
+      return { config: withOwnAddress(received), joins: null, warning };
     }
     if (isAnonymous) throw withLogPortHint(target, error);
     throw await explainRefusal(error, {

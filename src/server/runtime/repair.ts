@@ -43,7 +43,7 @@ async function repairAtStart(setup: OpenSetup, damage: KvraftError): Promise<Ope
   const { config, serverId } = setup;
   const identity = Identity.peek(nodeVfs, serverDirectory(config, serverId));
   const endMs = nodeClock.monotonicMs() + WAIT_TIMEOUTS * config.replica.electionTimeoutMs;
-  const attempt = async () => {
+  const attempt = async (): Promise<OpenServer | false> => {
     const isClone = await isOriginalRunning(setup);
     const result = isClone
       ? IS_CLONE

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
 import { commandIn, kvraftIn, type Program } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
+import { root } from '../../support/root.ts';
 
 const asAda = { KVRAFT_USER: 'ada', KVRAFT_PASSWORD: 'word' };
 
@@ -99,4 +101,49 @@ test("joining servers get the cluster's settings, and can start when authenticat
   await expect(3);
   start(3, atLogPort);
   await shownToAll(3);
+});
+
+test('a start at which every write fails empties no file of a joined server', async () => {
+  await using cluster = await ProcessCluster.create(1);
+  cluster.startAll();
+  await cluster.leader();
+  const { ClientPort, LogPort } = cluster.address(0);
+  const add = `member add 1 127.0.0.2 --client-port ${ClientPort} --read-replica`.split(' ');
+  assert.equal((await kvraftIn({}, ...add, '--config', cluster.configFile)).code, 0);
+  const cwd = join(cluster.folder, 'machine-1');
+  mkdirSync(cwd);
+  const serveAndStop = async (...args: string[]): Promise<void> => {
+    const server = cluster.adopt(commandIn({ cwd }, 'server', '1', ...args));
+    await until('the joined server accepts a write', async () => {
+      assert.equal(server.process.exitCode, null, server.stderr);
+      return (await kvraftIn({}, 'put', 'k', 'v', '--servers', `127.0.0.2:${ClientPort}`)).code === 0;
+    });
+    server.process.kill('SIGTERM');
+    await server.ended();
+  };
+  const withContents = (): string[] =>
+    readdirSync(cwd, { recursive: true, encoding: 'utf8' }).filter(
+      (name) => statSync(join(cwd, name)).size > 0,
+    );
+  await serveAndStop('--join', `127.0.0.1:${LogPort}`);
+  const before = withContents();
+  const cached = join(
+    cwd,
+    before.find((name) => name.endsWith('joined.json'))!,
+  );
+  // The copy differs from the cluster's configuration, so the server tries to update it.
+  writeFileSync(cached, `${readFileSync(cached, 'utf8')}\n`);
+  const limited = ['--fsize=0', process.execPath, join(root, 'bin', 'kvraft.js'), 'server', '1'];
+  const { stderr } = spawnSync('prlimit', limited, { cwd, encoding: 'utf8', timeout: 60_000 });
+  assert.deepEqual(
+    before.filter((name) => statSync(join(cwd, name), { throwIfNoEntry: false })?.size === 0),
+    [],
+  );
+  assert.match(stderr, /cannot update the cached cluster configuration/);
+  await serveAndStop();
+
+  writeFileSync(cached, '');
+  assert.match((await kvraftIn({ cwd }, 'server', '1')).stderr, /joined\.json is empty: .* --join/);
+  await serveAndStop('--join', `127.0.0.1:${LogPort}`);
+  await serveAndStop();
 });

@@ -96,7 +96,11 @@ for (const file of ['backup/archive/new.ts', 'migration/redis/new.ts'])
       'machine.internals.storage.save();',
       'const { internals } = machine;',
     ];
-    const lines = [...wrong, "import type { D } from '../../state/machine/change-feed.ts';", 'machine.save();'];
+    const lines = [
+      ...wrong,
+      "import type { D } from '../../state/machine/change-feed.ts';",
+      'machine.save();',
+    ];
     const { stdout, stderr } = await lint(t, { [file]: lines });
     const found = [...stdout.matchAll(/\.ts:(\d+):.*layers\(direction\)/g)].map(
       ([, line]) => lines[Number(line) - 1],
