@@ -18,6 +18,7 @@ import { buildClientPackage } from './client-package.mjs';
 import { writeCommonJs } from './commonjs.mjs';
 import { buildLabPage } from './lab-page.mjs';
 import { ORDERS } from './layers-plugin.mjs';
+import { selectPackageFiles } from './package-files.mjs';
 import { BROWSER_FOLDERS, bundlePages } from './pages.mjs';
 
 const root = join(import.meta.dirname, '..');
@@ -64,9 +65,13 @@ const BUILD_TOOLS = [
   'age-encryption',
   'agent-base',
   'buffer',
+  'cli-progress',
+  'commander',
   'http-proxy-agent',
   'https-proxy-agent',
   'node-diff3',
+  'pino',
+  'pino-pretty',
   'preact',
   'reflect-metadata',
   'uplot',
@@ -170,7 +175,9 @@ export function build() {
     modified(join(root, 'docs', 'bull-board.md')),
     modified(join(import.meta.dirname, 'lab-page.mjs')),
     modified(join(import.meta.dirname, 'layers-plugin.mjs')),
+    modified(join(import.meta.dirname, 'package-files.mjs')),
     modified(join(import.meta.dirname, 'pages.mjs')),
+    modified(join(root, 'package.json')),
   );
   const isWhole = hasAllTools();
   const isCurrent = (last) => modified(last) >= sources && readFileSync(last, 'utf8') === files.join('\n');
@@ -192,6 +199,7 @@ export function build() {
   }
   bundlePages();
   buildLabPage();
+  selectPackageFiles(manifest.exports);
   rmSync(serverStamp, { force: true });
   writeFileSync(isWhole ? stamp : serverStamp, files.join('\n'));
 }

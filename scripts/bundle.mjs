@@ -1,6 +1,6 @@
 // Bundles the compiled command line into dist/bundle. Loading hundreds of modules would take most of a short
 // command's time, and a third of a server restart.
-import { rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { isAbsolute, join, relative, sep } from 'node:path';
 import { build } from 'rolldown';
@@ -21,19 +21,13 @@ const ENTRY_POINTS = [
   'server/listeners/threads/port-copier.js',
 ];
 
-/** The packages that are part of the server's bundle, with their dependencies. They consist of many small files. */
-const SERVER_PACKAGES = ['commander', 'jsonc-parser', 'pino'];
+/** The packages that only the command line uses are development dependencies, so users do not install them. */
+const COMMAND_PACKAGES = Object.keys(
+  JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).devDependencies,
+);
 
-/** The packages that are part of the command line's bundle. Installed, they would take 30 MB. */
-const COMMAND_PACKAGES = [
-  '@aws-sdk/client-s3',
-  '@peculiar/x509',
-  'age-encryption',
-  'agent-base',
-  'http-proxy-agent',
-  'https-proxy-agent',
-  'reflect-metadata',
-];
+/** The server's bundle also includes this dependency, whose many small files would slow down its start. */
+const SERVER_PACKAGES = [...COMMAND_PACKAGES, 'jsonc-parser'];
 
 /** Optional dependencies of bundled packages, which they load only for features that kvraft does not use. */
 const UNUSED_PACKAGES = ['kerberos', 'supports-color'];

@@ -5,6 +5,7 @@ import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { writeCommonJs } from './commonjs.mjs';
 import { licensesOf } from './licenses.mjs';
+import { reachableFrom } from './package-files.mjs';
 
 const root = join(import.meta.dirname, '..');
 const folder = join(root, 'dist', 'kvraft-client');
@@ -48,19 +49,11 @@ function bundle(entryPoints, outdir, options = {}) {
 
 /** Copies declaration files and everything that they import. */
 function copyTypes(files) {
-  const copied = new Set();
-  const copy = (file) => {
-    if (copied.has(file)) return;
-    copied.add(file);
+  for (const file of reachableFrom(files)) {
     const target = join(folder, 'dist', 'types', relative(join(root, 'dist'), file));
     mkdirSync(dirname(target), { recursive: true });
     copyFileSync(file, target);
-    for (const [, name] of readFileSync(file, 'utf8').matchAll(
-      /(?:\bfrom |\bimport\(|^import )['"](\.[^'"]+)['"]/gm,
-    ))
-      copy(join(dirname(file), name.replace(/\.[jt]s$/, '.d.ts')));
-  };
-  for (const file of files) copy(file);
+  }
 }
 
 /** The imports of the modules that need the server's native store. The commands find empty modules instead. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { builtinModules, isBuiltin } from 'node:module';
-import { join, relative } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { test } from 'node:test';
 import { graphOf } from '../../support/modules.ts';
 import { root } from '../../support/root.ts';
@@ -26,13 +26,63 @@ const entries = Object.values(manifest.exports).flatMap((entry) =>
 /** The proxy agents import this only with their option `negotiate`, which kvraft does not set. */
 const NEVER_LOADED = 'kerberos';
 
-test('the package contains every module that an entry point loads, and no tests', () => {
-  const output = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
-    cwd: root,
-    stdio: ['ignore', 'pipe', 'ignore'],
+const FILES_MAX = 2_200;
+const DEPENDENCIES_MAX = 20;
+
+const listing = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], {
+  cwd: root,
+  stdio: ['ignore', 'pipe', 'ignore'],
+});
+const [packed] = JSON.parse(listing.toString()) as { files: { path: string }[] }[];
+const paths = new Set(packed?.files.map(({ path }) => path));
+
+test(`the package has at most ${FILES_MAX} files`, (t) => {
+  t.diagnostic(`${paths.size} files`);
+  assert.ok(paths.size <= FILES_MAX, `it has ${paths.size}`);
+});
+
+test(`the package installs at most ${DEPENDENCIES_MAX} dependencies`, (t) => {
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
+    packages: Record<string, { dev?: true; devOptional?: true; os?: string[]; cpu?: string[] }>;
+  };
+  const installed = Object.entries(packages).flatMap(([path, { dev, devOptional, os, cpu }]) => {
+    const isForThisMachine =
+      (os?.includes(process.platform) ?? true) && (cpu?.includes(process.arch) ?? true);
+    return path !== '' && !dev && !devOptional && isForThisMachine ? [path] : [];
   });
-  const [packed] = JSON.parse(output.toString()) as { files: { path: string }[] }[];
-  const paths = new Set(packed?.files.map(({ path }) => path));
+  t.diagnostic(`${installed.length} dependencies`);
+  assert.ok(installed.length <= DEPENDENCIES_MAX, installed.join(', '));
+});
+
+test('the package has exactly the declarations that TypeScript reads for its entry points', () => {
+  const options = ['--ignoreConfig', '--listFilesOnly', '--module', 'nodenext', '--types', 'node'];
+  const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+  const files = execFileSync(process.execPath, [tsc, ...options, ...entries.map(({ types }) => types)], {
+    cwd: root,
+    encoding: 'utf8',
+  });
+  const needed = files
+    .split('\n')
+    .map((file) => relative(root, resolve(root, file)))
+    .filter((file) => file.startsWith('dist/'));
+  assert.deepEqual([...paths].filter((path) => path.endsWith('.d.ts')).sort(), needed.sort());
+});
+
+test('the bundles require only installed packages, and have the licenses of the others', () => {
+  const bundle = join(root, 'dist', 'bundle');
+  for (const file of readdirSync(bundle).filter((name) => name.endsWith('.cjs')))
+    for (const [, name = ''] of readFileSync(join(bundle, file), 'utf8').matchAll(
+      /\brequire\("([^."][^"]*)"\)/g,
+    )) {
+      const [dependency = ''] = name.split('/');
+      assert.ok(isBuiltin(name) || dependency in manifest.dependencies, `${file} needs ${name}`);
+    }
+  const licenses = readFileSync(join(bundle, 'LICENSES.txt'), 'utf8');
+  for (const name of ['cli-progress', 'commander', 'pino', 'pino-pretty', 'sonic-boom'])
+    assert.match(licenses, new RegExp(`^${name} \\d`, 'm'));
+});
+
+test('the package contains every module that an entry point loads, and no tests', () => {
   const used = new Set<string>();
   for (const entry of [...entries.map((entry) => entry.default), ...Object.values(manifest.bin)]) {
     const { files, names } = graphOf(join(root, entry));
