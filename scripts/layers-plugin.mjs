@@ -116,7 +116,7 @@ const openToProtocols = {
     ...['keys/range', 'past/key-changes', 'txn/select-keys', 'access/access', 'access/permissions'],
     ...['backup/format', 'backup/writer'],
     ...['redis/table', 'redis/command', 'redis/arguments', 'redis/glob', 'redis/pubsub'],
-    ...['redis/dry-run', 'redis/quota-rules', 'redis/cursors/format'],
+    ...['redis/dry-run', 'redis/flags', 'redis/key-spec', 'redis/port-commands', 'redis/cursors/format'],
   ],
   'server/service': [
     ...['kv-service', 'admin', 'access/gate', 'access/principal', 'access/peer', 'access/login-tokens'],

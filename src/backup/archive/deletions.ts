@@ -5,6 +5,7 @@ import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { prefixEnd, touchedBy } from '../../api/transaction.ts';
 import { ANY_KEY, NO_KEY } from '../../state/format/change-event.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
+import { rowOf } from '../../state/redis/table.ts';
 import type { Point } from './selection.ts';
 import { unusualTrims, type Trim } from './trims.ts';
 
@@ -267,15 +268,16 @@ function commandOf(op: Op): string {
 /** The keys that an operation renames, which loses none of their data. */
 function movedKeys(op: Op): ReadonlySet<string> {
   const { commands = [], database = 0 } = (op.op === 'redis' ? op.request : null) ?? {};
-  const moves = commands.filter(([name = '']) => /^(?:rename|renamenx|move)$/i.test(name));
+  const moves = commands.filter((args) => rowOf(args)?.flags.has('renames'));
   return new Set(moves.map(([, key = '']) => databasePrefix(database) + key));
 }
 
 /** The SHA-1 of the script that an operation runs, or empty. */
 function scriptOf(op: Op): string {
-  const [name = '', script = ''] = (op.op === 'redis' ? op.request?.commands[0] : undefined) ?? [];
-  if (name.toUpperCase() === 'EVAL') return createHash('sha1').update(script, 'latin1').digest('hex');
-  return name.toUpperCase() === 'EVALSHA' ? script.toLowerCase() : '';
+  const args = (op.op === 'redis' ? op.request?.commands[0] : undefined) ?? [];
+  const [script, given = ''] = [rowOf(args)?.script, args[1]];
+  if (script === undefined) return '';
+  return script.hasText ? createHash('sha1').update(given, 'latin1').digest('hex') : given.toLowerCase();
 }
 
 /** A prefix of all keys in the ranges that an operation deletes. */

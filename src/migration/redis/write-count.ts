@@ -1,5 +1,6 @@
 /** Counts the writes to Redis, so that an import or an export notices other writers. */
 import type { Commands } from '../../api/collections/commands.ts';
+import { containerOf } from '../../state/redis/command.ts';
 import { commands } from '../../state/redis/table.ts';
 import type { RedisInfo } from './redis-info.ts';
 
@@ -9,9 +10,7 @@ export interface WriteCount {
   readonly writes: number;
 }
 
-/** Redis 6.2 does not count subcommands separately. */
-const containerOf = (name: string): string => name.split('|', 1)[0] as string;
-
+/** Without subcommands, because Redis 6.2 does not count them separately. */
 const WRITES: ReadonlySet<string> = new Set([
   ...commands.filter(({ access }) => access === 'write').map(({ name }) => containerOf(name).toUpperCase()),
   'SWAPDB',

@@ -42,12 +42,11 @@ interface Grants {
 }
 
 const DESCRIPTIONS = allDescriptions();
-const ALWAYS_ALLOWED = /^(auth|hello|quit|reset)$/;
 
 /** The commands that a role can deny. A container that also runs alone, such as COMMAND, cannot be denied without its subcommands. */
 const DENIABLE = [...DESCRIPTIONS.values()].filter(
-  ({ name, subcommands }) =>
-    subcommands.length === 0 && !ALWAYS_ALLOWED.test(name) && !name.endsWith('|help'),
+  ({ name, flags, subcommands }) =>
+    subcommands.length === 0 && !flags.includes('no_auth') && !name.endsWith('|help'),
 );
 
 /** The categories of commands that kvraft lacks. */
@@ -76,7 +75,7 @@ export function disabledBy(command: string, newName: string): string[] {
   const commands = commandsOf(command);
   if (commands === null || /[@|]/.test(command))
     return refuse(`kvraft does not know the command ${command}: correct or remove the line`);
-  if (ALWAYS_ALLOWED.test(command.toLowerCase()))
+  if (DESCRIPTIONS.get(command.toLowerCase())?.flags.includes('no_auth') === true)
     return refuse(`${command} cannot be disabled: remove the line`);
   if (newName === '' || commands.length === 0) return commands;
   return refuse(`kvraft cannot rename ${command}: disable it with "", or allow it only to one user`);

@@ -1,13 +1,13 @@
 import type { Op } from '../../api/ops.ts';
 import { putsOf } from '../../api/transaction.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { quotaRuleOf } from '../../state/redis/quota-rules.ts';
+import { rowOf } from '../../state/redis/table.ts';
 
 /** Whether an operation is known to add no data without running it. A lease renewal counts, because its keys would expire otherwise. */
 export function onlyRemoves(op: Op): boolean {
   if (op.op === 'transaction') return op.transaction !== null && putsOf(op.transaction).length === 0;
   if (op.op === 'redis')
-    return op.request?.commands.every(([name = '']) => quotaRuleOf(name.toLowerCase()) === 'waived') === true;
+    return op.request?.commands.every(([name = '']) => rowOf([name])?.quotaRule === 'waived') === true;
   return REMOVING.has(op.op);
 }
 

@@ -5,7 +5,8 @@ import type { OpResult } from '../../api/replies.ts';
 import { touchedBy, type TransactionResult } from '../../api/transaction.ts';
 import type { CommandDescription } from '../../common/state-machine.ts';
 import { decodeCommand } from '../commands.ts';
-import { KEY, keysOf } from '../redis/command.ts';
+import { keysOf } from '../redis/command.ts';
+import { isOneKey } from '../redis/key-spec.ts';
 import { sha1Of } from '../redis/lua/script-store.ts';
 import { namedKeys, rowOf } from '../redis/table.ts';
 
@@ -34,7 +35,7 @@ export function keysReadBy({ commands }: RedisRequest): number {
   let count = 0;
   for (const args of commands) {
     const row = rowOf(args);
-    if (row?.access === 'read') count += row.keys === KEY ? 1 : keysOf(row, args).length;
+    if (row?.access === 'read') count += isOneKey(row.keys) ? 1 : keysOf(row, args).length;
   }
   return count;
 }
@@ -71,9 +72,9 @@ export function describeRedis(request: RedisRequest): Described {
 export function scriptOf(op: Op): string | undefined {
   if (op.op !== 'redis') return undefined;
   for (const args of op.request?.commands ?? []) {
-    const [name = '', script = ''] = [rowOf(args)?.name, args[1]];
-    if (name.startsWith('evalsha')) return /^[\da-f]{40}$/i.test(script) ? script.toLowerCase() : undefined;
-    if (name.startsWith('eval')) return sha1Of(script);
+    const [script, given = ''] = [rowOf(args)?.script, args[1]];
+    if (script?.hasText === true) return sha1Of(given);
+    if (script !== undefined) return /^[\da-f]{40}$/i.test(given) ? given.toLowerCase() : undefined;
   }
   return undefined;
 }

@@ -22,8 +22,6 @@ export interface Reader {
 
 /** The most keys of one read or command, and pages of one string, that are prefetched. */
 const KEYS_MAX = 1_024;
-/** The Redis commands that read the whole values of their keys, and nothing else. */
-const VALUE_COMMANDS: ReadonlySet<string> = new Set(['get', 'mget']);
 
 type Trial = () => void;
 
@@ -64,10 +62,10 @@ export class StatePrefetch {
       let isFirst = true;
       for (const { command, key } of namedKeys(read)) {
         if (!mayRead(key)) break;
-        if (VALUE_COMMANDS.has(command)) yield () => this.#tryValue(key);
+        if (command.flags.has('whole_values')) yield () => this.#tryValue(key);
         else if (isFirst) yield () => this.#tryRequest(read, key, reader);
         else yield () => this.#parts.keys.stored(key);
-        isFirst &&= VALUE_COMMANDS.has(command);
+        isFirst &&= command.flags.has('whole_values');
       }
     }
   }

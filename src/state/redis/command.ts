@@ -2,115 +2,132 @@
 import { limits } from '../../common/limits.ts';
 import type { Feature } from '../../common/releases.ts';
 import type { QuotaRule } from '../keys/quotas.ts';
+import type { CollectionType } from '../format/records.ts';
 import type { Args } from './arguments.ts';
 import type { Database } from './database.ts';
-import { parseInteger } from '../../api/redis/numbers.ts';
 import type { Reply } from '../../api/redis/reply.ts';
 import { isPayload } from '../../api/redis/request.ts';
+import { parseFlags, type Flag, type FlagText } from './flags.ts';
+import { argumentsAt, useAt, type KeySpec } from './key-spec.ts';
 import { COST, costOfBytes } from './work.ts';
-import { quotaRuleOf } from './quota-rules.ts';
 
-/** Which arguments are keys. `first`, `last` and `step` are what COMMAND reports; `find` covers the keys that they cannot describe. */
-export interface KeySpec {
-  /** The index of the first key, or 0 for none. */
-  readonly first: number;
-  /** The index of the last key; negative counts from the end. */
-  readonly last: number;
-  readonly step: number;
-  readonly find?: (args: readonly string[]) => readonly string[];
-  /** The index of the argument that counts the keys which `find` returns, if there is one. */
-  readonly countAt?: number;
-  /** If present, a write changes only the key at this position among its keys, and reads the others. */
-  readonly destination?: number;
-}
-
-export interface Command {
+/** What the row of every command states, whether the state machine or the port runs it. */
+export interface CommandRow {
   /** In lower case. A subcommand is `container|name`. */
   readonly name: string;
   /** The number of arguments including the name, or the negated minimum. */
   readonly arity: number;
+  readonly flags: ReadonlySet<Flag>;
+  readonly keys: KeySpec;
+}
+
+/** A command that the state machine runs. */
+export interface Command extends CommandRow {
   /**
    * - `read`: changes nothing, so any server can run it behind a read barrier.
    * - `write`: goes through the log, and needs write permission on its keys.
    * - `logged`: goes through the log, and checks its own permissions, as a script does.
    */
   readonly access: 'read' | 'write' | 'logged';
-  readonly keys: KeySpec;
+  /** Whether a storage quota or a nearly full disk can refuse a `write` (`quota-rules.ts`). Null for other commands. */
+  readonly quotaRule: QuotaRule | null;
   /** Returns the reply or throws a `RedisError`. It must not throw one after its first change. */
   readonly run: (db: Database, args: Args) => Reply;
-  /** True if it may call `Database.block`. */
-  readonly isBlocking: boolean;
+  /** Present if it may call `Database.block`. */
+  readonly blocking: Blocking | undefined;
+  /** Present if its first argument is a script to run: either its text or its SHA-1. */
+  readonly script: { readonly hasText: boolean; readonly isReadOnly: boolean } | undefined;
   /** If present, this decides instead of `access` whether the command goes through the log. */
   readonly mayWrite: ((args: readonly string[]) => boolean) | undefined;
-  /** Present for a poll: a write that changes nothing if these keys, from which it takes its elements, do not exist. */
-  readonly sources: KeySpec | undefined;
   /** The state machine does not know the command until the cluster version has this feature. */
   readonly feature: Feature;
-  // These follow from the name. They are stored, because a script runs many short commands.
-  /** Only for a `write`. */
-  readonly quotaRule: QuotaRule;
+  // These follow from the flags. They are stored, because a script runs many short commands.
   /** Whether INFO counts its keys as hits or misses. */
   readonly countsLookups: boolean;
   /** True for EVAL, its variants and SCRIPT. */
   readonly isScripting: boolean;
 }
 
-const rowWith =
-  (access: Command['access'], isBlocking = false) =>
-  (name: string, arity: number, keys: KeySpec, run: Command['run']): Command => ({
+export interface Blocking {
+  /** The type of the keys that the command waits for. */
+  readonly type: CollectionType;
+  /** For a consumer of a stream: returns its group, if the arguments are valid. */
+  readonly groupOf: ((args: readonly string[]) => string) | undefined;
+}
+
+function row(
+  access: Command['access'],
+  name: string,
+  arity: number,
+  flagText: string,
+  quotaRule: QuotaRule | null,
+  keys: KeySpec,
+  run: Command['run'],
+): Command {
+  const flags = parseFlags(flagText);
+  return {
     name,
     arity,
-    access,
+    flags,
     keys,
+    access,
+    quotaRule,
     run,
-    isBlocking,
+    blocking: undefined,
+    script: undefined,
     mayWrite: undefined,
-    sources: undefined,
     feature: 'redis',
-    quotaRule: quotaRuleOf(name),
-    countsLookups: access === 'read' || name.startsWith('get'),
-    isScripting: name.startsWith('eval') || name.startsWith('script|'),
-  });
+    countsLookups: access === 'read' || flags.has('lookup'),
+    isScripting: flags.has('@scripting'),
+  };
+}
 
-export const read = rowWith('read');
-export const write = rowWith('write');
-export const logged = rowWith('logged');
-export const blockingRead = rowWith('read', true);
-export const blockingWrite = rowWith('write', true);
+const rowWithoutQuota =
+  (access: 'read' | 'logged') =>
+  <Text extends string>(
+    name: string,
+    arity: number,
+    flags: FlagText<Text>,
+    keys: KeySpec,
+    run: Command['run'],
+  ) =>
+    row(access, name, arity, flags, null, keys, run);
 
-/** Marks a write as a poll (`Command.sources`). */
-export const poll = (row: Command, sources = row.keys): Command => ({ ...row, sources });
+export const read = rowWithoutQuota('read');
+export const logged = rowWithoutQuota('logged');
+
+export const write = <Text extends string>(
+  name: string,
+  arity: number,
+  flags: FlagText<Text>,
+  quotaRule: QuotaRule,
+  keys: KeySpec,
+  run: Command['run'],
+): Command => row('write', name, arity, flags, quotaRule, keys, run);
+
+export const blocking = (type: CollectionType, command: Command, groupOf?: Blocking['groupOf']): Command => ({
+  ...command,
+  blocking: { type, groupOf },
+});
 
 /** Marks commands that a later release has added. All subcommands of a container must have the same feature. */
 export const since = (feature: Feature, rows: readonly Command[]): readonly Command[] =>
-  rows.map((row) => ({ ...row, feature }));
+  rows.map((command) => ({ ...command, feature }));
 
-export const keysAt = (first: number, last: number, step = 1): KeySpec => ({ first, last, step });
+/** The name of a command without its subcommand. */
+export const containerOf = (name: string): string => name.split('|', 1)[0] as string;
 
-export const NO_KEYS = keysAt(0, 0, 0);
-export const KEY = keysAt(1, 1);
-export const TWO_KEYS = keysAt(1, 2);
-export const ALL_KEYS = keysAt(1, -1);
-/** A destination, and then its sources. */
-export const STORE_KEYS: KeySpec = { ...ALL_KEYS, destination: 0 };
+/** The names of the commands that have subcommands among these rows. */
+export const containersOf = (rows: readonly CommandRow[]): ReadonlySet<string> =>
+  new Set(rows.flatMap(({ name }) => (name.includes('|') ? containerOf(name) : [])));
 
-/** The keys that follow their count, which is at index `at`. */
-export const countedKeys = (at: number, before = NO_KEYS): KeySpec => ({
-  ...before,
-  countAt: at,
-  find(args) {
-    const count = parseInteger(args[at] ?? '') ?? 0;
-    return count > 0 && at + count < args.length ? args.slice(at + 1, at + 1 + count) : [];
-  },
-});
+export const isHelp = (name: string): boolean => name.endsWith('|help');
 
-export function keysOf({ keys }: Pick<Command, 'keys'>, args: readonly string[]): readonly string[] {
-  if (keys === KEY && args.length > 1) return [args[1] as string];
-  const found: string[] = [];
-  const last = keys.last < 0 ? args.length + keys.last : Math.min(keys.last, args.length - 1);
-  for (let at = keys.first; at > 0 && at <= last; at += keys.step) found.push(args[at] as string);
-  return keys.find === undefined ? found : found.concat(keys.find(args));
-}
+export const keysOf = ({ keys }: Pick<CommandRow, 'keys'>, args: readonly string[]): readonly string[] =>
+  argumentsAt(keys, args);
+
+export const channelsOf = ({ keys: { channels } }: CommandRow, args: readonly string[]): readonly string[] =>
+  channels === undefined ? [] : argumentsAt(channels, args);
 
 /** The size of the first argument above a limit for values. Keys have a limit of their own. */
 export function oversizedValue(
@@ -125,9 +142,11 @@ export function oversizedValue(
   )?.length;
 }
 
-/** The permission that a command needs on the key at this position among its keys. */
+/** The permission that a command needs on the key at this position among its keys. A write with a destination only reads its sources. */
 export const rightOf = ({ access, keys }: Command, position: number): 'read' | 'write' =>
-  access === 'write' && (keys.destination ?? position) === position ? 'write' : 'read';
+  access === 'write' && (keys.firstUse === keys.othersUse || useAt(keys, position) !== 'RO access')
+    ? 'write'
+    : 'read';
 
 /** False if any server can answer the command behind a read barrier. */
 export const needsLog = ({ access, mayWrite }: Command, args: readonly string[]): boolean =>
@@ -160,8 +179,8 @@ export function runCommand(db: Database, command: Command, args: readonly string
   // A script drops each reply before its next command, while a block keeps them all.
   if (db.isInScript) db.work.collected = 0;
   db.work.memory.release();
-  if (command.access === 'write') db.quota.write(command.quotaRule);
-  const isRemoval = command.access === 'write' && command.quotaRule === 'waived';
+  if (command.quotaRule !== null) db.quota.write(command.quotaRule);
+  const isRemoval = command.quotaRule === 'waived';
   const { collected } = db.work;
   const reply = isRemoval
     ? db.work.removing(() => command.run(db, args as Args))

@@ -2,7 +2,10 @@
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
 import { rangeOf, type Permissions } from '../access/permissions.ts';
 import { option } from './arguments.ts';
-import { keysOf, rightOf, type Command } from './command.ts';
+import { channelsOf, containersOf, keysOf, rightOf, type Command, type CommandRow } from './command.ts';
+import { parseFlags } from './flags.ts';
+import { channelsAt, NO_KEYS } from './key-spec.ts';
+import { portRows, portRowsByName } from './port-commands.ts';
 import { channelKey } from './pubsub.ts';
 
 export interface Denial {
@@ -12,9 +15,30 @@ export interface Denial {
 }
 
 /** The commands that require an administrator. */
-export const ADMIN_COMMANDS: readonly string[] = ['acl|log', 'config|resetstat', 'config|set'];
+export const ADMIN_COMMANDS: readonly string[] = portRows
+  .flatMap(({ name, flags }) => (flags.has('manage') ? name : []))
+  .sort();
 
-const PORT_CONTAINERS = /^(acl|client|command|config|function|module|pubsub|sentinel)$/;
+const PORT_CONTAINERS = containersOf(portRows);
+
+/**
+ * The row of a command that the state machine does not run. Scripts see the predictions, so two irregularities must stay for the
+ * released cluster versions: SLOWLOG and LATENCY are checked without their subcommand, and an unknown subcommand like one of PUBSUB
+ * with a similar name.
+ */
+function portRowOf(args: readonly string[]): CommandRow {
+  const first = option(args[0]);
+  const isSubcommand = args.length > 1 && PORT_CONTAINERS.has(first) && !/^(slowlog|latency)$/.test(first);
+  const name = isSubcommand ? `${first}|${option(args[1])}` : first;
+  return (
+    portRowsByName.get(name) ?? {
+      name,
+      arity: -1,
+      flags: parseFlags(/^pubsub\|(numpat|.*channels)/.test(name) ? 'slow any_key' : 'slow'),
+      keys: name.endsWith('numsub') ? channelsAt(2, -1) : NO_KEYS,
+    }
+  );
+}
 
 /** `prefix` is that of the selected database, and `command` is undefined for a command of the port. Returns null if it is allowed. */
 export function denialOf(
@@ -23,38 +47,29 @@ export function denialOf(
   command: Command | undefined,
   args: readonly string[],
 ): Denial | null {
-  const first = option(args[0]);
-  const isSubcommand = args.length > 1 && PORT_CONTAINERS.test(first);
-  const name = command?.name ?? (isSubcommand ? `${first}|${option(args[1])}` : first);
-  if (permissions.denies(name) || !isCommandAllowed(permissions, prefix, name))
-    return { reason: 'command', object: name };
-  const may = (right: 'read' | 'write', key: string): boolean =>
-    permissions.may(right, key) && permissions.may('read', key);
-  const keys = command === undefined ? (name === 'watch' ? args.slice(1) : []) : keysOf(command, args);
-  const key = keys.find(
+  const row = command ?? portRowOf(args);
+  const right = command === undefined || command.access === 'read' ? 'read' : 'write';
+  if (permissions.denies(row.name) || !meetsRequirement(permissions, prefix, row, right))
+    return { reason: 'command', object: row.name };
+  const may = (needed: 'read' | 'write', key: string): boolean =>
+    permissions.may(needed, key) && permissions.may('read', key);
+  const key = keysOf(row, args).find(
     (key, at) => !may(command === undefined ? 'read' : rightOf(command, at), prefix + key),
   );
   if (key !== undefined) return { reason: 'key', object: key };
-  const channel = channelsOf(name, args).find(
-    (channel) => !may(name.endsWith('publish') ? 'write' : 'read', channelKey(channel)),
-  );
+  const channel = channelsOf(row, args).find((channel) => !may(right, channelKey(channel)));
   return channel === undefined ? null : { reason: 'channel', object: channel };
 }
 
-function channelsOf(name: string, args: readonly string[]): readonly string[] {
-  if (/^s?publish$/.test(name)) return args.slice(1, 2);
-  if (/^s?subscribe$/.test(name)) return args.slice(1);
-  return name.endsWith('numsub') ? args.slice(2) : [];
-}
-
-function isCommandAllowed(permissions: Permissions, prefix: string, name: string): boolean {
-  const mayAllOf = (right: 'read' | 'write', start: string): boolean =>
-    permissions.mayRange(right, start, rangeOf(start).end);
-  if (ADMIN_COMMANDS.includes(name)) return permissions.mayAll('manage');
-  if (name === 'flushall') return DATABASE_PREFIXES.every((each) => mayAllOf('write', each));
-  if (name === 'flushdb' || name === 'script|flush') return mayAllOf('write', prefix);
-  if (name === 'dbsize') return mayAllOf('read', prefix);
-  return (
-    !/^(eval|script\|load|psubscribe|pubsub\|(numpat|.*channels))/.test(name) || permissions.mayAny('read')
-  );
+function meetsRequirement(
+  permissions: Permissions,
+  prefix: string,
+  { flags }: CommandRow,
+  right: 'read' | 'write',
+): boolean {
+  const mayAllOf = (start: string): boolean => permissions.mayRange(right, start, rangeOf(start).end);
+  if (flags.has('manage')) return permissions.mayAll('manage');
+  if (flags.has('all_databases')) return DATABASE_PREFIXES.every(mayAllOf);
+  if (flags.has('database')) return mayAllOf(prefix);
+  return !flags.has('any_key') || permissions.mayAny('read');
 }

@@ -1,24 +1,12 @@
 /**
  * Which Redis requests a storage quota or a nearly full disk can refuse. A consumer often stores more than it removes, for example a pending entry, so
- * refusing all growth would keep a full queue full. The rules follow those of Redis at `maxmemory`.
+ * refusing all growth would keep a full queue full. The row of each write states its rule, which is replicated behavior:
+ *
+ * - `waived` if Redis runs the command at `maxmemory`, because it lacks the flag `denyoom`.
+ * - `moving` if it moves data, possibly from under another quota. Redis refuses these for lists, with which workers take their jobs.
+ * - `enforced` for all others.
  */
 import type { QuotaRule } from '../keys/quotas.ts';
-
-/** Commands that Redis runs at `maxmemory`, because they lack the flag `denyoom`. */
-// prettier-ignore
-const WAIVED = new Set([
-  'del', 'unlink', 'flushdb', 'flushall', 'expire', 'pexpire', 'expireat', 'pexpireat', 'persist', 'getdel', 'getex', 'hdel',
-  'lpop', 'rpop', 'lmpop', 'blpop', 'brpop', 'blmpop', 'lrem', 'ltrim', 'spop', 'srem',
-  'zpopmin', 'zpopmax', 'zmpop', 'bzpopmin', 'bzpopmax', 'bzmpop', 'zrem', 'zremrangebylex', 'zremrangebyrank', 'zremrangebyscore',
-  'xreadgroup', 'xack', 'xclaim', 'xautoclaim', 'xdel', 'xtrim', 'xgroup|setid', 'xgroup|destroy', 'xgroup|delconsumer',
-]);
-
-/** Commands that move data, possibly from under another quota. Redis refuses those for lists, with which workers take their jobs. */
-const MOVING = new Set(['rename', 'renamenx', 'move', 'smove', 'lmove', 'blmove', 'rpoplpush', 'brpoplpush']);
-
-/** The rule for a write command. */
-export const quotaRuleOf = (name: string): QuotaRule =>
-  WAIVED.has(name) ? 'waived' : MOVING.has(name) ? 'moving' : 'enforced';
 
 /** Finds the rule for a request: the strictest one among its commands and scripts. */
 export class RequestQuotaRule {

@@ -3,7 +3,11 @@ import { test } from 'node:test';
 import { NO_ORIGIN } from '../../api/redis/request.ts';
 import { readRecord } from '#test/released/behavior/file.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
-import { needsLog, type Command } from './command.ts';
+import { Permissions } from '../access/permissions.ts';
+import { containerOf, needsLog, read, write, type Command } from './command.ts';
+import { denialOf } from './dry-run.ts';
+import { oneKey } from './key-spec.ts';
+import { portRows } from './port-commands.ts';
 import { commands, findCommand } from './table.ts';
 
 test('at cluster version 3, a later command is unknown in the log and in scripts, and a read names the upgrade', () => {
@@ -36,4 +40,42 @@ test('PFCOUNT and GEORADIUS go through the log only in the forms that can write'
     lines.map((line) => line.split(' ')).map((args) => needsLog(findCommand(args) as Command, args)),
     [true, false, true, false],
   );
+});
+
+test('the compiler refuses a row that omits or misspells a fact', () => {
+  const [keys, run] = [oneKey('RO'), () => null];
+  assert.deepEqual([...read('name', 2, 'fast random', keys, run).flags], ['fast', 'random']);
+  // @ts-expect-error The flags start with the speed.
+  read('name', 2, 'random', keys, run);
+  // @ts-expect-error There is no such flag.
+  read('name', 2, 'fast randm', keys, run);
+  // @ts-expect-error A write has a quota rule.
+  write('name', 2, 'fast', null, keys, run);
+  // @ts-expect-error A key has a use.
+  oneKey();
+});
+
+test('a Sentinel port offers all subcommands of a container, or none', () => {
+  for (const { name, flags } of portRows) {
+    const first = portRows.find((row) => containerOf(row.name) === containerOf(name));
+    assert.equal(flags.has('sentinel'), first?.flags.has('sentinel'), name);
+  }
+});
+
+test('the permissions that scripts see for the commands of the port are those of release 5', () => {
+  const nothing = new Permissions([
+    { read: [], write: [], manage: [], deny: ['slowlog|get', 'latency|reset'] },
+  ]);
+  const names = [...portRows.map(({ name }) => name), 'pubsub|xchannels', 'config|xnumsub'];
+  const denied = (reason: string): string =>
+    names
+      .filter(
+        (name) => denialOf(nothing, 'redis/0/', undefined, [...name.split('|'), 'a'])?.reason === reason,
+      )
+      .join(' ');
+  assert.deepEqual(['command', 'key', 'channel'].map(denied), [
+    'psubscribe pubsub|channels pubsub|shardchannels pubsub|numpat config|set config|resetstat acl|log pubsub|xchannels',
+    'watch',
+    'subscribe ssubscribe pubsub|numsub pubsub|shardnumsub config|xnumsub',
+  ]);
 });

@@ -1,9 +1,9 @@
-/** The table of the Redis commands that the state machine runs. The protocol has its own for those that concern a connection. */
+/** The table of the Redis commands that the state machine runs. `port-commands.ts` has those that concern a connection or a server. */
 import type { KvraftError } from '../../common/errors.ts';
 import { RELEASE, releaseOf, supports } from '../../common/releases.ts';
 import { upgradeRequired } from '../../api/operations.ts';
 import { arityError, option } from './arguments.ts';
-import { hasArity, keysOf, rightOf, type Command } from './command.ts';
+import { channelsOf, containerOf, containersOf, hasArity, keysOf, rightOf, type Command } from './command.ts';
 import { bitCommands } from './commands/bits.ts';
 import { dumpCommands } from './commands/dump.ts';
 import { geoCommands } from './commands/geo.ts';
@@ -27,7 +27,6 @@ import { channelKey } from './pubsub.ts';
 import { RedisError } from '../../api/redis/reply.ts';
 import { DATABASE_PREFIXES, DATABASES, databasePrefix, type RedisRequest } from '../../api/redis/request.ts';
 import type { Permissions } from '../access/permissions.ts';
-import { literalPrefix } from './glob.ts';
 
 /** By the group names of the Redis documentation. */
 export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
@@ -57,10 +56,6 @@ const byName = new Map(
 );
 const subcommands = new Map(commands.filter(isSubcommand).map((row) => [row.name, row]));
 
-/** The names of the commands that have subcommands among these rows. */
-export const containersOf = (rows: readonly { readonly name: string }[]): ReadonlySet<string> =>
-  new Set(rows.flatMap(({ name }) => (name.includes('|') ? name.split('|', 1) : [])));
-
 const containers = containersOf(commands);
 
 /** The row that a command names, whatever the number of its arguments. */
@@ -81,7 +76,7 @@ export function findCommand(args: readonly string[]): Command | RedisError | nul
 
 /** The features of the commands and containers that were added after the first release with Redis commands. */
 const laterFeatures = new Map(
-  commands.filter(({ feature }) => feature !== 'redis').map((row) => [row.name.split('|')[0], row.feature]),
+  commands.filter(({ feature }) => feature !== 'redis').map((row) => [containerOf(row.name), row.feature]),
 );
 
 /** The release that a command needs, or null if the cluster version has it or no release does. */
@@ -123,13 +118,16 @@ export const usesScripts = ({ commands }: RedisRequest): boolean =>
   commands.some((args) => SCRIPT_COMMANDS.has(findCommand(args)));
 
 const SCRIPT_COMMANDS = new Set<unknown>(
-  commandGroups['scripting']?.filter(({ access }) => access === 'logged'),
+  commands.filter((row) => row.isScripting && row.access === 'logged'),
 );
 
-/** The keys of the store that a single poll takes from (`Command.sources`), or null for any other request. */
+/** The keys of the store that a single poll takes from, which excludes its destination. Null for any other request. */
 export function polledKeys({ database, commands: [args = []], watched }: RedisRequest): string[] | null {
-  const keys = watched === undefined ? rowOf(args)?.sources : undefined;
-  return keys === undefined ? null : keysOf({ keys }, args).map((key) => databasePrefix(database) + key);
+  const command = watched === undefined ? rowOf(args) : undefined;
+  if (command?.flags.has('poll') !== true) return null;
+  const { firstUse, othersUse } = command.keys;
+  const keys = firstUse === othersUse ? keysOf(command, args) : args.slice(1, 2);
+  return keys.map((key) => databasePrefix(database) + key);
 }
 
 /** The name of the first command of a request that the user's roles deny, or null. */
@@ -144,7 +142,7 @@ export function firstDenied({ commands }: RedisRequest, permissions: Permissions
 
 /** A key that a command names, with its database's prefix. */
 export interface NamedKey {
-  readonly command: string;
+  readonly command: Command;
   readonly right: 'read' | 'write';
   readonly key: string;
   /** True for a flush, which names all keys with this prefix. */
@@ -163,14 +161,16 @@ export function* namedKeys({ database, commands }: RedisRequest): Generator<Name
   for (const args of commands) {
     const command = findCommand(args);
     if (command === null || command instanceof RedisError) continue;
-    if (command.name === 'select') prefix = selectedPrefix(args) ?? prefix;
-    if (command.name === 'publish' || command.name === 'spublish')
-      yield { command: command.name, right: 'write', key: channelKey(args[1] as string) };
-    if (command.name === 'flushdb' || command.name === 'flushall' || command.name === 'script|flush')
-      for (const key of command.name === 'flushall' ? DATABASE_PREFIXES : [prefix])
-        yield { command: command.name, right: 'write', key, isPrefix: true };
+    const { flags } = command;
+    if (flags.has('selects')) prefix = selectedPrefix(args) ?? prefix;
+    if (command.keys.channels !== undefined)
+      for (const channel of channelsOf(command, args))
+        yield { command, right: 'write', key: channelKey(channel) };
+    if (command.access !== 'read' && flags.has('database'))
+      for (const key of flags.has('all_databases') ? DATABASE_PREFIXES : [prefix])
+        yield { command, right: 'write', key, isPrefix: true };
     for (const [position, key] of keysOf(command, args).entries())
-      yield { command: command.name, right: rightOf(command, position), key: prefix + key };
+      yield { command, right: rightOf(command, position), key: prefix + key };
   }
   return undefined;
 }
@@ -179,14 +179,9 @@ export function* namedKeys({ database, commands }: RedisRequest): Generator<Name
 export function* scannedPrefixes({ database, commands }: RedisRequest): Generator<string, undefined> {
   let prefix = databasePrefix(database);
   for (const args of commands) {
-    const name = args[0]?.toLowerCase();
-    if (name === 'select') prefix = selectedPrefix(args) ?? prefix;
-    else if (name === 'randomkey') yield prefix;
-    else if (name === 'keys') yield prefix + literalPrefix(args[1] ?? '');
-    else if (name === 'scan') {
-      const at = args.findLastIndex((arg, at) => at >= 2 && at % 2 === 0 && arg.toLowerCase() === 'match');
-      yield prefix + (at === -1 ? '' : literalPrefix(args[at + 1] ?? ''));
-    }
+    const command = rowOf(args);
+    if (command?.flags.has('selects') === true) prefix = selectedPrefix(args) ?? prefix;
+    else if (command?.keys.listedPrefix !== undefined) yield prefix + command.keys.listedPrefix(args);
   }
   return undefined;
 }

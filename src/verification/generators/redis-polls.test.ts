@@ -8,7 +8,7 @@ import { Redis } from '#test/support/state/redis/redis.js';
 import { RedisCommands } from './redis-commands.ts';
 
 test('a poll whose keys do not exist changes nothing in the log, and has the same reply as a read', () => {
-  const untested = new Set(commands.filter(({ sources }) => sources !== undefined));
+  const untested = new Set(commands.filter(({ flags }) => flags.has('poll')));
   for (let seed = 0; seed < 200; seed++) {
     const generator = new RedisCommands(createPrng(seed), { mistakes: 0.1 });
     const redis = new Redis();

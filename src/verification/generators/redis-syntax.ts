@@ -5,6 +5,9 @@
  *     ?   at most once        +   a few times, at least once        #   as often as the last `numkeys` or `streams` says
  *     *   a few times         ~   like +, but sometimes hundreds of times
  */
+import { isOneKey } from '../../state/redis/key-spec.ts';
+import { commandGroups } from '../../state/redis/table.ts';
+
 const EXPIRY = 'EX seconds | PX ms | EXAT date | PXAT datems';
 const CONDITION = '(NX | XX | GT | LT | XX GT | XX LT)?';
 const SCAN = '(MATCH pattern | COUNT size)*';
@@ -26,14 +29,12 @@ const AROUND_POINT = `geo longitude latitude distance ${UNIT} ${NEAREST}`;
 const AROUND_MEMBER = `geo member distance ${UNIT} ${NEAREST}`;
 const AREA = `geo (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS | BYBOX distance) distance ${UNIT} ${NEAREST}`;
 
-/** Several names can share one pattern. */
+/** Several names can share one pattern. A command that takes only a key and a fixed number of members needs none. */
 // prettier-ignore
 const patterns: Readonly<Record<string, string>> = {
   'del unlink exists touch': 'key+',
-  'type persist ttl pttl expiretime pexpiretime': 'key',
   'rename renamenx': 'key key | list list | zset zset | stream stream | set set | hash hash',
   copy: '(key key | list list | zset zset | stream stream | set set | hash hash) (DB database | REPLACE)*',
-  dump: 'key',
   restore: 'key (0 payload | ms payload | datems payload ABSTTL) (REPLACE | REPLACE | IDLETIME count | FREQ integer)*',
   move: 'key database',
   expire: `key seconds ${CONDITION}`,
@@ -52,7 +53,6 @@ const patterns: Readonly<Record<string, string>> = {
   sort: `(list | set | zset) (${SORT})* (STORE list)?`,
   sort_ro: `(list | set | zset) (${SORT})*`,
 
-  'get getdel strlen incr decr': 'string',
   set: `string value (NX | XX | GET | KEEPTTL | ${EXPIRY})*`,
   'setnx getset append': 'string value',
   setex: 'string seconds value',
@@ -76,9 +76,7 @@ const patterns: Readonly<Record<string, string>> = {
 
   'hset hmset': 'hash (member value)~',
   hsetnx: 'hash member value',
-  'hget hexists hstrlen': 'hash member',
   'hmget hdel': 'hash member~',
-  'hgetall hkeys hvals hlen': 'hash',
   hincrby: 'hash member integer',
   hincrbyfloat: 'hash member float',
   hrandfield: 'hash (index WITHVALUES?)?',
@@ -93,7 +91,6 @@ const patterns: Readonly<Record<string, string>> = {
   blmove: `list list ${END} ${END} timeout`,
   rpoplpush: 'list list',
   brpoplpush: 'list list timeout',
-  llen: 'list',
   lindex: 'list index',
   'lrange ltrim': 'list index index',
   lpos: 'list member (RANK count | COUNT count | MAXLEN length)*',
@@ -102,8 +99,6 @@ const patterns: Readonly<Record<string, string>> = {
   lrem: 'list count member',
 
   'sadd srem smismember': 'set member~',
-  'scard smembers': 'set',
-  sismember: 'set member',
   smove: 'set set member',
   spop: 'set length?',
   srandmember: 'set index?',
@@ -115,8 +110,6 @@ const patterns: Readonly<Record<string, string>> = {
   zadd: 'zset (NX | XX | GT | LT | CH)* ((score member)~ | INCR score member) | zset (score member)~ | lexset (0 member)~',
   zincrby: 'zset score member',
   'zrem zmscore': 'zset member~',
-  zcard: 'zset',
-  zscore: 'zset member',
   'zrank zrevrank': 'zset member WITHSCORE?',
   'zcount zremrangebyscore': 'zset min max',
   'zlexcount zremrangebylex': 'lexset lexmin lexmax',
@@ -144,7 +137,6 @@ const patterns: Readonly<Record<string, string>> = {
   xtrim: `stream ${TRIM}`,
   xdel: 'stream id~',
   xsetid: 'stream (id | newid) (ENTRIESADDED length | MAXDELETEDID id)*',
-  xlen: 'stream',
   xrange: 'stream first last (COUNT count)?',
   xrevrange: 'stream last first (COUNT count)?',
   xread: `${READ} streams stream# (id | $)#`,
@@ -182,9 +174,21 @@ const patterns: Readonly<Record<string, string>> = {
   'script|kill script|help': '',
 };
 
-/** By the name in the command table. */
-export const redisSyntax: ReadonlyMap<string, string> = new Map(
-  Object.entries(patterns).flatMap(([names, pattern]) =>
-    names.split(' ').map((name) => [name, pattern] as const),
-  ),
+/** The groups whose keys have another name in a pattern. */
+const KEY_KINDS: Readonly<Record<string, string>> = { generic: 'key', 'sorted-set': 'zset' };
+
+const simplePatterns = Object.entries(commandGroups).flatMap(([group, rows]) =>
+  rows
+    .filter(({ arity, keys }) => arity > 0 && isOneKey(keys))
+    .map(({ name, arity }) => [name, (KEY_KINDS[group] ?? group) + ' member'.repeat(arity - 2)] as const),
 );
+
+const listedPatterns = Object.entries(patterns).flatMap(([names, pattern]) =>
+  names.split(' ').map((name) => [name, pattern] as const),
+);
+
+/** By the name in the command table. */
+export const redisSyntax: ReadonlyMap<string, string> = new Map([
+  ...listedPatterns,
+  ...simplePatterns.filter(([name]) => !listedPatterns.some(([listed]) => listed === name)),
+]);

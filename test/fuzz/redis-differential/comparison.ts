@@ -1,6 +1,6 @@
 /** Sends commands to Redis and to kvraft, and compares the replies as exactly as each command's contract allows. */
 import { option } from '#dist/state/redis/arguments.js';
-import { keysOf, type Command } from '#dist/state/redis/command.js';
+import { keysOf, rightOf, type Command } from '#dist/state/redis/command.js';
 import { differences, relativeTtls, withoutFields } from './differences.ts';
 import { rowOf, type Args, type Endpoint, type Step } from './endpoints.ts';
 import { isError, isNull, mapScalars, rowsOf, show } from './frames.ts';
@@ -315,7 +315,7 @@ export class Comparison {
     const [[reply]] = (await this.#compare([[args]])) as [Pair];
     if (reply.type !== ':' || !has(args, 'storedist')) return;
     const row = rowOf(args) as Command;
-    await this.#compareDistances(keysOf(row, args)[row.keys.destination ?? 0] ?? '');
+    await this.#compareDistances(keysOf(row, args).find((_, at) => rightOf(row, at) === 'write') ?? '');
   }
 
   /** Stored distances can differ in their last digits. The key is then deleted, so that later commands see equal data. */

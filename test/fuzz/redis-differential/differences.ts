@@ -4,7 +4,8 @@
  */
 import { limits } from '#dist/common/limits.js';
 import { option } from '#dist/state/redis/arguments.js';
-import { keysOf, NO_KEYS } from '#dist/state/redis/command.js';
+import { keysOf } from '#dist/state/redis/command.js';
+import { NO_KEYS } from '#dist/state/redis/key-spec.js';
 import { formatDouble, parseInt64 } from '#dist/api/redis/numbers.js';
 import { rowOf, type Args } from './endpoints.ts';
 import { isError, isNull, mapScalars } from './frames.ts';
@@ -101,7 +102,7 @@ export const differences: Readonly<Record<string, Difference>> = {
           hasOption(args, 'sat') &&
           args.some((arg, at) => option(args[at - 3]) === 'set' && integer(arg) < -(2 ** 62))
         );
-      return rowOf(args)?.isBlocking === true && args.some((arg) => /^1e-?400$/.test(arg));
+      return rowOf(args)?.blocking !== undefined && args.some((arg) => /^1e-?400$/.test(arg));
     },
   },
   'Order of elements': {

@@ -140,7 +140,7 @@ export class ServerEndpoint implements Endpoint {
 
   async run(steps: readonly Step[]): Promise<Frame[]> {
     const isBare = (step: Step): boolean =>
-      !this.#isRedis && step.length === 1 && rowOf(step[0] ?? [])?.isBlocking !== true;
+      !this.#isRedis && step.length === 1 && rowOf(step[0] ?? [])?.blocking === undefined;
     // Redis's clock stands still within a block.
     const all = await this.#client.send(
       steps.flatMap((step) => (isBare(step) ? step : [['multi'], ['time'], ...step, ['exec']])),

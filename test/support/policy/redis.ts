@@ -48,10 +48,10 @@ const keyRows: Readonly<Record<string, Row>> = {
   ...Object.fromEntries(
     portCommands
       .filter(({ name }) => !isAboutChannels(name))
-      .map(({ name, arity, needs = 'login' }): [string, Row] => {
+      .map(({ name, arity, flags }): [string, Row] => {
         const words = name.split('|');
         const request = [...words, ...Array<string>(Math.max(0, Math.abs(arity) - words.length)).fill('1')];
-        return [name, [needs, ['totals'], request.join(' '), EXECUTED]];
+        return [name, [flags.has('no_auth') ? 'nothing' : 'login', ['totals'], request.join(' '), EXECUTED]];
       }),
   ),
   auth: ['nothing', [], 'auth LOGIN'],

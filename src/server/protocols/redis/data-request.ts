@@ -1,5 +1,6 @@
 import type { Timer } from '../../../base/clock.ts';
 import { databasePrefix, type RedisRequest } from '../../../api/redis/request.ts';
+import type { Blocking, Command } from '../../../state/redis/command.ts';
 import type { TrackedRequest } from '../../service/redis/tracker.ts';
 import type { Waiter } from '../../service/redis/waiters.ts';
 import type { ResultOrTask } from './redis-client.ts';
@@ -22,7 +23,8 @@ export class DataRequest {
   readonly bytes: number;
   /** True if its commands are all read-only. */
   readonly isRead: boolean;
-  mayBlock = false;
+  /** The row of a single command that may block, or null. */
+  blocker: Command | null = null;
   /** True for a write that a read barrier can answer if it finds nothing (`Polls`). */
   isPoll = false;
   /** How the command ends if its attempt in flight finds nothing, because its wait has ended in the meantime. */
@@ -40,6 +42,10 @@ export class DataRequest {
     this.request = request;
     this.bytes = bytes;
     this.isRead = isRead;
+  }
+
+  get mayBlock(): boolean {
+    return this.blocker !== null;
   }
 
   /** True if later commands must not be parsed before this one has completed. */
@@ -70,25 +76,10 @@ export class DataRequest {
       database,
       commands: [args = []],
     } = this.request;
-    const name = args[0]?.toLowerCase() ?? '';
-    const type = name.startsWith('x') ? 'stream' : name.startsWith('bz') ? 'zset' : 'list';
-    if (name === 'blmove' || name === 'brpoplpush')
-      return { type, needsKey: false, destination: databasePrefix(database) + (args[2] as string) };
-    if (name !== 'xreadgroup') return { type, needsKey: false };
-    return { type, needsKey: true, group: { database, name: groupOf(args) } };
+    const command = this.blocker as Command;
+    const { type, groupOf } = command.blocking as Blocking;
+    if (groupOf !== undefined) return { type, needsKey: true, group: { database, name: groupOf(args) } };
+    if (command.keys.othersUse !== 'RW insert') return { type, needsKey: false };
+    return { type, needsKey: false, destination: databasePrefix(database) + (args[2] as string) };
   }
-}
-
-/** The group of a valid XREADGROUP. Its options can come in any order, and the last one counts. */
-function groupOf(args: readonly string[]): string {
-  let group = '';
-  for (
-    let at = 1, option = '';
-    at < args.length && option !== 'streams';
-    at += option === 'group' ? 3 : option === 'noack' ? 1 : 2
-  ) {
-    option = (args[at] as string).toLowerCase();
-    if (option === 'group') group = args[at + 1] ?? '';
-  }
-  return group;
 }

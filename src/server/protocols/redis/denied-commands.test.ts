@@ -115,6 +115,6 @@ test('a name that would deny nothing is rejected', async (t) => {
 });
 
 test('every command of the port that needs a login can be denied', () => {
-  for (const { name, needs } of portCommands)
-    if (!name.endsWith('|help')) assert.equal(undeniable([name]) === null, needs !== 'nothing', name);
+  for (const { name, flags } of portCommands)
+    if (!name.endsWith('|help')) assert.equal(undeniable([name]) === null, !flags.has('no_auth'), name);
 });

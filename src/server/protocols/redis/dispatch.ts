@@ -1,34 +1,35 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../../common/limits.ts';
 import { commandDenial } from '../../../state/access/permissions.ts';
-import { arityError, databaseIndex, option } from '../../../state/redis/arguments.ts';
-import { hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
-import { encodeReply, OK, RedisError, status, type Reply } from '../../../api/redis/reply.ts';
+import { arityError, option } from '../../../state/redis/arguments.ts';
+import { containersOf, hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
+import { encodeReply, OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { databasePrefix, requestBytes, type RedisRequest } from '../../../api/redis/request.ts';
 import {
   commands as dataCommands,
-  containersOf,
   findCommand,
   unknownCommand,
   unknownSubcommand,
 } from '../../../state/redis/table.ts';
-import { clientsCommands } from './commands/clients.ts';
+import { portRowGroups, type PortCommandName } from '../../../state/redis/port-commands.ts';
+import { clientsHandlers } from './commands/clients.ts';
 import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
-import { connectionCommands } from './commands/connection.ts';
-import { aclCommands } from './commands/acl.ts';
-import { diagnosisCommands, feedMonitors } from './commands/diagnosis.ts';
+import { connectionHandlers, select } from './commands/connection.ts';
+import { aclHandlers } from './commands/acl.ts';
+import { diagnosisHandlers, feedMonitors } from './commands/diagnosis.ts';
 import { describeAll, type Descriptions } from './commands/descriptions.ts';
-import { helpCommands, introspectionCommands, leftOut } from './commands/introspection.ts';
-import { saveCommands } from './commands/save.ts';
-import { isOffered, sentinelCommands } from './commands/sentinel.ts';
-import { serverCommands } from './commands/server.ts';
-import { subscribeCommands } from './commands/subscribe.ts';
-import { trackingCommands } from './commands/tracking.ts';
+import { helpCommands, introspectionHandlers, leftOut } from './commands/introspection.ts';
+import { saveHandlers } from './commands/save.ts';
+import { isOffered, sentinelHandlers } from './commands/sentinel.ts';
+import { serverHandlers } from './commands/server.ts';
+import { subscribeHandlers } from './commands/subscribe.ts';
+import { trackingHandlers } from './commands/tracking.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
 import type { PortMode } from './cluster-view.ts';
 import {
   NO_LOGIN,
+  type Handler,
   type ResultOrTask,
   type PortCommand,
   type RedisClient,
@@ -51,34 +52,33 @@ const QUEUED_PORT_COMMANDS_MAX = 256;
 /** Later commands of a block are copied, because a short argument can keep a part of the input in memory that no limit counts. */
 const QUEUED_UNCOPIED_MAX = 256;
 const QUEUED = '+QUEUED\r\n';
-const PONG = status('PONG');
 
-/** The port answers PING, ECHO and SELECT itself, except in a MULTI block. */
-const basicCommands: readonly PortCommand[] = [
-  { name: 'ping', arity: -1, isInstant: true, whileSubscribed: true, run: ping },
-  { name: 'echo', arity: 2, isInstant: true, run: (_client, [, message = '']) => message },
-  { name: 'select', arity: 2, isInstant: true, run: select },
-  { name: 'multi', arity: 1, isInstant: true, inMulti: 'runs', run: multi },
-  { name: 'exec', arity: 1, isInstant: true, run: () => error('ERR EXEC without MULTI') },
-  { name: 'discard', arity: 1, isInstant: true, inMulti: 'runs', run: discard },
-  { name: 'watch', arity: -2, inMulti: 'runs', run: watch },
-  { name: 'unwatch', arity: 1, isInstant: true, run: (client) => (client.unwatch(), OK) },
-];
+/** The compiler reports a row that has no handler. */
+const handlers: Readonly<Record<PortCommandName, Handler>> = {
+  multi,
+  exec: () => error('ERR EXEC without MULTI'),
+  discard,
+  watch,
+  unwatch: (client) => (client.unwatch(), OK),
+  ...connectionHandlers,
+  ...clientsHandlers,
+  ...trackingHandlers,
+  ...subscribeHandlers,
+  ...sentinelHandlers,
+  ...serverHandlers,
+  ...saveHandlers,
+  ...diagnosisHandlers,
+  ...aclHandlers(commandsOf),
+  ...introspectionHandlers(commandsOf),
+};
 
 /** By the group names of the Redis documentation. */
-export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>> = {
-  connection: [...basicCommands.slice(0, 3), ...connectionCommands, ...clientsCommands, ...trackingCommands],
-  transactions: basicCommands.slice(3),
-  pubsub: subscribeCommands,
-  sentinel: sentinelCommands,
-  server: [
-    ...serverCommands,
-    ...saveCommands,
-    ...diagnosisCommands,
-    ...aclCommands(commandsOf),
-    ...introspectionCommands(commandsOf),
-  ],
-};
+export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>> = Object.fromEntries(
+  Object.entries(portRowGroups).map(([group, rows]) => [
+    group,
+    rows.map((row) => ({ run: handlers[row.name], ...row })),
+  ]),
+);
 
 const listed = Object.values(portCommandGroups).flat();
 const helpRows = helpCommands([...dataCommands, ...listed]);
@@ -137,14 +137,15 @@ function planCommand(client: RedisClient, args: Args): Step {
   const command = lookUp(args, transaction !== null);
   if (command instanceof RedisError) return reject(client, args, command);
   client.lastCommand = command.name;
-  client.planned = client.setup.service.redis.statistics.countCommand(command.name);
   const own = isPortCommand(command) ? command : null;
+  const runsScript = !isPortCommand(command) && command.script !== undefined;
+  client.planned = client.setup.service.redis.statistics.countCommand(command.name, runsScript);
   // The policy checks the login for a single data command.
   if (
     (own !== null || transaction !== null) &&
-    own?.needs !== 'nothing' &&
+    !command.flags.has('no_auth') &&
     client.isGuest &&
-    (transaction !== null || !isForGuests(client.setup.cluster, command.name))
+    (transaction !== null || !isForGuests(client.setup.cluster, command))
   ) {
     client.principal.wasDenied('authentication', { command: command.name });
     return reject(client, args, NO_LOGIN);
@@ -152,7 +153,7 @@ function planCommand(client: RedisClient, args: Args): Step {
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
   const denial = own !== null || transaction !== null ? refuseIfDenied(client, command.name) : null;
   if (denial !== null) return reject(client, args, denial);
-  if (client.isSubscribed && client.resp === 2 && own?.whileSubscribed !== true) {
+  if (client.isSubscribed && client.resp === 2 && !command.flags.has('subscribed')) {
     const allowed =
       'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context';
     return reject(client, args, error(`ERR Can't execute '${command.name}': ${allowed}`));
@@ -160,15 +161,15 @@ function planCommand(client: RedisClient, args: Args): Step {
   const excess = isPortCommand(command) ? null : valueExcess(client, command, args);
   if (excess !== null) return reject(client, args, excess);
   const { activity } = client.setup.service;
-  if (activity.feed.isOn) feedMonitors(client, command.name, args);
+  if (activity.feed.isOn) feedMonitors(client, command, args);
   // The service counts data commands when it executes them, and a MULTI block as one.
   if (own !== null && transaction === null && own.name !== 'multi')
     activity.answered(client.principal, own.name);
-  if (transaction !== null && own?.inMulti !== 'runs')
+  if (transaction !== null && !command.flags.has('unqueued'))
     return command.name === 'exec' ? exec(client, transaction) : enqueue(client, transaction, own, args);
   if (!isPortCommand(command)) return planData(client, command, args);
-  if (command.isEager === true) return new EagerStep(() => command.run(client, args), commandBytes(args));
-  if (command.isInstant !== true) return () => command.run(client, args);
+  if (command.flags.has('eager')) return new EagerStep(() => command.run(client, args), commandBytes(args));
+  if (!command.flags.has('instant')) return () => command.run(client, args);
   return encodeReply(command.run(client, args) as Reply, client.resp);
 }
 
@@ -218,28 +219,12 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   const excess = isRead && !command.isScripting ? null : logExcess(client, request, bytes);
   if (excess !== null) return excess;
   const step = new DataRequest(request, bytes, isRead);
-  step.mayBlock = command.isBlocking;
-  step.isPoll = command.sources !== undefined;
-  if (hasCursors(command.name, args)) resolveCursors(client, step);
-  if (command.name !== 'scan') return step;
+  if (command.blocking !== undefined) step.blocker = command;
+  step.isPoll = command.flags.has('poll');
+  if (hasCursors(command, args)) resolveCursors(client, step);
+  if (!command.flags.has('cursor')) return step;
   step.finish = (reply) => (done) => replyWithCursors(client, shortenCursor(client, args, reply), done);
   return step;
-}
-
-function ping(client: RedisClient, args: Args): Reply {
-  const [, message] = args;
-  if (args.length > 2) return arityError('ping');
-  return client.isSubscribed && client.resp === 2 ? ['pong', message ?? ''] : (message ?? PONG);
-}
-
-function select(client: RedisClient, [, index = '']: Args): Reply {
-  try {
-    client.db = databaseIndex(index);
-    return OK;
-  } catch (refusal) {
-    if (refusal instanceof RedisError) return refusal;
-    throw refusal;
-  }
 }
 
 function multi(client: RedisClient): Reply {
@@ -296,7 +281,7 @@ function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
 }
 
 function enqueue(client: RedisClient, transaction: MultiBlock, own: PortCommand | null, args: Args): string {
-  if (own?.inMulti === 'refused')
+  if (own !== null && (own.flags.has('no_multi') || own.flags.has('refused_in_multi')))
     return reject(client, args, error('ERR Command not allowed inside a transaction'));
   if (own !== null && ++transaction.portCommands > QUEUED_PORT_COMMANDS_MAX)
     return reject(
@@ -325,11 +310,11 @@ function exec(client: RedisClient, { commands: queued, bytes, isAborted }: Multi
   let usesCursors = false;
   for (const args of queued) {
     const command = lookUp(args, true) as Command | PortCommand;
-    needsFinish ||= isPortCommand(command) || command.name === 'select' || command.name === 'scan';
+    needsFinish ||= isPortCommand(command) || command.flags.has('selects') || command.flags.has('cursor');
     if (isPortCommand(command)) continue;
     isRead &&= !client.setup.service.redis.scripts.needsLog(command, args);
     hasScript ||= command.isScripting;
-    usesCursors ||= hasCursors(command.name, args);
+    usesCursors ||= hasCursors(command, args);
     commands.push(args);
   }
   const request = { database, resp, commands, watched };
@@ -383,8 +368,8 @@ function merge(
         return typeof answer === 'function' ? answer(next) : next(answer);
       }
       const reply = replies.slice(at, (at = replyEnd(replies, at)));
-      if (command.name === 'select') select(client, args);
-      text += command.name === 'scan' ? shortenCursor(client, args, reply) : reply;
+      if (command.flags.has('selects')) select(client, args);
+      text += command.flags.has('cursor') ? shortenCursor(client, args, reply) : reply;
     }
     replyWithCursors(client, text, done);
   };

@@ -2,6 +2,8 @@
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { asClientName } from '../../../common/client-name.ts';
 import { KvraftError } from '../../../common/errors.ts';
+import type { CommandRow } from '../../../state/redis/command.ts';
+import type { PortCommandName } from '../../../state/redis/port-commands.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../../state/redis/pubsub.ts';
 import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
 import type { WatchedKey } from '../../../api/redis/request.ts';
@@ -39,23 +41,13 @@ export type ResultOrTask = Result | Task;
 export type Task = (done: (result: Result) => void) => void;
 export type Result = Reply | Encoded | KvraftError;
 
+export type Handler = (client: RedisClient, args: readonly string[]) => ResultOrTask;
+/** The handlers for some of the rows in `state/redis/port-commands.ts`. */
+export type Handlers = Partial<Record<PortCommandName, Handler>>;
+
 /** A command that the port executes itself, after all earlier commands of the connection have completed. */
-export interface PortCommand {
-  /** In lower case. A subcommand has the form `client|list`. */
-  readonly name: string;
-  /** The number of arguments including the name; negative for a minimum. */
-  readonly arity: number;
-  /** The default is `login`. */
-  readonly needs?: 'nothing' | 'login';
-  /** The command replies at once and depends on no earlier reply, so it need not wait for the writes before it. */
-  readonly isInstant?: true;
-  /** The command runs as an `EagerStep`. */
-  readonly isEager?: true;
-  /** MULTI queues a command by default. `runs`: it executes at once. */
-  readonly inMulti?: 'runs' | 'refused';
-  /** A RESP2 client can send the command while it has subscriptions. */
-  readonly whileSubscribed?: true;
-  run(client: RedisClient, args: readonly string[]): ResultOrTask;
+export interface PortCommand extends CommandRow {
+  readonly run: Handler;
 }
 
 /** The commands after MULTI. */

@@ -1,17 +1,18 @@
 /** Translates between the short cursors of clients and the state machine's positions (`service/redis/cursors.ts`). */
-import { option } from '../../../state/redis/arguments.ts';
+import type { Command } from '../../../state/redis/command.ts';
 import { isOwnCursor, isShortCursor } from '../../../state/redis/cursors/format.ts';
+import { rowOf } from '../../../state/redis/table.ts';
 import type { DataRequest } from './data-request.ts';
 import type { RedisClient, Result } from './redis-client.ts';
 import { Encoded } from './wire/resp-replies.ts';
 
 type Args = readonly string[];
 
-const isScan = (args: Args): boolean => option(args[0]) === 'scan';
+const isScan = (args: Args): boolean => rowOf(args)?.flags.has('cursor') === true;
 
 /** The arguments of a script that may be cursors. */
 const cursorsFor = (args: Args): Args =>
-  option(args[0]).startsWith('eval') ? args.filter(isShortCursor) : [];
+  rowOf(args)?.script === undefined ? [] : args.filter(isShortCursor);
 
 /**
  * Replaces the cursors in the SCAN commands of a request, and stores those among the arguments of its scripts. If this server lacks
@@ -41,8 +42,8 @@ export function resolveCursors(client: RedisClient, step: DataRequest): void {
 }
 
 /** Whether `resolveCursors` has anything to do for a command. */
-export const hasCursors = (name: string, args: Args): boolean =>
-  name === 'scan' || (name.startsWith('eval') && args.some(isShortCursor));
+export const hasCursors = ({ flags, script }: Command, args: Args): boolean =>
+  flags.has('cursor') || (script !== undefined && args.some(isShortCursor));
 
 /** Replaces the position in an encoded reply of SCAN. The result must go through `replyWithCursors`. */
 export function shortenCursor(

@@ -126,7 +126,7 @@ export class Auditor {
 
   #recordRedis(sender: Sender, request: RedisRequest, allowed: boolean): void {
     for (const named of namedKeys(request))
-      if (this.#concerns(named)) this.#add(sender, named.command, named.key, allowed);
+      if (this.#concerns(named)) this.#add(sender, named.command.name, named.key, allowed);
   }
 
   #concerns({

@@ -294,7 +294,10 @@ function missingForRedis(request: RedisRequest, permissions: Permissions): strin
   return !permissions.mayAny('read') && usesScripts(request) ? 'use scripts' : null;
 }
 
-/** The limit of the store itself, which would make the whole batch malformed. Protocols apply the lower, configured limits as they parse. */
+/**
+ * Refuses a key above the ceiling of the log's format, because that key would make every replica reject its whole batch. The protocols
+ * enforce the configured limit, which is lower, while they parse.
+ */
 function oversizedKey({ ops, terms }: WriteRequest, release: number): KvraftError | null {
   let longest = terms?.fence?.lock.length ?? 0;
   for (const op of ops) longest = Math.max(longest, longestKeyOf(op));

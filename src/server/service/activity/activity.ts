@@ -176,8 +176,7 @@ export class Activity implements Subjects {
     for (const args of commands) {
       const row = rowOf(args);
       if (row === undefined) return true;
-      if (needsLog(row, args) && !(row.isScripting && isReadOnlyScript(row, args, this.#storedScript)))
-        return true;
+      if (needsLog(row, args) && !isReadOnlyScript(row, args, this.#storedScript)) return true;
     }
     return false;
   }

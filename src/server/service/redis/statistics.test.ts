@@ -16,7 +16,7 @@ test('rates cover the time between two samples', () => {
   const statistics = new RedisStatistics({ hits: 0, misses: 0, evicted: 0, expired: 0 });
   statistics.countInput(7);
   statistics.sample(0);
-  statistics.countCommand('get');
+  statistics.countCommand('get', false);
   statistics.countInput(100);
   statistics.sample(2_000);
   assert.deepEqual(statistics.rates, { calls: 0.5, inputBytes: 50, outputBytes: 0 });

@@ -80,7 +80,7 @@ export class RedisStatistics {
   }
 
   /** `name` must be that of a row in a command table. */
-  countCommand(name: string): CommandStatistics {
+  countCommand(name: string, runsScript: boolean): CommandStatistics {
     let command = this.commands.get(name);
     if (command === undefined)
       this.commands.set(
@@ -91,7 +91,7 @@ export class RedisStatistics {
           failed: 0,
           durationMs: 0,
           latencies: new Latencies(),
-          durations: this.durations[name.startsWith('eval') ? 'script' : 'other'],
+          durations: this.durations[runsScript ? 'script' : 'other'],
         }),
       );
     command.received++;

@@ -7,9 +7,6 @@ import type { WriteOp } from '../requests.ts';
 import type { WatchHub, Watcher } from '../watch/hub.ts';
 import { backlogOf, type ConsumerGroup } from './stream-backlog.ts';
 
-/** The commands with which programs add to a queue. */
-const ADDING_COMMANDS = new Set(['lpush', 'rpush', 'zadd', 'eval', 'evalsha']);
-
 /** A blocking command that waits for one of its keys. */
 export interface Waiter {
   readonly principal: Principal;
@@ -131,7 +128,7 @@ export class Waiters {
       if (op.op !== 'redis' || op.request === null) continue;
       for (const { command, key } of namedKeys(op.request)) {
         const [first] = this.#queues.get(key)?.waiters ?? [];
-        if (first === undefined || this.#triedAt.get(first) === null || !ADDING_COMMANDS.has(command))
+        if (first === undefined || this.#triedAt.get(first) === null || !command.flags.has('fills_queue'))
           continue;
         // A waiter with several keys could overtake the waiters on its other keys.
         if (first.keys.length > 1 || first.type === 'stream' || redis.peek(key) !== null) continue;

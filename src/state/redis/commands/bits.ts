@@ -1,21 +1,28 @@
 /** Commands for the bits of strings. Bit 0 is the highest bit of the first byte. */
 import { bytesOf, textOf } from '../../../base/byte-strings.ts';
 import { choice, fail, int64, integer, option, syntaxError, type Args } from '../arguments.ts';
-import { KEY, keysAt, read, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { keysAt, oneKey, type KeySpec } from '../key-spec.ts';
 import { parseInteger } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { byteRange, overwritten, update } from './strings.ts';
 import type { PagedString, StringView } from '../paged-string.ts';
 
+const BITFIELD_KEY: KeySpec = {
+  ...oneKey('RW access update'),
+  useWith: (args) =>
+    args.slice(2).some((arg) => /^(set|incrby)$/i.test(arg)) ? 'RW access update' : 'RO access',
+};
+
 export const bitCommands: readonly Command[] = [
-  read('getbit', 3, KEY, getbit),
-  write('setbit', 4, KEY, setbit),
-  read('bitcount', -2, KEY, bitcount),
-  read('bitpos', -3, KEY, bitpos),
-  write('bitop', -4, { ...keysAt(2, -1), destination: 0 }, bitop),
-  write('bitfield', -2, KEY, (db, args) => bitfield(db, args, false)),
-  read('bitfield_ro', -2, KEY, (db, args) => bitfield(db, args, true)),
+  read('getbit', 3, 'fast', oneKey('RO access'), getbit),
+  write('setbit', 4, 'slow', 'enforced', oneKey('RW access update'), setbit),
+  read('bitcount', -2, 'slow', oneKey('RO access'), bitcount),
+  read('bitpos', -3, 'slow', oneKey('RO access'), bitpos),
+  write('bitop', -4, 'slow', 'enforced', keysAt(2, -1, 'OW update', 'RO access'), bitop),
+  write('bitfield', -2, 'slow', 'enforced', BITFIELD_KEY, (db, args) => bitfield(db, args, false)),
+  read('bitfield_ro', -2, 'fast', oneKey('RO access'), (db, args) => bitfield(db, args, true)),
 ];
 
 /** With a `width`, `#n` means the nth field of that width. */

@@ -8,16 +8,17 @@ import { idOf, rowBytes, scoreOf, type Row } from '../../../api/collections/read
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary, fillSortedSet } from '../bulk.ts';
 import { appendAll, Collection } from '../collection.ts';
-import { KEY, read, since, write, type Command } from '../command.ts';
+import { read, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { oneKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
 import { Stream, type Consumer, type Group } from '../stream.ts';
 import { outlineOf, rowsOf } from '../value-rows.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
 
 export const dumpCommands: readonly Command[] = since('serializedValues', [
-  read('dump', 2, KEY, dump),
-  write('restore', -4, KEY, restore),
+  read('dump', 2, 'slow random', oneKey('RO access'), dump),
+  write('restore', -4, 'slow @dangerous', 'enforced', oneKey('OW update'), restore),
 ]);
 
 /** The work of converting one row. Scores and stream ids pass through text. */

@@ -3,8 +3,9 @@ import { formatFixed } from '../../../api/redis/numbers.ts';
 import { NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 import { option, syntaxError, type Args } from '../arguments.ts';
 import type { Source } from '../collection.ts';
-import { KEY, read, since, TWO_KEYS, write, type Command } from '../command.ts';
+import { read, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { keysAt, oneKey, twoKeys, type KeySpec } from '../key-spec.ts';
 import { geohashOf, pointOf, scoreOf, type Point } from '../geo/geohash.ts';
 import {
   DETAILS,
@@ -27,12 +28,14 @@ const GEO_COST = { cells: 300, distance: 30, printing: 100 } as const;
 const DETAIL_BYTES = { withdist: 16, withhash: 16, withcoord: 64 } as const;
 
 export const geoCommands: readonly Command[] = since('geoCommands', [
-  write('geoadd', -5, KEY, geoadd),
-  read('geopos', -2, KEY, (db, args) => mapPoints(db, args, NULL_ARRAY, (point) => pointReply(db, point))),
-  read('geohash', -2, KEY, (db, args) => mapPoints(db, args, null, geohashOf)),
-  read('geodist', -4, KEY, geodist),
-  read('geosearch', -7, KEY, (db, args) => geosearch(db, args, args[1], null)),
-  write('geosearchstore', -8, { ...TWO_KEYS, destination: 0 }, (db, args) =>
+  write('geoadd', -5, 'slow', 'enforced', oneKey('RW update'), geoadd),
+  read('geopos', -2, 'slow', oneKey('RO access'), (db, args) =>
+    mapPoints(db, args, NULL_ARRAY, (point) => pointReply(db, point)),
+  ),
+  read('geohash', -2, 'slow', oneKey('RO access'), (db, args) => mapPoints(db, args, null, geohashOf)),
+  read('geodist', -4, 'slow', oneKey('RO access'), geodist),
+  read('geosearch', -7, 'slow', oneKey('RO access'), (db, args) => geosearch(db, args, args[1], null)),
+  write('geosearchstore', -8, 'slow', 'enforced', twoKeys('OW update', 'RO access'), (db, args) =>
     geosearch(db, args, args[2], args[1]),
   ),
   ...radiusCommands('georadius', -6, false),
@@ -44,13 +47,23 @@ function radiusCommands(name: string, arity: number, isByMember: boolean): Comma
     const sorted = sortedSetAt(db, args[1]);
     return answer(db, sorted, radiusQuery(sorted, args, isByMember, canStore), 'georadiusstore');
   };
-  const keys = { ...KEY, find: radiusDestination, destination: 1 };
+  const keys: KeySpec = {
+    ...keysAt(1, 1, 'RO access', 'OW update'),
+    find: radiusDestination,
+    searches: ['STORE', 'STOREDIST'].map((keyword) => ({
+      use: 'OW update',
+      by: 'keyword',
+      keyword,
+      from: -arity,
+      keys: 'one',
+    })),
+  };
   return [
     {
-      ...write(name, arity, keys, (db, args) => run(db, args, true)),
+      ...write(name, arity, 'slow', 'enforced', keys, (db, args) => run(db, args, true)),
       mayWrite: (args) => radiusDestination(args).length > 0,
     },
-    read(`${name}_ro`, arity, KEY, (db, args) => run(db, args, false)),
+    read(`${name}_ro`, arity, 'slow', oneKey('RO access'), (db, args) => run(db, args, false)),
   ];
 }
 

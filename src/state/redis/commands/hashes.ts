@@ -1,39 +1,46 @@
 /** Commands for hashes: dictionaries from fields to values. */
 import { arityError, fail, int64, option, type Args } from '../arguments.ts';
-import { KEY, read, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { oneKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { flatten, randomEntries, scanDictionary } from './scanning.ts';
 import { collected, floatSum, longDouble, sum } from './strings.ts';
 
 export const hashCommands: readonly Command[] = [
-  write('hset', -4, KEY, hset),
-  write('hmset', -4, KEY, hmset),
-  write('hsetnx', 4, KEY, (db, args) =>
+  write('hset', -4, 'fast', 'enforced', oneKey('RW update'), hset),
+  write('hmset', -4, 'fast', 'enforced', oneKey('RW update'), hmset),
+  write('hsetnx', 4, 'fast', 'enforced', oneKey('RW insert'), (db, args) =>
     hashAt(db, args[1]).get(args[2]) === undefined ? hset(db, args) : 0,
   ),
-  read('hget', 3, KEY, (db, [, key, field]) => hashAt(db, key).get(field) ?? null),
-  read('hmget', -3, KEY, hmget),
-  read('hgetall', 2, KEY, (db, [, key]) => map(flatten(db, hashAt(db, key).collect('both')))),
-  read('hkeys', 2, KEY, (db, [, key]) =>
+  read('hget', 3, 'fast', oneKey('RO access'), (db, [, key, field]) => hashAt(db, key).get(field) ?? null),
+  read('hmget', -3, 'fast', oneKey('RO access'), hmget),
+  read('hgetall', 2, 'slow random_order', oneKey('RO access'), (db, [, key]) =>
+    map(flatten(db, hashAt(db, key).collect('both'))),
+  ),
+  read('hkeys', 2, 'slow random_order', oneKey('RO access'), (db, [, key]) =>
     hashAt(db, key)
       .collect('keys')
       .map(([field]) => field),
   ),
-  read('hvals', 2, KEY, (db, [, key]) =>
+  read('hvals', 2, 'slow random_order', oneKey('RO access'), (db, [, key]) =>
     hashAt(db, key)
       .collect('values')
       .map(([, value]) => value),
   ),
-  read('hlen', 2, KEY, (db, [, key]) => hashAt(db, key).size),
-  read('hexists', 3, KEY, (db, [, key, field]) => Number(hashAt(db, key).get(field) !== undefined)),
-  read('hstrlen', 3, KEY, (db, [, key, field]) => hashAt(db, key).get(field)?.length ?? 0),
-  write('hdel', -3, KEY, hdel),
-  write('hincrby', 4, KEY, hincrby),
-  write('hincrbyfloat', 4, KEY, hincrbyfloat),
-  read('hrandfield', -2, KEY, (db, args) => randomEntries(db, args, 'hash')),
-  read('hscan', -3, KEY, (db, args) => scanDictionary(db, args, 'hash', (entries) => flatten(db, entries))),
+  read('hlen', 2, 'fast', oneKey('RO'), (db, [, key]) => hashAt(db, key).size),
+  read('hexists', 3, 'fast', oneKey('RO'), (db, [, key, field]) =>
+    Number(hashAt(db, key).get(field) !== undefined),
+  ),
+  read('hstrlen', 3, 'fast', oneKey('RO'), (db, [, key, field]) => hashAt(db, key).get(field)?.length ?? 0),
+  write('hdel', -3, 'fast', 'waived', oneKey('RW delete'), hdel),
+  write('hincrby', 4, 'fast', 'enforced', oneKey('RW access update'), hincrby),
+  write('hincrbyfloat', 4, 'fast', 'enforced', oneKey('RW access update'), hincrbyfloat),
+  read('hrandfield', -2, 'slow random', oneKey('RO access'), (db, args) => randomEntries(db, args, 'hash')),
+  read('hscan', -3, 'slow random', oneKey('RO access'), (db, args) =>
+    scanDictionary(db, args, 'hash', (entries) => flatten(db, entries)),
+  ),
 ];
 
 export const hashAt = (db: Database, key: string): Dictionary => new Dictionary(db.collection(key, 'hash'));

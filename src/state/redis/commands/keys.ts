@@ -11,10 +11,11 @@ import {
   syntaxError,
   type Args,
 } from '../arguments.ts';
-import { ALL_KEYS, KEY, keysAt, NO_KEYS, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import { keyAtPosition } from '../cursors/format.ts';
 import { RequestCursors } from '../cursors/request.ts';
 import type { Database } from '../database.ts';
+import { allKeys, listedKeys, NO_KEYS, oneKey, subcommandKey, twoKeys } from '../key-spec.ts';
 import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { literalPrefix } from '../glob.ts';
 import { MEMORY } from '../request-memory.ts';
@@ -28,35 +29,57 @@ import { matches, scanOptions } from './scanning.ts';
 const RECORD_BYTES = 56;
 
 export const keyCommands: readonly Command[] = [
-  write('del', -2, ALL_KEYS, del),
-  write('unlink', -2, ALL_KEYS, del),
-  read('exists', -2, ALL_KEYS, exists),
-  read('touch', -2, ALL_KEYS, exists),
-  read('type', 2, KEY, (db, [, key]) => status(db.typeOf(key) ?? 'none')),
-  write('rename', 3, TWO_KEYS, (db, args) => rename(db, args, true)),
-  write('renamenx', 3, TWO_KEYS, (db, args) => rename(db, args, false)),
-  write('copy', -3, { ...TWO_KEYS, destination: 1 }, copy),
-  write('move', 3, KEY, move),
-  write('expire', -3, KEY, (db, args) => expire(db, args, 1_000n, db.nowMs)),
-  write('pexpire', -3, KEY, (db, args) => expire(db, args, 1n, db.nowMs)),
-  write('expireat', -3, KEY, (db, args) => expire(db, args, 1_000n, 0)),
-  write('pexpireat', -3, KEY, (db, args) => expire(db, args, 1n, 0)),
-  write('persist', 2, KEY, (db, [, key]) => Number(persist(db, key))),
-  read('ttl', 2, KEY, (db, [, key]) => ttl(db, key, 1_000, db.nowMs)),
-  read('pttl', 2, KEY, (db, [, key]) => ttl(db, key, 1, db.nowMs)),
-  read('expiretime', 2, KEY, (db, [, key]) => ttl(db, key, 1_000, 0)),
-  read('pexpiretime', 2, KEY, (db, [, key]) => ttl(db, key, 1, 0)),
-  read('memory|usage', -3, keysAt(2, 2), memoryUsage),
-  read('keys', 2, NO_KEYS, (db, [, pattern]) => allKeys(db, pattern)),
-  read('scan', -2, NO_KEYS, scan),
-  read('randomkey', 1, NO_KEYS, randomKey),
-  read('dbsize', 1, NO_KEYS, dbsize),
-  write('flushdb', -1, NO_KEYS, (db, args) => flush(db, args, [db.index])),
-  write('flushall', -1, NO_KEYS, (db, args) => flush(db, args, [...new Array<0>(DATABASES).keys()])),
-  read('select', 2, NO_KEYS, select),
-  read('ping', -1, NO_KEYS, ping),
-  read('echo', 2, NO_KEYS, (_db, [, message]) => message),
-  read('time', 1, NO_KEYS, ({ nowMs }) => [
+  write('del', -2, 'slow', 'waived', allKeys('RM delete'), del),
+  write('unlink', -2, 'fast', 'waived', allKeys('RM delete'), del),
+  read('exists', -2, 'fast', allKeys('RO'), exists),
+  read('touch', -2, 'fast', allKeys('RO'), exists),
+  read('type', 2, 'fast', oneKey('RO'), (db, [, key]) => status(db.typeOf(key) ?? 'none')),
+  write('rename', 3, 'slow renames', 'moving', twoKeys('RW access delete', 'OW update'), (db, args) =>
+    rename(db, args, true),
+  ),
+  write('renamenx', 3, 'fast renames', 'moving', twoKeys('RW access delete', 'OW insert'), (db, args) =>
+    rename(db, args, false),
+  ),
+  write('copy', -3, 'slow', 'enforced', twoKeys('RO access', 'OW update'), copy),
+  write('move', 3, 'fast renames', 'moving', oneKey('RW access update'), move),
+  write('expire', -3, 'fast', 'waived', oneKey('RW update'), (db, args) =>
+    expire(db, args, 1_000n, db.nowMs),
+  ),
+  write('pexpire', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1n, db.nowMs)),
+  write('expireat', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1_000n, 0)),
+  write('pexpireat', -3, 'fast', 'waived', oneKey('RW update'), (db, args) => expire(db, args, 1n, 0)),
+  write('persist', 2, 'fast', 'waived', oneKey('RW update'), (db, [, key]) => Number(persist(db, key))),
+  read('ttl', 2, 'fast random', oneKey('RO access'), (db, [, key]) => ttl(db, key, 1_000, db.nowMs)),
+  read('pttl', 2, 'fast random', oneKey('RO access'), (db, [, key]) => ttl(db, key, 1, db.nowMs)),
+  read('expiretime', 2, 'fast', oneKey('RO access'), (db, [, key]) => ttl(db, key, 1_000, 0)),
+  read('pexpiretime', 2, 'fast', oneKey('RO access'), (db, [, key]) => ttl(db, key, 1, 0)),
+  read('memory|usage', -3, 'slow @none', subcommandKey('RO'), memoryUsage),
+  read(
+    'keys',
+    2,
+    'slow random_order @dangerous',
+    listedKeys(([, pattern = '']) => literalPrefix(pattern)),
+    (db, [, pattern]) => matchingKeys(db, pattern),
+  ),
+  read('scan', -2, 'slow random cursor', listedKeys(scannedPrefix), scan),
+  read(
+    'randomkey',
+    1,
+    'slow random',
+    listedKeys(() => ''),
+    randomKey,
+  ),
+  read('dbsize', 1, 'fast database', NO_KEYS, dbsize),
+  write('flushdb', -1, 'slow database @dangerous', 'waived', NO_KEYS, (db, args) =>
+    flush(db, args, [db.index]),
+  ),
+  write('flushall', -1, 'slow database all_databases @dangerous', 'waived', NO_KEYS, (db, args) =>
+    flush(db, args, [...new Array<0>(DATABASES).keys()]),
+  ),
+  read('select', 2, 'fast selects', NO_KEYS, select),
+  read('ping', -1, 'fast', NO_KEYS, ping),
+  read('echo', 2, 'fast', NO_KEYS, (_db, [, message]) => message),
+  read('time', 1, 'fast random loading @none', NO_KEYS, ({ nowMs }) => [
     String(Math.floor(nowMs / 1_000)),
     String((nowMs % 1_000) * 1_000),
   ]),
@@ -209,7 +232,7 @@ function listed(db: Database, key: string): string {
   return key;
 }
 
-function allKeys(db: Database, pattern: string): string[] {
+function matchingKeys(db: Database, pattern: string): string[] {
   const keys: string[] = [];
   db.scan(literalPrefix(pattern), '', (key) => {
     if (matches(db, pattern, key)) keys.push(listed(db, key));
@@ -224,6 +247,11 @@ function allKeys(db: Database, pattern: string): string[] {
  */
 const POSITION = /^1(?:[01]\d\d|2[0-4]\d|25[0-5])*$/;
 const positionCharsMax = (release: number): number => Math.max(8_192, 3 * keyBytesCeilingAt(release));
+
+function scannedPrefix(args: readonly string[]): string {
+  const at = args.findLastIndex((arg, at) => at >= 2 && at % 2 === 0 && option(arg) === 'match');
+  return at === -1 ? '' : literalPrefix(args[at + 1] ?? '');
+}
 
 function scan(db: Database, args: Args): Reply {
   const { release } = db.context;

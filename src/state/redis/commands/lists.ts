@@ -2,56 +2,59 @@
 import { removeEach } from '../legacy/collections.ts';
 import { arityError, atLeast, choice, count, fail, indexRange, integer, option } from '../arguments.ts';
 import { signedCount, timeoutMs, type Args } from '../arguments.ts';
-import { blockingWrite, KEY, poll, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { blocking, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { oneKey, twoKeys } from '../key-spec.ts';
 import { NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
 import type { Tree } from '../tree.ts';
-import { blockingPopCommand, multiPopCommands } from './pops.ts';
+import { blockingPop, multiPopCommands, POPPED_KEYS } from './pops.ts';
 
 type End = 'l' | 'r';
 
 /** The memory of a number in an array that grows, and in its copy. */
 const POSITION_BYTES = 24;
 
+const MOVE_KEYS = twoKeys('RW access delete', 'RW insert');
+
 export const listCommands: readonly Command[] = [
   ...(['l', 'r'] as const).flatMap((end) => [
-    write(`${end}push`, -3, KEY, (db, [, key, ...values]) => push(db, key, end, values)),
-    write(
-      `${end}pushx`,
-      -3,
-      KEY,
-      (db, [, key, ...values]) => listAt(db, key).count && push(db, key, end, values),
+    write(`${end}push`, -3, 'fast fills_queue', 'enforced', oneKey('RW insert'), (db, [, key, ...values]) =>
+      push(db, key, end, values),
     ),
-    poll(write(`${end}pop`, -2, KEY, (db, args) => popCommand(db, args, end))),
-    blockingPopCommand(`b${end}pop`, end === 'l' ? 0 : 1, popAt),
+    write(`${end}pushx`, -3, 'fast', 'enforced', oneKey('RW insert'), (db, [, key, ...values]) =>
+      listAt(db, key).count > 0 ? push(db, key, end, values) : 0,
+    ),
+    write(`${end}pop`, -2, 'fast poll', 'waived', oneKey('RW access delete'), (db, args) =>
+      popCommand(db, args, end),
+    ),
+    blocking(
+      'list',
+      write(`b${end}pop`, -3, 'slow poll', 'waived', POPPED_KEYS, blockingPop(end === 'l' ? 0 : 1, popAt)),
+    ),
   ]),
-  ...multiPopCommands('lmpop', ['left', 'right'], popAt),
-  poll(
-    write('lmove', 5, TWO_KEYS, (db, args) => move(db, args, endOf(args[3]), endOf(args[4]))),
-    KEY,
+  ...multiPopCommands('lmpop', 'list', ['left', 'right'], popAt),
+  write('lmove', 5, 'slow poll', 'moving', MOVE_KEYS, (db, args) =>
+    move(db, args, endOf(args[3]), endOf(args[4])),
   ),
-  poll(
-    write('rpoplpush', 3, TWO_KEYS, (db, args) => move(db, args, 'r', 'l')),
-    KEY,
-  ),
-  poll(
-    blockingWrite('blmove', 6, TWO_KEYS, (db, args) =>
+  write('rpoplpush', 3, 'slow poll', 'moving', MOVE_KEYS, (db, args) => move(db, args, 'r', 'l')),
+  blocking(
+    'list',
+    write('blmove', 6, 'slow poll', 'moving', MOVE_KEYS, (db, args) =>
       blockingMove(db, args, endOf(args[3]), endOf(args[4])),
     ),
-    KEY,
   ),
-  poll(
-    blockingWrite('brpoplpush', 4, TWO_KEYS, (db, args) => blockingMove(db, args, 'r', 'l')),
-    KEY,
+  blocking(
+    'list',
+    write('brpoplpush', 4, 'slow poll', 'moving', MOVE_KEYS, (db, args) => blockingMove(db, args, 'r', 'l')),
   ),
-  read('llen', 2, KEY, (db, [, key]) => listAt(db, key).count),
-  read('lindex', 3, KEY, lindex),
-  read('lrange', 4, KEY, lrange),
-  read('lpos', -3, KEY, lpos),
-  write('lset', 4, KEY, lset),
-  write('linsert', 5, KEY, linsert),
-  write('lrem', 4, KEY, lrem),
-  write('ltrim', 4, KEY, ltrim),
+  read('llen', 2, 'fast', oneKey('RO'), (db, [, key]) => listAt(db, key).count),
+  read('lindex', 3, 'slow', oneKey('RO access'), lindex),
+  read('lrange', 4, 'slow', oneKey('RO access'), lrange),
+  read('lpos', -3, 'slow', oneKey('RO access'), lpos),
+  write('lset', 4, 'slow', 'enforced', oneKey('RW update'), lset),
+  write('linsert', 5, 'slow', 'enforced', oneKey('RW insert'), linsert),
+  write('lrem', 4, 'slow', 'waived', oneKey('RW delete'), lrem),
+  write('ltrim', 4, 'slow', 'waived', oneKey('RW delete'), ltrim),
 ];
 
 export const listAt = (db: Database, key: string): Tree => db.collection(key, 'list').trees[0];

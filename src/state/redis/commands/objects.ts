@@ -4,8 +4,9 @@ import { parseInteger } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { fail } from '../arguments.ts';
 import type { Collection } from '../collection.ts';
-import { keysAt, read, since, type Command } from '../command.ts';
+import { read, since, type Command } from '../command.ts';
 import type { Database, KeyType } from '../database.ts';
+import { subcommandKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
 import type { StringView } from '../paged-string.ts';
 
@@ -17,7 +18,7 @@ const LIST_NODE_BYTES_MAX = 8_192;
 const EMPTY_LISTPACK_BYTES = 7;
 
 const subcommand = (name: string, describe: (db: Database, key: string, type: KeyType) => Reply): Command =>
-  read(`object|${name}`, 3, keysAt(2, 2), (db, [, , key]) => {
+  read(`object|${name}`, 3, 'slow random', subcommandKey('RO'), (db, [, , key]) => {
     const type = db.typeOf(key);
     return type === null ? null : describe(db, key, type);
   });

@@ -1,7 +1,9 @@
 /** The commands that pop from the first of several lists or sorted sets that exists. */
+import type { CollectionType } from '../../format/records.ts';
 import { atLeast, choice, syntaxError, timeoutMs, type Args } from '../arguments.ts';
-import { blockingWrite, countedKeys, keysAt, poll, write, type Command } from '../command.ts';
+import { blocking, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { countedKeys, keysAt } from '../key-spec.ts';
 import { NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 
 /** Removes up to `count` elements from a key. `end` is 0 for its start, and 1 for its end. */
@@ -33,12 +35,23 @@ function queryOf(args: Args, at: number, ends: readonly string[]): Query {
 }
 
 /** LMPOP or ZMPOP, and its blocking form. `ends` are the options that name the start and the end. */
-export const multiPopCommands = (name: string, ends: readonly string[], pop: Pop): Command[] => [
-  poll(
-    write(name, -4, countedKeys(1), (db, args) => popFirst(db, pop, queryOf(args, 1, ends)) ?? NULL_ARRAY),
+export const multiPopCommands = (
+  name: string,
+  type: CollectionType,
+  ends: readonly string[],
+  pop: Pop,
+): Command[] => [
+  write(
+    name,
+    -4,
+    'slow poll',
+    'waived',
+    countedKeys(1, 'RW access delete'),
+    (db, args) => popFirst(db, pop, queryOf(args, 1, ends)) ?? NULL_ARRAY,
   ),
-  poll(
-    blockingWrite(`b${name}`, -5, countedKeys(2), (db, args) => {
+  blocking(
+    type,
+    write(`b${name}`, -5, 'slow poll', 'waived', countedKeys(2, 'RW access delete'), (db, args) => {
       const query = queryOf(args, 2, ends);
       const waitMs = timeoutMs(args[1]);
       return popFirst(db, pop, query) ?? db.block(query.keys, waitMs);
@@ -46,13 +59,15 @@ export const multiPopCommands = (name: string, ends: readonly string[], pop: Pop
   ),
 ];
 
+/** The keys of `blockingPop`, which precede the timeout. */
+export const POPPED_KEYS = keysAt(1, -2, 'RW access delete');
+
 /** BLPOP or one of its relatives, which reply with the key and one element in a flat list. */
-export const blockingPopCommand = (name: string, end: number, pop: Pop): Command =>
-  poll(
-    blockingWrite(name, -3, keysAt(1, -2), (db, args) => {
-      const waitMs = timeoutMs(args.at(-1));
-      const keys = args.slice(1, -1);
-      const popped = popFirst(db, pop, { keys, end, count: 1 });
-      return popped === null ? db.block(keys, waitMs) : [popped[0], ...popped[1].flat()];
-    }),
-  );
+export const blockingPop =
+  (end: number, pop: Pop): Command['run'] =>
+  (db, args) => {
+    const waitMs = timeoutMs(args.at(-1));
+    const keys = args.slice(1, -1);
+    const popped = popFirst(db, pop, { keys, end, count: 1 });
+    return popped === null ? db.block(keys, waitMs) : [popped[0], ...popped[1].flat()];
+  };

@@ -2,8 +2,9 @@
 import { supports } from '../../../common/releases.ts';
 import { channelBytesMaxAt } from '../../format/key-sizes.ts';
 import { fail, type Args } from '../arguments.ts';
-import { logged, NO_KEYS, type Command } from '../command.ts';
+import { logged, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { channelsAt } from '../key-spec.ts';
 import {
   CHANNEL,
   channelKey,
@@ -17,8 +18,8 @@ import type { Reply } from '../../../api/redis/reply.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
 
 export const pubsubCommands: readonly Command[] = [
-  logged('publish', 3, NO_KEYS, (db, args) => publish(db, CHANNEL, args)),
-  logged('spublish', 3, NO_KEYS, (db, args) => publish(db, SHARD_CHANNEL, args)),
+  logged('publish', 3, 'fast loading', channelsAt(1, 1), (db, args) => publish(db, CHANNEL, args)),
+  logged('spublish', 3, 'fast loading', channelsAt(1, 1), (db, args) => publish(db, SHARD_CHANNEL, args)),
 ];
 
 /** Throws unless the user has the permission. */

@@ -1,8 +1,9 @@
 /** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log, unless it is read-only; see `lua/engine.ts`. */
 import { supports } from '../../../common/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
-import { type Command, countedKeys, keysOf, logged, NO_KEYS, read, rightOf, runCommand } from '../command.ts';
+import { keysOf, logged, read, rightOf, runCommand, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { countedKeys, NO_KEYS } from '../key-spec.ts';
 import { denialOf } from '../dry-run.ts';
 import type { LuaEngine } from '../lua/engine.ts';
 import { luaEngine } from '../lua/load.ts';
@@ -22,6 +23,8 @@ interface Table {
 const { MODE } = store;
 /** Only the first two have an effect. The others concern stale replicas and Redis Cluster. */
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
+
+// Scripts see which names these two lists have, so they are replicated behavior and do not follow the table of the port.
 
 /** Commands that Redis knows and refuses in scripts. Most of them belong to a connection. */
 // prettier-ignore
@@ -57,13 +60,13 @@ const hasNoWritesFlag = (text: string): boolean =>
 
 /** Whether a command runs a script that cannot write. `scriptOf` looks up a stored script. */
 export function isReadOnlyScript(
-  { name }: Command,
-  [, script = '']: readonly string[],
+  { script }: Command,
+  [, given = '']: readonly string[],
   scriptOf: (sha: string) => StoredScript | null,
 ): boolean {
-  if (name === 'evalsha') return scriptOf(script.toLowerCase())?.mode === MODE.noWrites;
-  if (name === 'eval') return hasNoWritesFlag(script);
-  return name === 'eval_ro' || name === 'evalsha_ro';
+  if (script === undefined) return false;
+  if (script.isReadOnly) return true;
+  return script.hasText ? hasNoWritesFlag(given) : scriptOf(given.toLowerCase())?.mode === MODE.noWrites;
 }
 
 /** Splits a script into its mode and its Lua source. The source keeps its line numbers. */
@@ -249,19 +252,31 @@ const HELP = [
   '    Print this help.',
 ];
 
+const EVAL_FLAGS = 'slow noscript stale any_key @scripting';
+
+/** See `isReadOnlyScript` for those that need no log. */
+function evalCommand(name: string, table: Table, script: NonNullable<Command['script']>): Command {
+  const { hasText, isReadOnly } = script;
+  const flags = isReadOnly ? EVAL_FLAGS : (`${EVAL_FLAGS} fills_queue` as const);
+  const keys = countedKeys(2, isReadOnly ? 'RO access' : 'RW access update');
+  return {
+    ...logged(name, -3, flags, keys, (db, args) => evaluate(db, args, table, hasText, isReadOnly)),
+    script,
+  };
+}
+
 export const scriptCommands = (table: Table): readonly Command[] => [
-  // See `isReadOnlyScript` for those that need no log.
-  logged('eval', -3, countedKeys(2), (db, args) => evaluate(db, args, table, true, false)),
-  logged('eval_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, table, true, true)),
-  logged('evalsha', -3, countedKeys(2), (db, args) => evaluate(db, args, table, false, false)),
-  logged('evalsha_ro', -3, countedKeys(2), (db, args) => evaluate(db, args, table, false, true)),
-  logged('script|load', 3, NO_KEYS, load),
-  logged('script|flush', -2, NO_KEYS, flush),
-  read('script|exists', -3, NO_KEYS, (db, args) =>
+  evalCommand('eval', table, { hasText: true, isReadOnly: false }),
+  evalCommand('eval_ro', table, { hasText: true, isReadOnly: true }),
+  evalCommand('evalsha', table, { hasText: false, isReadOnly: false }),
+  evalCommand('evalsha_ro', table, { hasText: false, isReadOnly: true }),
+  logged('script|load', 3, 'slow noscript stale any_key @scripting', NO_KEYS, load),
+  logged('script|flush', -2, 'slow noscript database @scripting', NO_KEYS, flush),
+  read('script|exists', -3, 'slow noscript @scripting', NO_KEYS, (db, args) =>
     args.slice(2).map((sha) => Number(store.findScript(db, sha.toLowerCase()) !== null)),
   ),
-  read('script|kill', 2, NO_KEYS, () => {
+  read('script|kill', 2, 'slow noscript allow_busy @scripting', NO_KEYS, () => {
     throw new RedisError('NOTBUSY No scripts in execution right now.');
   }),
-  read('script|help', 2, NO_KEYS, () => HELP.map(status)),
+  read('script|help', 2, 'slow loading @scripting', NO_KEYS, () => HELP.map(status)),
 ];

@@ -3,8 +3,9 @@ import { supports } from '../../../common/releases.ts';
 import type { RedisError, Reply } from '../../../api/redis/reply.ts';
 import { REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { arityError, fail, option, type Args } from '../arguments.ts';
-import { hasArity, NO_KEYS, read, type Command } from '../command.ts';
+import { hasArity, read, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { portRows, type PortCommandName } from '../port-commands.ts';
 import { CHANNEL, channelKey, PATTERN, SHARD_CHANNEL, type TopicKind } from '../pubsub.ts';
 import { COST, costOfSorting } from '../work.ts';
 import { requireChannel } from './pubsub.ts';
@@ -67,15 +68,20 @@ function info(db: Database, args: Args): Reply {
   return { type: 'verbatim', format: 'txt', text };
 }
 
-const byName = new Map(
-  [
-    read('info', -1, NO_KEYS, info),
-    read('pubsub|channels', -2, NO_KEYS, channels(CHANNEL)),
-    read('pubsub|shardchannels', -2, NO_KEYS, channels(SHARD_CHANNEL)),
-    read('pubsub|numsub', -2, NO_KEYS, counts(CHANNEL)),
-    read('pubsub|shardnumsub', -2, NO_KEYS, counts(SHARD_CHANNEL)),
-    read('pubsub|numpat', 2, NO_KEYS, (db) => topics(db, PATTERN).length),
-  ].map((row) => [row.name, row]),
+const implementations: Partial<Record<PortCommandName, Command['run']>> = {
+  info,
+  'pubsub|channels': channels(CHANNEL),
+  'pubsub|shardchannels': channels(SHARD_CHANNEL),
+  'pubsub|numsub': counts(CHANNEL),
+  'pubsub|shardnumsub': counts(SHARD_CHANNEL),
+  'pubsub|numpat': (db) => topics(db, PATTERN).length,
+};
+
+const byName = new Map<string, Command>(
+  portRows.flatMap(({ name, arity, keys }) => {
+    const run = implementations[name];
+    return run === undefined ? [] : [[name, read(name, arity, 'slow', keys, run)]];
+  }),
 );
 
 /** Like `findCommandAt`, for these commands. */

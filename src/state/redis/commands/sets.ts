@@ -2,18 +2,9 @@
 import { createHash } from 'node:crypto';
 import { atLeast, choice, count, fail, signedCount, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary } from '../bulk.ts';
-import {
-  ALL_KEYS,
-  countedKeys,
-  KEY,
-  poll,
-  read,
-  STORE_KEYS,
-  TWO_KEYS,
-  write,
-  type Command,
-} from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { allKeys, countedKeys, oneKey, twoKeys, type KeyUse } from '../key-spec.ts';
 import { Dictionary, hashRanges, type Entry, type HashRange } from '../dictionary.ts';
 import { parseInt64 } from '../../../api/redis/numbers.ts';
 import { set, type Reply } from '../../../api/redis/reply.ts';
@@ -28,34 +19,40 @@ export interface Operation<Query, Member> {
   readonly listed: (query: Query) => readonly Dictionary[];
 }
 
-const operations: Readonly<Record<string, Operation<readonly Dictionary[], string>>> = {
-  sinter: { combine: intersection, listed: (sets) => bySize(sets).slice(0, 1) },
-  sunion: { combine: union, listed: (sets) => sets },
-  sdiff: { combine: difference, listed: (sets) => sets.slice(0, 1) },
+const operations: Readonly<
+  Record<string, Operation<readonly Dictionary[], string> & { readonly stores: KeyUse }>
+> = {
+  sinter: { combine: intersection, listed: (sets) => bySize(sets).slice(0, 1), stores: 'RW update' },
+  sunion: { combine: union, listed: (sets) => sets, stores: 'OW update' },
+  sdiff: { combine: difference, listed: (sets) => sets.slice(0, 1), stores: 'OW update' },
 };
 
 export const setCommands: readonly Command[] = [
-  write('sadd', -3, KEY, (db, [, key, ...members]) => add(db, key, members)),
-  write('srem', -3, KEY, (db, [, key, ...members]) => remove(db, key, members, 'srem')),
-  read('scard', 2, KEY, (db, [, key]) => setAt(db, key).size),
-  read('sismember', 3, KEY, (db, [, key, member]) => Number(has(setAt(db, key), member))),
-  read('smismember', -3, KEY, (db, [, key, ...members]) => {
+  write('sadd', -3, 'fast', 'enforced', oneKey('RW insert'), (db, [, key, ...members]) =>
+    add(db, key, members),
+  ),
+  write('srem', -3, 'fast', 'waived', oneKey('RW delete'), (db, [, key, ...members]) =>
+    remove(db, key, members, 'srem'),
+  ),
+  read('scard', 2, 'fast', oneKey('RO'), (db, [, key]) => setAt(db, key).size),
+  read('sismember', 3, 'fast', oneKey('RO'), (db, [, key, member]) => Number(has(setAt(db, key), member))),
+  read('smismember', -3, 'fast', oneKey('RO access'), (db, [, key, ...members]) => {
     const set = setAt(db, key);
     return set.mapKeys(members, (member) => Number(has(set, member)));
   }),
-  read('smembers', 2, KEY, (db, [, key]) => {
+  read('smembers', 2, 'slow random_order', oneKey('RO access'), (db, [, key]) => {
     const members = setAt(db, key);
     return set(membersOf(members, members.collect('keys')));
   }),
-  write('smove', 4, TWO_KEYS, smove),
-  poll(write('spop', -2, KEY, spop)),
-  read('srandmember', -2, KEY, srandmember),
-  read('sscan', -3, KEY, (db, args) =>
+  write('smove', 4, 'fast', 'moving', twoKeys('RW access delete', 'RW insert'), smove),
+  write('spop', -2, 'fast random poll', 'waived', oneKey('RW access delete'), spop),
+  read('srandmember', -2, 'slow random', oneKey('RO access'), srandmember),
+  read('sscan', -3, 'slow random', oneKey('RO access'), (db, args) =>
     scanDictionary(db, args, 'set', (entries, members) => membersOf(members, entries)),
   ),
-  read('sintercard', -3, countedKeys(1), sintercard),
-  ...Object.entries(operations).flatMap(([name, { combine, listed }]) => [
-    read(name, -2, ALL_KEYS, (db, [, ...keys]) => {
+  read('sintercard', -3, 'slow', countedKeys(1, 'RO access'), sintercard),
+  ...Object.entries(operations).flatMap(([name, { combine, listed, stores }]) => [
+    read(name, -2, 'slow random_order', allKeys('RO access'), (db, [, ...keys]) => {
       const sets = setsAt(db, keys);
       const found = hashRanges(listed(sets)).flatMap((range) => {
         const members = combine(sets, range);
@@ -64,15 +61,22 @@ export const setCommands: readonly Command[] = [
       });
       return set(found);
     }),
-    write(`${name}store`, -3, STORE_KEYS, (db, [, destination, ...keys]) => {
-      const sets = setsAt(db, keys);
-      const result = db.newCollection('set');
-      fillDictionary(result, (add) => {
-        for (const range of hashRanges(listed(sets)))
-          for (const member of combine(sets, range)) add(member, '');
-      });
-      return db.store(destination, result, `${name}store`);
-    }),
+    write(
+      `${name}store`,
+      -3,
+      'slow',
+      'enforced',
+      allKeys(stores, 'RO access'),
+      (db, [, destination, ...keys]) => {
+        const sets = setsAt(db, keys);
+        const result = db.newCollection('set');
+        fillDictionary(result, (add) => {
+          for (const range of hashRanges(listed(sets)))
+            for (const member of combine(sets, range)) add(member, '');
+        });
+        return db.store(destination, result, `${name}store`);
+      },
+    ),
   ]),
 ];
 

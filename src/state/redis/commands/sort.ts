@@ -3,8 +3,9 @@ import { sortInMemory } from '../legacy/collections.ts';
 import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { appendAll } from '../collection.ts';
-import { KEY, read, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { keysAt, oneKey, type KeySearch, type KeySpec } from '../key-spec.ts';
 import { parseDouble } from '../../../api/redis/numbers.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
 import { Sorter } from '../sorter.ts';
@@ -16,9 +17,22 @@ import type { Elements, SortPlan } from './sort-plan.ts';
 import { sortedSetAt } from './sorted-sets.ts';
 import { collected, stringOrNull } from './strings.ts';
 
+/** The keys that the patterns of BY and GET name. */
+const LOOKED_UP: KeySearch = { use: 'RO access', by: 'unknown' };
+const SORT_RO_KEYS: KeySpec = { ...oneKey('RO access'), searches: [LOOKED_UP] };
+const SORT_KEYS: KeySpec = {
+  ...keysAt(1, 1, 'RO access', 'OW update'),
+  find: destinationOf,
+  searches: [LOOKED_UP, { use: 'OW update', by: 'unknown' }],
+};
+
 export const sortCommands: readonly Command[] = [
-  write('sort', -2, { ...KEY, find: destinationOf, destination: 1 }, (db, args) => sort(db, args, true)),
-  read('sort_ro', -2, KEY, (db, args) => sort(db, args, false)),
+  write('sort', -2, 'slow @dangerous @list @set @sortedset', 'enforced', SORT_KEYS, (db, args) =>
+    sort(db, args, true),
+  ),
+  read('sort_ro', -2, 'slow @dangerous @list @set @sortedset', SORT_RO_KEYS, (db, args) =>
+    sort(db, args, false),
+  ),
 ];
 
 function destinationOf(args: readonly string[]): string[] {

@@ -1,8 +1,9 @@
 /** Unions, intersections and differences of sorted sets. A plain set takes part with the score 1. */
 import { atLeast, choice, fail, float, integer, option, syntaxError, type Args } from '../arguments.ts';
 import type { Source } from '../collection.ts';
-import { countedKeys, KEY, read, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { countedKeys, oneKey } from '../key-spec.ts';
 import { Dictionary, hashRanges, type HashRange } from '../dictionary.ts';
 import { decodeScore } from '../scores.ts';
 import type { Scored } from '../sorted-set.ts';
@@ -28,11 +29,13 @@ const operations: Readonly<Record<string, Operation<Query, Scored>>> = {
   zdiff: { combine: difference, listed: ({ inputs }) => [inputs[0].members] },
 };
 
+const STORE_KEYS = countedKeys(2, 'RO access', oneKey('OW update'));
+
 export const sortedSetAlgebraCommands: readonly Command[] = [
   ...Object.entries(operations).flatMap(([name, { combine, listed }]) => {
     const options = name === 'zdiff' ? [] : ['weights', 'aggregate'];
     return [
-      read(name, -3, countedKeys(1), (db, args) => {
+      read(name, -3, 'slow', countedKeys(1, 'RO access'), (db, args) => {
         const query = queryOf(db, args, 1, [...options, 'withscores']);
         const found = hashRanges(listed(query)).flatMap((range) => {
           const members = combine(query, range);
@@ -41,7 +44,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
         });
         return scoredReply(db, sorted(db, found), query.withScores);
       }),
-      write(`${name}store`, -4, countedKeys(2, { ...KEY, destination: 0 }), (db, args) => {
+      write(`${name}store`, -4, 'slow', 'enforced', STORE_KEYS, (db, args) => {
         const query = queryOf(db, args, 2, options);
         const ranges = hashRanges(listed(query));
         const source: Source<number> = (add) => {
@@ -55,7 +58,7 @@ export const sortedSetAlgebraCommands: readonly Command[] = [
       }),
     ];
   }),
-  read('zintercard', -3, countedKeys(1), (db, args) => {
+  read('zintercard', -3, 'slow', countedKeys(1, 'RO access'), (db, args) => {
     const { inputs, limit } = queryOf(db, args, 1, ['limit']);
     const [{ members }, ...others] = bySize(inputs);
     return countShared(members, limit, (member) => others.every((other) => has(other, member)));

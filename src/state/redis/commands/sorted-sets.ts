@@ -3,51 +3,67 @@ import { count, fail, float, indexRange, integer, option, syntaxError } from '..
 import { arityError, type Args } from '../arguments.ts';
 import { fillSortedSet } from '../bulk.ts';
 import type { Source } from '../collection.ts';
-import { KEY, poll, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { blocking, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { oneKey, twoKeys } from '../key-spec.ts';
 import { formatDouble, parseDouble } from '../../../api/redis/numbers.ts';
 import { double, NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 import { decodeScore } from '../scores.ts';
 import { SortedSet, type Scored } from '../sorted-set.ts';
-import { blockingPopCommand, multiPopCommands } from './pops.ts';
+import { blockingPop, multiPopCommands, POPPED_KEYS } from './pops.ts';
 import { pairs, randomEntries, scanDictionary } from './scanning.ts';
 
 type By = 'rank' | 'score' | 'lex';
 
 export const sortedSetCommands: readonly Command[] = [
-  write('zadd', -4, KEY, (db, args) => zadd(db, args, new Set())),
-  write('zincrby', 4, KEY, (db, args) => zadd(db, args, new Set(['incr']))),
-  write('zrem', -3, KEY, zrem),
-  read('zcard', 2, KEY, (db, [, key]) => sortedSetAt(db, key).size),
-  read('zscore', 3, KEY, (db, [, key, member]) => scoreReply(sortedSetAt(db, key), member)),
-  read('zmscore', -3, KEY, (db, [, key, ...members]) => {
+  write('zadd', -4, 'fast fills_queue', 'enforced', oneKey('RW update'), (db, args) =>
+    zadd(db, args, new Set()),
+  ),
+  write('zincrby', 4, 'fast', 'enforced', oneKey('RW access update'), (db, args) =>
+    zadd(db, args, new Set(['incr'])),
+  ),
+  write('zrem', -3, 'fast', 'waived', oneKey('RW delete'), zrem),
+  read('zcard', 2, 'fast', oneKey('RO'), (db, [, key]) => sortedSetAt(db, key).size),
+  read('zscore', 3, 'fast', oneKey('RO access'), (db, [, key, member]) =>
+    scoreReply(sortedSetAt(db, key), member),
+  ),
+  read('zmscore', -3, 'fast', oneKey('RO access'), (db, [, key, ...members]) => {
     const sorted = sortedSetAt(db, key);
     return sorted.members.mapKeys(members, (member) => scoreReply(sorted, member));
   }),
-  read('zrank', -3, KEY, (db, args) => zrank(db, args, false)),
-  read('zrevrank', -3, KEY, (db, args) => zrank(db, args, true)),
-  read('zcount', 4, KEY, (db, args) => countRange(db, args, 'score')),
-  read('zlexcount', 4, KEY, (db, args) => countRange(db, args, 'lex')),
-  read('zrange', -4, KEY, (db, args) => zrange(db, args, null, null)),
-  read('zrevrange', -4, KEY, (db, args) => zrange(db, args, 'rank', true)),
+  read('zrank', -3, 'fast', oneKey('RO access'), (db, args) => zrank(db, args, false)),
+  read('zrevrank', -3, 'fast', oneKey('RO access'), (db, args) => zrank(db, args, true)),
+  read('zcount', 4, 'fast', oneKey('RO access'), (db, args) => countRange(db, args, 'score')),
+  read('zlexcount', 4, 'fast', oneKey('RO access'), (db, args) => countRange(db, args, 'lex')),
+  read('zrange', -4, 'slow', oneKey('RO access'), (db, args) => zrange(db, args, null, null)),
+  read('zrevrange', -4, 'slow', oneKey('RO access'), (db, args) => zrange(db, args, 'rank', true)),
   ...(['score', 'lex'] as const).flatMap((by) => [
-    read(`zrangeby${by}`, -4, KEY, (db, args) => zrange(db, args, by, false)),
-    read(`zrevrangeby${by}`, -4, KEY, (db, args) => zrange(db, args, by, true)),
+    read(`zrangeby${by}`, -4, 'slow', oneKey('RO access'), (db, args) => zrange(db, args, by, false)),
+    read(`zrevrangeby${by}`, -4, 'slow', oneKey('RO access'), (db, args) => zrange(db, args, by, true)),
   ]),
-  write('zrangestore', -5, { ...TWO_KEYS, destination: 0 }, (db, args) => {
+  write('zrangestore', -5, 'slow', 'enforced', twoKeys('OW update', 'RO access'), (db, args) => {
     const { sorted, from, to, isReverse } = select(db, args.slice(1) as unknown as Args, null, null, false);
     return storeSorted(db, args[1], (add) => sorted.scan(from, to, isReverse, add), 'zrangestore');
   }),
   ...(['rank', 'score', 'lex'] as const).map((by) =>
-    poll(write(`zremrangeby${by}`, 4, KEY, (db, args) => removeRange(db, args, by))),
+    write(`zremrangeby${by}`, 4, 'slow poll', 'waived', oneKey('RW delete'), (db, args) =>
+      removeRange(db, args, by),
+    ),
   ),
   ...['min', 'max'].flatMap((name, end) => [
-    poll(write(`zpop${name}`, -2, KEY, (db, args) => zpop(db, args, end))),
-    blockingPopCommand(`bzpop${name}`, end, popPairs),
+    write(`zpop${name}`, -2, 'fast poll', 'waived', oneKey('RW access delete'), (db, args) =>
+      zpop(db, args, end),
+    ),
+    blocking(
+      'zset',
+      write(`bzpop${name}`, -3, 'fast poll', 'waived', POPPED_KEYS, blockingPop(end, popPairs)),
+    ),
   ]),
-  ...multiPopCommands('zmpop', ['min', 'max'], popPairs),
-  read('zrandmember', -2, KEY, (db, args) => randomEntries(db, args, 'zset')),
-  read('zscan', -3, KEY, (db, args) => scanDictionary(db, args, 'zset', scannedItems)),
+  ...multiPopCommands('zmpop', 'zset', ['min', 'max'], popPairs),
+  read('zrandmember', -2, 'slow random', oneKey('RO access'), (db, args) => randomEntries(db, args, 'zset')),
+  read('zscan', -3, 'slow random', oneKey('RO access'), (db, args) =>
+    scanDictionary(db, args, 'zset', scannedItems),
+  ),
 ];
 
 export const sortedSetAt = (db: Database, key: string): SortedSet =>

@@ -1,24 +1,23 @@
 /** Commands that change the consumer groups of streams. */
 import { atLeast, choice, fail, integer, option, type Args } from '../arguments.ts';
-import { blockingWrite, KEY, keysAt, write, type Command } from '../command.ts';
+import { blocking, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { oneKey, subcommandKey } from '../key-spec.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, looseId, parseId, strictId } from '../stream.ts';
 import type { Consumer, Entry, Group, Stream, StreamId } from '../stream.ts';
-import { readOptionsOf, readReply, STREAM_KEYS, streamAt, type ReadOptions } from './streams.ts';
-
-const GROUP_KEY = keysAt(2, 2);
+import { readOptionsOf, readReply, streamAt, streamKeys, type ReadOptions } from './streams.ts';
 
 export const streamGroupCommands: readonly Command[] = [
-  write('xgroup|create', -5, GROUP_KEY, createGroup),
-  write('xgroup|setid', -5, GROUP_KEY, setGroupId),
-  write('xgroup|destroy', 4, GROUP_KEY, destroyGroup),
-  write('xgroup|createconsumer', 5, GROUP_KEY, createConsumer),
-  write('xgroup|delconsumer', 5, GROUP_KEY, deleteConsumer),
-  blockingWrite('xreadgroup', -7, STREAM_KEYS, xreadgroup),
-  write('xack', -4, KEY, xack),
-  write('xclaim', -6, KEY, xclaim),
-  write('xautoclaim', -6, KEY, xautoclaim),
+  write('xgroup|create', -5, 'slow', 'enforced', subcommandKey('RW insert'), createGroup),
+  write('xgroup|setid', -5, 'slow', 'waived', subcommandKey('RW update'), setGroupId),
+  write('xgroup|destroy', 4, 'slow', 'waived', subcommandKey('RW delete'), destroyGroup),
+  write('xgroup|createconsumer', 5, 'slow', 'enforced', subcommandKey('RW insert'), createConsumer),
+  write('xgroup|delconsumer', 5, 'slow', 'waived', subcommandKey('RW delete'), deleteConsumer),
+  blocking('stream', write('xreadgroup', -7, 'slow', 'waived', streamKeys(4), xreadgroup), groupNameOf),
+  write('xack', -4, 'fast', 'waived', oneKey('RW update'), xack),
+  write('xclaim', -6, 'fast random', 'waived', oneKey('RW update'), xclaim),
+  write('xautoclaim', -6, 'fast random', 'waived', oneKey('RW delete'), xautoclaim),
 ];
 
 export function groupAt(db: Database, key: string, name: string, context = ''): [Stream, Group] {
@@ -134,6 +133,20 @@ function deleteConsumer(db: Database, args: Args): Reply {
   stream.deleteConsumer(group, consumer);
   db.changed(args[2], 'xgroup-delconsumer');
   return pending;
+}
+
+/** The group of a valid XREADGROUP. Its options can come in any order, and the last one counts. */
+function groupNameOf(args: readonly string[]): string {
+  let group = '';
+  for (
+    let at = 1, word = '';
+    at < args.length && word !== 'streams';
+    at += word === 'group' ? 3 : word === 'noack' ? 1 : 2
+  ) {
+    word = option(args[at]);
+    if (word === 'group') group = args[at + 1] ?? '';
+  }
+  return group;
 }
 
 function xreadgroup(db: Database, args: Args): Reply {

@@ -1,19 +1,20 @@
 /** Commands that describe streams and their consumer groups. */
 import { integer, option, syntaxError, type Args } from '../arguments.ts';
-import { KEY, keysAt, read, type Command } from '../command.ts';
+import { read, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { oneKey, subcommandKey } from '../key-spec.ts';
 import { map, NULL_ARRAY, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, type Group, type Stream } from '../stream.ts';
 import { groupAt, namedGroup, subcommandSyntaxError } from './stream-groups.ts';
 import { existingStream, nodeCount } from './streams.ts';
 
 export const streamInfoCommands: readonly Command[] = [
-  read('xpending', -3, KEY, (db, args) =>
+  read('xpending', -3, 'slow random', oneKey('RO access'), (db, args) =>
     args.length === 3 ? pendingSummary(db, args) : pendingEntries(db, args),
   ),
-  read('xinfo|stream', -3, keysAt(2, 2), streamInfo),
-  read('xinfo|groups', 3, keysAt(2, 2), groupsInfo),
-  read('xinfo|consumers', 4, keysAt(2, 2), consumersInfo),
+  read('xinfo|stream', -3, 'slow', subcommandKey('RO access'), streamInfo),
+  read('xinfo|groups', 3, 'slow', subcommandKey('RO access'), groupsInfo),
+  read('xinfo|consumers', 4, 'slow random', subcommandKey('RO access'), consumersInfo),
 ];
 
 const fields = (values: Readonly<Record<string, Reply>>): Reply =>

@@ -1,8 +1,9 @@
 /** Commands that add, read and remove the entries of streams. */
 import { limits } from '../../../common/limits.ts';
 import { arityError, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
-import { blockingRead, KEY, NO_KEYS, read, write, type Command, type KeySpec } from '../command.ts';
+import { blocking, read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { noKeys, oneKey, type KeySpec } from '../key-spec.ts';
 import { map, NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, PART_MAX, Stream, strictId } from '../stream.ts';
 import type { Entry, StreamId } from '../stream.ts';
@@ -12,28 +13,29 @@ const NODE_ENTRIES_MAX = 100;
 const NODE_BYTES_MAX = 4 * 1024;
 const TRIMMED_MAX = 100 * NODE_ENTRIES_MAX;
 
-/** The first half of the arguments after STREAMS. */
-export const STREAM_KEYS: KeySpec = {
-  ...NO_KEYS,
+/** The first half of the arguments after STREAMS, which is at index `from` or later. */
+export const streamKeys = (from: number): KeySpec => ({
+  ...noKeys('RO access'),
+  searches: [{ use: 'RO access', by: 'keyword', keyword: 'STREAMS', from, keys: 'half' }],
   find(args) {
     let at = 1;
     while (at < args.length && option(args[at]) !== 'streams')
       at += OPTION_LENGTHS.get(option(args[at])) ?? 1;
     return args.slice(at + 1, at + 1 + Math.floor((args.length - at - 1) / 2));
   },
-};
+});
 
 const OPTION_LENGTHS = new Map(Object.entries({ block: 2, count: 2, group: 3 }));
 
 export const streamCommands: readonly Command[] = [
-  write('xadd', -5, KEY, xadd),
-  write('xtrim', -4, KEY, xtrim),
-  write('xdel', -3, KEY, xdel),
-  write('xsetid', -3, KEY, xsetid),
-  read('xlen', 2, KEY, (db, [, key]) => streamAt(db, key).length),
-  read('xrange', -4, KEY, (db, args) => xrange(db, args, false)),
-  read('xrevrange', -4, KEY, (db, args) => xrange(db, args, true)),
-  blockingRead('xread', -4, STREAM_KEYS, xread),
+  write('xadd', -5, 'fast random', 'enforced', oneKey('RW update'), xadd),
+  write('xtrim', -4, 'slow random', 'waived', oneKey('RW delete'), xtrim),
+  write('xdel', -3, 'fast', 'waived', oneKey('RW delete'), xdel),
+  write('xsetid', -3, 'fast', 'enforced', oneKey('RW update'), xsetid),
+  read('xlen', 2, 'fast', oneKey('RO'), (db, [, key]) => streamAt(db, key).length),
+  read('xrange', -4, 'slow', oneKey('RO access'), (db, args) => xrange(db, args, false)),
+  read('xrevrange', -4, 'slow', oneKey('RO access'), (db, args) => xrange(db, args, true)),
+  blocking('stream', read('xread', -4, 'slow', streamKeys(1), xread)),
 ];
 
 export function streamAt(db: Database, key: string): Stream {

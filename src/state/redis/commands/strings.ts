@@ -9,8 +9,9 @@ import {
   syntaxError,
   type Args,
 } from '../arguments.ts';
-import { ALL_KEYS, KEY, keysAt, poll, read, TWO_KEYS, write, type Command } from '../command.ts';
+import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { allKeys, oneKey, twoKeys, type KeySpec } from '../key-spec.ts';
 import {
   EXPONENT_MAX,
   formatSum,
@@ -24,35 +25,50 @@ import { expireAt, expiryTime, persist } from './keys.ts';
 import { COST, costOfBytes } from '../work.ts';
 import { PagedString, type StringView } from '../paged-string.ts';
 
+const SET_KEY: KeySpec = {
+  ...oneKey('RW access update'),
+  useWith: (args) => (args.slice(3).map(option).includes('get') ? 'RW access update' : 'OW update'),
+};
+
 export const stringCommands: readonly Command[] = [
-  read('get', 2, KEY, (db, [, key]) => db.string(key) ?? null),
-  write('set', -3, KEY, (db, args) =>
+  read('get', 2, 'fast whole_values', oneKey('RO access'), (db, [, key]) => db.string(key) ?? null),
+  write('set', -3, 'slow', 'enforced', SET_KEY, (db, args) =>
     set(db, args[1], args[2], args.length === 3 ? PLAIN : optionsOf(db, args, 3)),
   ),
-  write('setnx', 3, KEY, (db, [, key, value]) =>
+  write('setnx', 3, 'fast', 'enforced', oneKey('OW insert'), (db, [, key, value]) =>
     Number(set(db, key, value, { ...PLAIN, when: 'nx' }) !== null),
   ),
-  write('setex', 4, KEY, (db, args) => set(db, args[1], args[3], expiring(db, args[0], 'ex', args[2]))),
-  write('psetex', 4, KEY, (db, args) => set(db, args[1], args[3], expiring(db, args[0], 'px', args[2]))),
-  write('getset', 3, KEY, (db, [, key, value]) => set(db, key, value, { ...PLAIN, returnsOld: true })),
-  poll(write('getdel', 2, KEY, getdel)),
-  write('getex', -2, KEY, getex),
-  read('mget', -2, ALL_KEYS, (db, [, ...keys]) => keys.map((key) => collected(db, stringOrNull(db, key)))),
-  write('mset', -3, keysAt(1, -1, 2), mset),
-  write('msetnx', -3, keysAt(1, -1, 2), msetnx),
-  read('strlen', 2, KEY, (db, [, key]) => db.stringView(key).length),
-  write('append', 3, KEY, append),
-  read('getrange', 4, KEY, getrange),
-  read('substr', 4, KEY, getrange),
-  write('setrange', 4, KEY, setrange),
-  write('incr', 2, KEY, (db, [, key]) => increment(db, key, 1n)),
-  write('decr', 2, KEY, (db, [, key]) => increment(db, key, -1n)),
-  write('incrby', 3, KEY, (db, [, key, by]) => increment(db, key, int64(by))),
-  write('decrby', 3, KEY, (db, [, key, by]) =>
+  write('setex', 4, 'slow', 'enforced', oneKey('OW update'), (db, args) =>
+    set(db, args[1], args[3], expiring(db, args[0], 'ex', args[2])),
+  ),
+  write('psetex', 4, 'slow', 'enforced', oneKey('OW update'), (db, args) =>
+    set(db, args[1], args[3], expiring(db, args[0], 'px', args[2])),
+  ),
+  write('getset', 3, 'fast lookup', 'enforced', oneKey('RW access update'), (db, [, key, value]) =>
+    set(db, key, value, { ...PLAIN, returnsOld: true }),
+  ),
+  write('getdel', 2, 'fast poll lookup', 'waived', oneKey('RW access delete'), getdel),
+  write('getex', -2, 'fast lookup', 'waived', oneKey('RW access update'), getex),
+  read('mget', -2, 'fast whole_values', allKeys('RO access'), (db, [, ...keys]) =>
+    keys.map((key) => collected(db, stringOrNull(db, key))),
+  ),
+  write('mset', -3, 'slow', 'enforced', { ...allKeys('OW update'), step: 2 }, mset),
+  write('msetnx', -3, 'slow', 'enforced', { ...allKeys('OW insert'), step: 2 }, msetnx),
+  read('strlen', 2, 'fast', oneKey('RO'), (db, [, key]) => db.stringView(key).length),
+  write('append', 3, 'fast', 'enforced', oneKey('RW insert'), append),
+  read('getrange', 4, 'slow', oneKey('RO access'), getrange),
+  read('substr', 4, 'slow', oneKey('RO access'), getrange),
+  write('setrange', 4, 'slow', 'enforced', oneKey('RW update'), setrange),
+  write('incr', 2, 'fast', 'enforced', oneKey('RW access update'), (db, [, key]) => increment(db, key, 1n)),
+  write('decr', 2, 'fast', 'enforced', oneKey('RW access update'), (db, [, key]) => increment(db, key, -1n)),
+  write('incrby', 3, 'fast', 'enforced', oneKey('RW access update'), (db, [, key, by]) =>
+    increment(db, key, int64(by)),
+  ),
+  write('decrby', 3, 'fast', 'enforced', oneKey('RW access update'), (db, [, key, by]) =>
     increment(db, key, int64(by) === INT64_MIN ? fail('decrement would overflow') : -int64(by)),
   ),
-  write('incrbyfloat', 3, KEY, incrementFloat),
-  read('lcs', -3, TWO_KEYS, lcs),
+  write('incrbyfloat', 3, 'fast', 'enforced', oneKey('RW access update'), incrementFloat),
+  read('lcs', -3, 'slow', twoKeys('RO access'), lcs),
 ];
 
 export const stringOrNull = (db: Database, key: string): string | null =>

@@ -11,7 +11,7 @@ import { ADMIN_COMMANDS, denialOf } from '../../../../state/redis/dry-run.ts';
 import { channelKey } from '../../../../state/redis/pubsub.ts';
 import { rowOf } from '../../../../state/redis/table.ts';
 import type { LoggedDenial, ReadView } from '../../../service/kv-service.ts';
-import { DEFAULT_USER, type PortCommand, type RedisClient, type ResultOrTask } from '../redis-client.ts';
+import { DEFAULT_USER, type Handlers, type RedisClient, type ResultOrTask } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER } from '../wire/resp-replies.ts';
 import { patternsOf } from './acl-patterns.ts';
 import { CATEGORIES, type Descriptions } from './descriptions.ts';
@@ -150,26 +150,15 @@ const reading =
   (client: RedisClient, args: Args): ResultOrTask =>
     client.read((view) => reply(client, view, args));
 
-export const aclCommands = (commandsOf: (client: RedisClient) => Descriptions): PortCommand[] => [
-  { name: 'acl|cat', arity: -2, run: (client, args) => listCategories(args, commandsOf(client)) },
-  {
-    name: 'acl|users',
-    arity: 2,
-    run: reading((client, view) =>
+export const aclHandlers = (commandsOf: (client: RedisClient) => Descriptions) =>
+  ({
+    'acl|cat': (client, args) => listCategories(args, commandsOf(client)),
+    'acl|users': reading((client, view) =>
       Array.from(usersOf(client, view).keys(), (name) => encodeUtf8(name)).sort(),
     ),
-  },
-  { name: 'acl|list', arity: 2, run: reading(listUsers) },
-  { name: 'acl|getuser', arity: 3, run: reading(getUser) },
-  {
-    name: 'acl|dryrun',
-    arity: -4,
-    run: reading((client, view, args) => dryRun(client, view, args, commandsOf(client))),
-  },
-  { name: 'acl|genpass', arity: -2, run: generatePassword },
-  {
-    name: 'acl|log',
-    arity: -2,
-    run: (client, args) => asAdministrator(client, 'acl|log', (done) => done(readLog(client, args))),
-  },
-];
+    'acl|list': reading(listUsers),
+    'acl|getuser': reading(getUser),
+    'acl|dryrun': reading((client, view, args) => dryRun(client, view, args, commandsOf(client))),
+    'acl|genpass': generatePassword,
+    'acl|log': (client, args) => asAdministrator(client, 'acl|log', (done) => done(readLog(client, args))),
+  }) satisfies Handlers;

@@ -3,7 +3,7 @@ import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { OK, RedisError } from '../../../../api/redis/reply.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
-import type { PortCommand, RedisClient, ResultOrTask } from '../redis-client.ts';
+import type { Handlers, RedisClient, ResultOrTask } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER, verbatim } from '../wire/resp-replies.ts';
 import { idOf, IDS_MAX, parseFilters, type Candidates } from './client-filters.ts';
 import { redirectOf } from './tracking.ts';
@@ -114,9 +114,9 @@ function unblockClient(
   return (done) => onClients(client, action, { ids: [id] }, ({ length }) => done(length));
 }
 
-export const clientsCommands: readonly PortCommand[] = [
-  { name: 'client|info', arity: 2, run: ({ connection }) => verbatim(connection.describe()) },
-  { name: 'client|list', arity: -2, run: listClients },
-  { name: 'client|kill', arity: -3, run: killClients },
-  { name: 'client|unblock', arity: -3, run: unblockClient },
-];
+export const clientsHandlers = {
+  'client|info': ({ connection }) => verbatim(connection.describe()),
+  'client|list': listClients,
+  'client|kill': killClients,
+  'client|unblock': unblockClient,
+} satisfies Handlers;

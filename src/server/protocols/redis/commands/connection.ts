@@ -2,10 +2,17 @@
 import { decodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseToken } from '../../../../common/token.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
-import { map, OK, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
-import { DEFAULT_USER, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
+import { map, OK, RedisError, status, type Reply } from '../../../../api/redis/reply.ts';
+import { arityError, databaseIndex } from '../../../../state/redis/arguments.ts';
+import {
+  DEFAULT_USER,
+  type ResultOrTask,
+  type Handler,
+  type Handlers,
+  type RedisClient,
+} from '../redis-client.ts';
 import { logDenial } from '../denials.ts';
-import { isForGuests } from '../sentinel/guests.ts';
+import { admitsGuests } from '../sentinel/guests.ts';
 import { helloFields } from '../sentinel/roles.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { unsubscribeAll } from './subscribe.ts';
@@ -13,6 +20,7 @@ import { stopTracking } from './tracking.ts';
 
 const NAME_BYTES_MAX = 1_024;
 
+const PONG = status('PONG');
 const WRONG_PASSWORD = error('WRONGPASS invalid username-password pair or user is disabled.');
 const NO_PASSWORD = error(
   'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
@@ -97,7 +105,7 @@ function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
     return map([...Object.entries(fields).flat(), ...helloFields(client), 'modules', []]);
   };
   if (login !== null) return logIn(client, ...login, greet);
-  return !client.isGuest || isForGuests(client.setup.cluster, 'hello') ? greet() : HELLO_WITHOUT_LOGIN;
+  return !client.isGuest || admitsGuests(client.setup.cluster) ? greet() : HELLO_WITHOUT_LOGIN;
 }
 
 function reset(client: RedisClient): ResultOrTask {
@@ -143,26 +151,45 @@ function setReplyMode(client: RedisClient, [, , mode = '']: readonly string[]): 
 }
 
 const setFlag =
-  (flag: 'isNoEvict' | 'isNoTouch'): PortCommand['run'] =>
+  (flag: 'isNoEvict' | 'isNoTouch'): Handler =>
   (client, [, , mode = '']) => {
     if (!/^(on|off)$/i.test(mode)) return SYNTAX_ERROR;
     client[flag] = mode.toLowerCase() === 'on';
     return OK;
   };
 
-export const connectionCommands: readonly PortCommand[] = [
-  { name: 'auth', arity: -2, needs: 'nothing', run: auth },
-  { name: 'hello', arity: -1, needs: 'nothing', run: hello },
-  { name: 'quit', arity: -1, needs: 'nothing', inMulti: 'runs', whileSubscribed: true, run: quit },
-  { name: 'reset', arity: 1, needs: 'nothing', inMulti: 'runs', whileSubscribed: true, run: reset },
-  { name: 'acl|whoami', arity: 2, run: ({ userName }) => userName },
-  { name: 'client|id', arity: 2, run: ({ id }) => id },
-  { name: 'client|getname', arity: 2, run: ({ name }) => name || null },
-  { name: 'client|setname', arity: 3, run: setName },
-  { name: 'client|setinfo', arity: 4, run: setInfo },
-  { name: 'client|reply', arity: 3, inMulti: 'refused', run: setReplyMode },
-  { name: 'client|no-evict', arity: 3, run: setFlag('isNoEvict') },
-  { name: 'client|no-touch', arity: 3, run: setFlag('isNoTouch') },
+function ping(client: RedisClient, args: readonly string[]): Reply {
+  const [, message] = args;
+  if (args.length > 2) return arityError('ping');
+  return client.isSubscribed && client.resp === 2 ? ['pong', message ?? ''] : (message ?? PONG);
+}
+
+export function select(client: RedisClient, [, index = '']: readonly string[]): Reply {
+  try {
+    client.db = databaseIndex(index);
+    return OK;
+  } catch (refusal) {
+    if (refusal instanceof RedisError) return refusal;
+    throw refusal;
+  }
+}
+
+export const connectionHandlers = {
+  ping,
+  echo: (_client, [, message = '']) => message,
+  select,
+  auth,
+  hello,
+  quit,
+  reset,
+  'acl|whoami': ({ userName }) => userName,
+  'client|id': ({ id }) => id,
+  'client|getname': ({ name }) => name || null,
+  'client|setname': setName,
+  'client|setinfo': setInfo,
+  'client|reply': setReplyMode,
+  'client|no-evict': setFlag('isNoEvict'),
+  'client|no-touch': setFlag('isNoTouch'),
   // The only capability is to follow a redirection to the primary, which kvraft never sends.
-  { name: 'client|capa', arity: -3, run: () => OK },
-];
+  'client|capa': () => OK,
+} satisfies Handlers;

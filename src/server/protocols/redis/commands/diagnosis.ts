@@ -2,6 +2,7 @@
 import { encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
+import type { CommandRow } from '../../../../state/redis/command.ts';
 import {
   joinSpikes,
   SLOW_LOG_LENGTH_MAX,
@@ -10,9 +11,8 @@ import {
   type SlowLogQuestion,
   type Spikes,
 } from '../../../service/kv-service.ts';
-import type { PortCommand, RedisClient, ResultOrTask, Task } from '../redis-client.ts';
+import type { Handlers, RedisClient, ResultOrTask, Task } from '../redis-client.ts';
 import { error, verbatim } from '../wire/resp-replies.ts';
-import { isAdministrative } from './descriptions.ts';
 import { asAdministrator } from './server.ts';
 
 type Args = readonly string[];
@@ -140,9 +140,9 @@ function withoutCredentials(name: string, args: Args): Args {
 }
 
 /** Shows a command to the monitors. As in Redis, administrative commands are left out. */
-export function feedMonitors(client: RedisClient, name: string, args: Args): void {
-  const isLogin = name === 'auth' || name === 'hello';
-  if (isAdministrative(name) || !(isLogin || client.principal.isAuthenticated)) return;
+export function feedMonitors(client: RedisClient, { name, flags }: CommandRow, args: Args): void {
+  const isLogin = flags.has('credentials');
+  if (flags.has('admin') || !(isLogin || client.principal.isAuthenticated)) return;
   client.setup.service.activity.feed.add(
     client.db,
     client.address,
@@ -150,14 +150,14 @@ export function feedMonitors(client: RedisClient, name: string, args: Args): voi
   );
 }
 
-export const diagnosisCommands: readonly PortCommand[] = [
-  { name: 'slowlog|get', arity: -2, run: getSlowLog },
-  { name: 'slowlog|len', arity: 2, run: slowLogLength },
-  { name: 'slowlog|reset', arity: 2, run: resetSlowLog },
-  { name: 'latency|latest', arity: 2, run: latestSpike },
-  { name: 'latency|history', arity: 3, run: spikeHistory },
-  { name: 'latency|reset', arity: -2, run: resetSpikes },
-  { name: 'latency|doctor', arity: 2, run: doctor },
-  { name: 'latency|histogram', arity: -2, run: histogram },
-  { name: 'monitor', arity: 1, inMulti: 'refused', run: monitor },
-];
+export const diagnosisHandlers = {
+  'slowlog|get': getSlowLog,
+  'slowlog|len': slowLogLength,
+  'slowlog|reset': resetSlowLog,
+  'latency|latest': latestSpike,
+  'latency|history': spikeHistory,
+  'latency|reset': resetSpikes,
+  'latency|doctor': doctor,
+  'latency|histogram': histogram,
+  monitor,
+} satisfies Handlers;

@@ -1,9 +1,10 @@
 /** COMMAND, which describes the command tables, and the errors for the Redis commands that kvraft does not have. */
 import { option } from '../../../../state/redis/arguments.ts';
-import { hasArity, keysOf } from '../../../../state/redis/command.ts';
+import { containersOf, hasArity, keysOf, type CommandRow } from '../../../../state/redis/command.ts';
 import { map, set, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
-import { containersOf } from '../../../../state/redis/table.ts';
-import type { PortCommand, RedisClient } from '../redis-client.ts';
+import type { Flag } from '../../../../state/redis/flags.ts';
+import { NO_KEYS } from '../../../../state/redis/key-spec.ts';
+import type { Handler, Handlers, PortCommand, RedisClient } from '../redis-client.ts';
 import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import type { Description, Descriptions } from './descriptions.ts';
 import { keyFlags, keySpecs } from './key-specs.ts';
@@ -48,7 +49,7 @@ function infoOf(command: Description): Reply {
   const { name, arity, flags, keys, categories, tips, subcommands } = command;
   return [
     ...[name, arity, set(flags.map(status)), keys.first, keys.last, keys.step],
-    ...[set(categories.map((category) => status(`@${category}`))), set(tips), set(keySpecs(command))],
+    ...[set(categories.map((category) => status(`@${category}`))), set(tips), set(keySpecs(keys))],
     subcommands.length === 0 ? set([]) : subcommands.map(infoOf),
   ];
 }
@@ -58,15 +59,19 @@ const docsOf = ({ name, group, subcommands }: Description): Reply[] => [
   map(['group', group, ...(subcommands.length > 0 ? ['subcommands', map(subcommands.flatMap(docsOf))] : [])]),
 ];
 
+/** The flags that a generated HELP takes from the first subcommand of its container. */
+const INHERITED: readonly Flag[] = ['sentinel', 'guest', '@connection', '@scripting', '@none'];
+
 /** Creates `<container> HELP` for each container that lacks it among these commands. */
-export function helpCommands(rows: readonly { readonly name: string }[]): PortCommand[] {
+export function helpCommands(rows: readonly CommandRow[]): PortCommand[] {
   return [...containersOf(rows)].flatMap((container) => {
-    const own = rows
-      .filter(({ name }) => name.startsWith(`${container}|`))
-      .map(({ name }) => name.slice(container.length + 1));
+    const own = rows.filter(({ name }) => name.startsWith(`${container}|`));
+    const names = own.map(({ name }) => name.slice(container.length + 1));
+    if (names.includes('help')) return [];
     const head = `${container.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
-    const lines = [head, ...[...own, 'help'].map((name) => name.toUpperCase())].map(status);
-    return own.includes('help') ? [] : { name: `${container}|help`, arity: 2, run: () => lines };
+    const lines = [head, ...[...names, 'help'].map((name) => name.toUpperCase())].map(status);
+    const flags = new Set<Flag>(['slow', 'loading', ...INHERITED.filter((flag) => own[0]?.flags.has(flag))]);
+    return { name: `${container}|help`, arity: 2, flags, keys: NO_KEYS, run: () => lines };
   });
 }
 
@@ -95,33 +100,34 @@ function getKeys(all: Descriptions, [, subcommand, ...args]: Args): Reply {
     return error('ERR The command has no key arguments');
   if (!hasArity(found, args)) return error('ERR Invalid number of arguments specified for command');
   const keys = keysOf(found, args);
-  if (keys.length === 0 && !found.name.startsWith('eval'))
+  if (keys.length === 0 && !found.flags.includes('no_mandatory_keys'))
     return error('ERR Invalid arguments specified for command');
   if (option(subcommand) === 'getkeys') return keys;
-  const [ofFirst, ofOthers] = [keyFlags(found, args, 0), keyFlags(found, args, 1)];
+  const [ofFirst, ofOthers] = [keyFlags(found.keys, args, 0), keyFlags(found.keys, args, 1)];
   return keys.map((key, at) => [key, at === 0 ? ofFirst : ofOthers]);
 }
 
-export function introspectionCommands(commandsOf: (client: RedisClient) => Descriptions): PortCommand[] {
-  const row = (name: string, arity: number, run: (all: Descriptions, args: Args) => Reply): PortCommand => ({
-    ...{ name, arity },
-    run: (client, args) =>
+export function introspectionHandlers(commandsOf: (client: RedisClient) => Descriptions) {
+  const describing =
+    (run: (all: Descriptions, args: Args) => Reply): Handler =>
+    (client, args) =>
       args.length > 1_024 && run !== getKeys
         ? error('ERR too many arguments')
-        : run(commandsOf(client), args),
-  });
-  return [
-    row('command', -1, (all) => topLevel(all).map(infoOf)),
-    row('command|count', 2, (all) => topLevel(all).length),
-    row('command|info', -2, (all, args) => named(all, args).map((found) => (found ? infoOf(found) : null))),
+        : run(commandsOf(client), args);
+  return {
+    command: describing((all) => topLevel(all).map(infoOf)),
+    'command|count': describing((all) => topLevel(all).length),
+    'command|info': describing((all, args) =>
+      named(all, args).map((found) => (found ? infoOf(found) : null)),
+    ),
     // If this fails, redis-cli uses its own help, which also has the summaries and arguments.
-    row('command|docs', -2, (all, args) =>
+    'command|docs': describing((all, args) =>
       args.length === 2
         ? error('ERR kvraft has no summaries of commands: name the commands, or use COMMAND INFO')
         : map(named(all, args).flatMap((found) => (found ? docsOf(found) : []))),
     ),
-    row('command|list', -2, list),
-    row('command|getkeys', -3, getKeys),
-    row('command|getkeysandflags', -3, getKeys),
-  ];
+    'command|list': describing(list),
+    'command|getkeys': describing(getKeys),
+    'command|getkeysandflags': describing(getKeys),
+  } satisfies Handlers;
 }

@@ -1,6 +1,6 @@
 /** SAVE and BGSAVE. Only a server that has taken the place of a Redis has files to write. */
 import { OK, status } from '../../../../api/redis/reply.ts';
-import type { PortCommand, RedisClient, Result, ResultOrTask } from '../redis-client.ts';
+import type { Handlers, RedisClient, Result, ResultOrTask } from '../redis-client.ts';
 import type { Snapshots } from '../snapshots.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { asAdministrator } from './server.ts';
@@ -41,7 +41,7 @@ function backgroundSave(
   });
 }
 
-export const saveCommands: readonly PortCommand[] = [
-  { name: 'save', arity: 1, inMulti: 'refused', run: save },
-  { name: 'bgsave', arity: -1, run: backgroundSave },
-];
+export const saveHandlers = {
+  save,
+  bgsave: backgroundSave,
+} satisfies Handlers;

@@ -3,19 +3,23 @@
  * network hop.
  */
 import { map, NULL_ARRAY, status, type Reply } from '../../../../api/redis/reply.ts';
+import { option } from '../../../../state/redis/arguments.ts';
+import { containerOf } from '../../../../state/redis/command.ts';
+import { portRows } from '../../../../state/redis/port-commands.ts';
 import type { Endpoint, Fields, PortMode, RedisServer } from '../cluster-view.ts';
-import type { ResultOrTask, PortCommand, RedisClient } from '../redis-client.ts';
+import type { ResultOrTask, Handler, Handlers, RedisClient } from '../redis-client.ts';
 import { nameOf, reachable, runIdOf, sentinelOf } from '../sentinel/addresses.ts';
 import { masterOf } from '../sentinel/monitor.ts';
 import { REPLICA_PRIORITY, replicasFor, sentinelsFor } from '../sentinel/roles.ts';
 import { error } from '../wire/resp-replies.ts';
 
-const ON_SENTINEL_PORT =
-  /^(acl|auth|client|command|hello|info|ping|p?(un)?subscribe|quit|role|sentinel)(\||$)/i;
+const ON_SENTINEL_PORT = new Set(
+  portRows.flatMap(({ name, flags }) => (flags.has('sentinel') ? containerOf(name) : [])),
+);
 
 /** Whether a port has the command or subcommand with this name, provided that it exists. */
 export function isOffered(mode: PortMode, name: string): boolean {
-  if (mode === 'sentinel') return ON_SENTINEL_PORT.test(name);
+  if (mode === 'sentinel') return ON_SENTINEL_PORT.has(option(containerOf(name)));
   return mode === 'combined' || name.length < 'sentinel'.length || !/^sentinel(\||$)/i.test(name);
 }
 
@@ -108,24 +112,22 @@ const ownId = ({ setup: { cluster } }: RedisClient): string =>
   runIdOf(sentinelOf(cluster.servers().find(({ id }) => id === cluster.own().id) as RedisServer));
 
 /** A subcommand whose argument is the master name. */
-const ofMaster = (name: string, reply: (client: RedisClient) => ResultOrTask): PortCommand => ({
-  name: `sentinel|${name}`,
-  arity: 3,
-  run: (client, args) =>
-    args[2] === client.setup.cluster.masterName ? reply(client) : error('ERR No such master with that name'),
-});
+const ofMaster =
+  (reply: (client: RedisClient) => ResultOrTask): Handler =>
+  (client, args) =>
+    args[2] === client.setup.cluster.masterName ? reply(client) : error('ERR No such master with that name');
 
-export const sentinelCommands: readonly PortCommand[] = [
-  { name: 'sentinel|get-master-addr-by-name', arity: 3, run: masterAddress },
-  { name: 'sentinel|get-primary-addr-by-name', arity: 3, run: masterAddress },
-  { name: 'sentinel|masters', arity: 2, run: (client) => [describeMaster(client)] },
-  { name: 'sentinel|primaries', arity: 2, run: (client) => [describeMaster(client)] },
-  { name: 'sentinel|myid', arity: 2, run: ownId },
-  { name: 'sentinel|pending-scripts', arity: 2, run: () => [] },
-  ofMaster('master', describeMaster),
-  ofMaster('primary', describeMaster),
-  ofMaster('sentinels', describeSentinels),
-  ofMaster('replicas', describeReplicas),
-  ofMaster('slaves', describeReplicas),
-  ofMaster('ckquorum', (client) => afterProbes(client, () => checkQuorum(client))),
-];
+export const sentinelHandlers = {
+  'sentinel|get-master-addr-by-name': masterAddress,
+  'sentinel|get-primary-addr-by-name': masterAddress,
+  'sentinel|masters': (client) => [describeMaster(client)],
+  'sentinel|primaries': (client) => [describeMaster(client)],
+  'sentinel|myid': ownId,
+  'sentinel|pending-scripts': () => [],
+  'sentinel|master': ofMaster(describeMaster),
+  'sentinel|primary': ofMaster(describeMaster),
+  'sentinel|sentinels': ofMaster(describeSentinels),
+  'sentinel|replicas': ofMaster(describeReplicas),
+  'sentinel|slaves': ofMaster(describeReplicas),
+  'sentinel|ckquorum': ofMaster((client) => afterProbes(client, () => checkQuorum(client))),
+} satisfies Handlers;

@@ -15,7 +15,7 @@ import { limits } from '../../../../common/limits.ts';
 import { supports } from '../../../../common/releases.ts';
 import type { SlowLogSettings } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
-import { type ResultOrTask, type PortCommand, type RedisClient, type Result } from '../redis-client.ts';
+import { type ResultOrTask, type Handlers, type RedisClient, type Result } from '../redis-client.ts';
 import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { REPLICA_PRIORITY, role } from '../sentinel/roles.ts';
 import { info, lastSave, LATENCY_PERCENTILES } from './info.ts';
@@ -182,20 +182,20 @@ function invalidWait(args: readonly string[]): Reply {
 
 const replicas = ({ setup }: RedisClient): number => setup.cluster.quorum() - 1;
 
-export const serverCommands: readonly PortCommand[] = [
-  { name: 'info', arity: -1, run: info },
-  { name: 'config|get', arity: -3, run: getParameters },
-  { name: 'config|set', arity: -4, run: setParameters },
-  { name: 'config|resetstat', arity: 2, run: resetStatistics },
-  { name: 'role', arity: 1, run: role },
-  { name: 'lastsave', arity: 1, run: lastSave },
+export const serverHandlers = {
+  info,
+  'config|get': getParameters,
+  'config|set': setParameters,
+  'config|resetstat': resetStatistics,
+  role,
+  lastsave: lastSave,
   // Every server accepts reads and writes.
-  { name: 'readonly', arity: 1, run: () => OK },
-  { name: 'readwrite', arity: 1, run: () => OK },
+  readonly: () => OK,
+  readwrite: () => OK,
   // There are never any modules or functions.
-  { name: 'module|list', arity: 2, run: () => [] },
-  { name: 'function|list', arity: -2, run: () => [] },
-  { name: 'function|flush', arity: -2, run: () => OK },
-  { name: 'wait', arity: 3, run: (client, args) => invalidWait(args) ?? replicas(client) },
-  { name: 'waitaof', arity: 4, run: (client, args) => invalidWait(args) ?? [1, replicas(client)] },
-];
+  'module|list': () => [],
+  'function|list': () => [],
+  'function|flush': () => OK,
+  wait: (client, args) => invalidWait(args) ?? replicas(client),
+  waitaof: (client, args) => invalidWait(args) ?? [1, replicas(client)],
+} satisfies Handlers;

@@ -15,8 +15,14 @@ import { copyText } from '../../../../api/redis/encoding.ts';
 import { encodeReply, type Reply, type RespVersion } from '../../../../api/redis/reply.ts';
 import { AUTHENTICATED, type AccessRequest, type ReadView } from '../../../service/kv-service.ts';
 import { FAILOVER_CHANNELS, isFailoverTopic } from '../../../service/redis/subscriptions.ts';
-import { NO_LOGIN, type ResultOrTask, type PortCommand, type RedisClient } from '../redis-client.ts';
-import { isForGuests } from '../sentinel/guests.ts';
+import {
+  NO_LOGIN,
+  type ResultOrTask,
+  type Handler,
+  type Handlers,
+  type RedisClient,
+} from '../redis-client.ts';
+import { admitsGuests } from '../sentinel/guests.ts';
 import { unshared } from '../wire/resp-parser.ts';
 import { Confirmations, error, matching, push } from '../wire/resp-replies.ts';
 
@@ -67,7 +73,7 @@ function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[
     kind === PATTERN ? limits.redisPatternBytesMax : channelBytesMaxAt(setup.service.store.release);
   if (names.some((name) => name.length > bytesMax))
     return error(`ERR a channel name or pattern exceeds the limit of ${bytesMax} bytes`);
-  if (client.isGuest && isForGuests(setup.cluster, `${prefixOf(kind)}subscribe`))
+  if (client.isGuest && kind !== SHARD_CHANNEL && admitsGuests(setup.cluster))
     return subscribeAsGuest(client, kind, names);
   client.isAuthorizing = true;
   return (done) =>
@@ -143,39 +149,35 @@ export function unsubscribeAll(client: RedisClient, done: (failure: KvraftError 
 
 /** Answers a form of PUBSUB from the counts of all servers, including the subscriptions that this server has yet to confirm. */
 const inspect =
-  (reply: (view: ReadView, args: readonly string[]) => Reply): PortCommand['run'] =>
+  (reply: (view: ReadView, args: readonly string[]) => Reply): Handler =>
   (client, args) =>
   (done) => {
     const read = client.read((view) => reply(view, args.slice(2)));
     client.setup.service.redis.subscriptions.afterUpdates(() => client.principal.guard.run(read, done));
   };
 
-const channels = (kind: TopicKind): PortCommand['run'] =>
+const channels = (kind: TopicKind): Handler =>
   inspect((view, [pattern = '*', ...more]) =>
     more.length > 0
       ? error("ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP.")
       : matching(view.redisTopics(kind), [pattern]),
   );
 
-const counts = (kind: TopicKind): PortCommand['run'] =>
+const counts = (kind: TopicKind): Handler =>
   inspect((view, names) =>
     view.redisSubscribers(kind, names).flatMap((count, at) => [names[at] ?? '', count]),
   );
 
-export const subscribeCommands: readonly PortCommand[] = [
-  ...KINDS.flatMap((kind): PortCommand[] => [
-    {
-      ...{ name: `${prefixOf(kind)}subscribe`, arity: -2, whileSubscribed: true, isEager: true },
-      run: (client, args) => subscribe(client, kind, args.slice(1)),
-    },
-    {
-      ...{ name: `${prefixOf(kind)}unsubscribe`, arity: -1, whileSubscribed: true, isEager: true },
-      run: (client, args) => unsubscribe(client, kind, args.slice(1)),
-    },
-  ]),
-  { name: 'pubsub|channels', arity: -2, run: channels(CHANNEL) },
-  { name: 'pubsub|shardchannels', arity: -2, run: channels(SHARD_CHANNEL) },
-  { name: 'pubsub|numsub', arity: -2, run: counts(CHANNEL) },
-  { name: 'pubsub|shardnumsub', arity: -2, run: counts(SHARD_CHANNEL) },
-  { name: 'pubsub|numpat', arity: 2, run: inspect((view) => view.redisTopics(PATTERN).length) },
-];
+export const subscribeHandlers = {
+  subscribe: (client, args) => subscribe(client, CHANNEL, args.slice(1)),
+  unsubscribe: (client, args) => unsubscribe(client, CHANNEL, args.slice(1)),
+  psubscribe: (client, args) => subscribe(client, PATTERN, args.slice(1)),
+  punsubscribe: (client, args) => unsubscribe(client, PATTERN, args.slice(1)),
+  ssubscribe: (client, args) => subscribe(client, SHARD_CHANNEL, args.slice(1)),
+  sunsubscribe: (client, args) => unsubscribe(client, SHARD_CHANNEL, args.slice(1)),
+  'pubsub|channels': channels(CHANNEL),
+  'pubsub|shardchannels': channels(SHARD_CHANNEL),
+  'pubsub|numsub': counts(CHANNEL),
+  'pubsub|shardnumsub': counts(SHARD_CHANNEL),
+  'pubsub|numpat': inspect((view) => view.redisTopics(PATTERN).length),
+} satisfies Handlers;

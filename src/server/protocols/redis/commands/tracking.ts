@@ -11,7 +11,7 @@ import type { AccessRequest } from '../../../service/kv-service.ts';
 import type { CacheOwner, TrackingOptions } from '../../../service/redis/tracker.ts';
 import {
   SERVER_IDS,
-  type PortCommand,
+  type Handlers,
   type RedisClient,
   type Result,
   type ResultOrTask,
@@ -185,9 +185,9 @@ function trackingInfo(client: RedisClient): Reply {
   return map(['flags', set(flags), 'redirect', redirectOf(client), 'prefixes', prefixes]);
 }
 
-export const trackingCommands: readonly PortCommand[] = [
-  { name: 'client|tracking', arity: -3, run: tracking },
-  { name: 'client|caching', arity: 3, isInstant: true, run: caching },
-  { name: 'client|getredir', arity: 2, run: redirectOf },
-  { name: 'client|trackinginfo', arity: 2, run: trackingInfo },
-];
+export const trackingHandlers = {
+  'client|tracking': tracking,
+  'client|caching': caching,
+  'client|getredir': redirectOf,
+  'client|trackinginfo': trackingInfo,
+} satisfies Handlers;

@@ -2,6 +2,7 @@
  * Guests are the clients of a public Sentinel that have not logged in. They learn only addresses, and which servers are down. Their
  * subscriptions stay out of the log and of the memory for subscribers, and receive only the Sentinel's own events.
  */
+import type { CommandRow } from '../../../../state/redis/command.ts';
 import { CHANNEL, matchesCheaply, PATTERN } from '../../../../state/redis/pubsub.ts';
 import type { RedisError } from '../../../../api/redis/reply.ts';
 import type { Subscriber } from '../../../service/redis/subscriptions.ts';
@@ -9,20 +10,17 @@ import type { RedisCluster } from '../cluster-view.ts';
 import { error } from '../wire/resp-replies.ts';
 import type { SentinelEvent } from './events.ts';
 
-/** What libraries send to a Sentinel. */
-const ON_BOTH_PORTS = /^(sentinel\|.*|hello|ping|client\|set(info|name)|p?(un)?subscribe)$/;
-/** On a Redis port, these describe the data. */
-const ON_SENTINEL_PORT = /^(info|role)$/;
-
 /** These fit into the memory of an idle connection. */
 const TOPICS_MAX = 32;
 const NAME_BYTES_MAX = 64;
 
+export const admitsGuests = ({ hasPublicSentinel, mode }: RedisCluster): boolean =>
+  hasPublicSentinel === true && mode !== 'data';
+
 /** Whether a guest of this port is allowed to run a command. */
-export function isForGuests({ hasPublicSentinel, mode }: RedisCluster, name: string): boolean {
-  if (hasPublicSentinel !== true || mode === 'data') return false;
-  return ON_BOTH_PORTS.test(name) || (mode === 'sentinel' && ON_SENTINEL_PORT.test(name));
-}
+export const isForGuests = (cluster: RedisCluster, { flags }: CommandRow): boolean =>
+  admitsGuests(cluster) &&
+  (flags.has('guest') || (cluster.mode === 'sentinel' && flags.has('sentinel_guest')));
 
 export class GuestSubscriptions {
   readonly #topics = new Map<Subscriber, Set<string>>();
