@@ -58,8 +58,7 @@ const wrappers = {
     'src/web/console/**',
     'src/base/node-clock.ts',
     'src/replication/wal/node-vfs.ts',
-    'src/{backup,migration}/**',
-    'src/{cli,operations}/**',
+    'src/{backup,migration,operations,cli}/**',
     'examples/**',
     'bin/**',
     'scripts/**',
@@ -121,15 +120,21 @@ export default {
     ...Object.entries(mayUse).map(wrappedImports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },
     { files: wrappers.time, rules: { 'no-restricted-imports': 'off', 'no-restricted-globals': 'off' } },
-    // Only cli/ parses arguments, prints and exits.
+    // Only cli/ parses arguments, prints, prompts and exits.
     {
-      files: ['src/{backup,migration}/**'],
+      files: ['src/{backup,migration,operations}/**'],
       rules: {
         'no-console': 'error',
-        'no-restricted-imports': ['error', { paths: ['commander', 'cli-progress'] }],
+        'no-restricted-imports': [
+          'error',
+          { paths: ['commander', 'cli-progress', 'node:readline', 'node:readline/promises'] },
+        ],
         'no-restricted-properties': [
           'error',
-          ...['exit', 'exitCode', 'stdout', 'stderr'].map((property) => ({ object: 'process', property })),
+          ...['exit', 'exitCode', 'argv', 'stdout', 'stderr'].map((property) => ({
+            object: 'process',
+            property,
+          })),
         ],
       },
     },

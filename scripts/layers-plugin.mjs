@@ -94,6 +94,22 @@ export const ORDERS = {
     ...['recovery', 'peers', 'members', 'integrity', 'space', 'cluster', 'admin', 'ports', 'runtime'],
     ...['pod', 'embedded', 'library'],
   ],
+  operations: [
+    'refused.ts',
+    'config',
+    'admin',
+    'serve',
+    'image',
+    'install',
+    'secure',
+    'recover',
+    'redis-server',
+  ],
+  cli: [
+    ...['terminal', 'memory', 'program', 'connection', 'keys', 'access', 'backup', 'migration', 'shell'],
+    ...['serve', 'setup', 'admin', 'recover', 'diagnosis', 'space', 'verify', 'soak', 'registry'],
+    ...['main.ts', 'client-main.ts', 'server-main.ts', 'server-launcher.ts'],
+  ],
 };
 
 /** Raft internals. Primary/backup shares only the log and its replication. */
@@ -102,6 +118,9 @@ const RAFT_INTERNALS = /^replication\/raft\/(step[\w-]*|raw-node|raft|election|i
 /** The parts of a running state machine. Backups and migrations use `KvStateMachine`, its change feed and the stored formats. */
 const MACHINE_PARTS =
   /^state\/(machine\/parts\.ts|keys\/key-space\.ts|pages\/page-cache\.ts|values\/value-storage\.ts|(txn|leases|sessions|history|past)\/)/;
+
+/** The modules that send requests to a peer port. */
+const PEER_CLIENTS = /^(replication\/net|server\/peers)\/admin-client\.ts$/;
 
 /** The storage layers that all protocols share. Redis is built on top of them. */
 const BELOW_REDIS = /^state\/(txn|keys|history|past|pages|values)\//;
@@ -140,6 +159,8 @@ function refusal(importer, target, isType) {
     if (unlisted !== undefined) return `${layer}/${unlisted} is missing from ORDERS`;
     if (order.indexOf(own) < order.indexOf(other)) return `${layer}/${own} is below ${layer}/${other}`;
   }
+  if (/^(cli|operations)\/(?!admin\/peer-)/.test(importer) && PEER_CLIENTS.test(target))
+    return 'commands reach a peer port only through operations/admin/';
   if (from === undefined || to === 'base' || to === 'common') return undefined;
   if (from === 'replication/primary-backup' && RAFT_INTERNALS.test(target))
     return 'primary/backup shares only the log and its replication with Raft';

@@ -1,54 +1,57 @@
-import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { InvalidArgumentError, type Command } from 'commander';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
-import { askServers } from '../../server/peers/admin-client.ts';
-import { secretOfEnvironment } from '../../server/config/security.ts';
-import { readConfig } from '../../server/config/config.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
-import { planChange } from '../../server/members/plan.ts';
 import type { KnownAddress } from '../../server/status/status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
-import type { ManagedOptions } from '../../operations/secure/managed-cluster.ts';
-import { addManagedOptions, altNameOption, daysOption } from '../setup/options.ts';
+import { addManagedOptions, altNameOption, daysOption, type ManagedOptions } from '../setup/options.ts';
 import type { ProvisionOptions } from '../../operations/secure/provision.ts';
-import type { AdminClient } from '../../operations/admin/admin-client.ts';
-import { addPortOptions, checkPorts } from '../../operations/admin/member-ports.ts';
-import {
-  administer,
-  findMembers,
-  reachPeerPorts,
-  type FoundMembers,
-} from '../../operations/admin/members.ts';
-import { addClusterOptions, parseServerId } from '../program/options.ts';
-import { variablesText } from '../../operations/config/printed-commands.ts';
-import { absenceOf, isOfSecureCluster } from '../../server/status/status.ts';
-import { memberAddresses, type StatusRow } from '../../operations/admin/status-rows.ts';
+import { addClusterOptions, listenOption, parseServerId } from '../program/options.ts';
+import { PORT_MAX } from '../../server/config/listeners.ts';
+import { changeMembers, reportedAddresses, type ChangeKind } from '../../operations/admin/membership.ts';
+import { checkedHost } from '../../operations/secure/hosts.ts';
+import { adminClientOf } from '../connection/admin.ts';
+import { stdoutReporter } from '../terminal/stdout-reporter.ts';
 
-const CHANGE_CONFIG = 'change the configuration, then restart the monitors and servers one at a time';
+function addPortOptions(command: Command): Command {
+  const listen = listenOption();
+  listen.description = 'additional client port, such as redirect:8100; can be repeated';
+  return command
+    .option('--client-port <port>', 'port for clients', parsePort)
+    .option('--log-port <port>', 'port for the other servers', parsePort)
+    .option('--rpc-port <port>', 'dedicated port for typed clients', parsePort)
+    .option('--memcached-port <port>', 'port for memcached clients', parsePort)
+    .option('--http-port <port>', 'port for HTTP clients', parsePort)
+    .option('--etcd-port <port>', 'port for etcd clients', parsePort)
+    .option('--redis-port <port>', 'port for Redis clients', parsePort)
+    .option('--sentinel-port <port>', 'port for Redis Sentinel clients', parsePort)
+    .addOption(listen);
+}
 
-/** The alternative to each membership change under the primary-backup engine. */
-const alternatives = {
-  add: CHANGE_CONFIG,
-  move: CHANGE_CONFIG,
-  remove:
-    'stop the server, remove it from the configuration, then restart the other servers and the monitors one at a time',
-  transfer: 'the view service chooses the primary',
-};
+function parsePort(text: string): number {
+  const port = Number(text);
+  if (/^\d{1,5}$/.test(text) && port >= 1 && port <= PORT_MAX) return port;
+  throw new InvalidArgumentError(`must be a port number from 1 to ${PORT_MAX}`);
+}
+
+type BundleOptions = ManagedOptions & ProvisionOptions;
 
 const addBundleOptions = (command: Command): Command =>
   addPortOptions(addManagedOptions(command)).addOption(altNameOption()).addOption(daysOption());
 
 /** These load the X.509 library. */
-const usesDirectory = async (options: ManagedOptions): Promise<boolean> =>
-  (await import('../../operations/secure/managed-cluster.ts')).usesDirectory(options);
-const provision = async (
+const directories = () => import('../setup/cluster-directory.ts');
+
+async function provision(
   kind: 'add' | 'replace',
   server: number,
-  host: string,
-  options: ProvisionOptions,
-): Promise<void> =>
-  (await import('../../operations/secure/provision.ts')).provision(kind, server, host, options);
+  given: string,
+  options: BundleOptions,
+): Promise<void> {
+  const host = checkedHost(given);
+  const { provision: write } = await import('../../operations/secure/provision.ts');
+  await write((await directories()).locate(options), kind, server, host, options);
+}
 
 export function registerMember(program: Command): void {
   const member = program
@@ -60,8 +63,8 @@ export function registerMember(program: Command): void {
     .argument('<id>', 'ID of the new server', parseServerId)
     .argument('<host>', 'host name or address at which the other servers can reach it')
     .option('--read-replica, --copy', 'add a read replica, which serves nearby reads and never votes')
-    .action(async (server: number, host: string, options: ProvisionOptions) => {
-      if (await usesDirectory(options)) return provision('add', server, host, options);
+    .action(async (server: number, host: string, options: BundleOptions) => {
+      if ((await directories()).usesDirectory(options)) return provision('add', server, host, options);
       const copy = options.copy === true;
       return change('add', options, (places) => ({
         kind: 'add',
@@ -76,7 +79,7 @@ export function registerMember(program: Command): void {
     )
     .argument('<id>', 'ID of the server', parseServerId)
     .argument('<host>', 'host name or address of the new machine, which can be the same as before')
-    .action((server: number, host: string, options: ProvisionOptions) =>
+    .action((server: number, host: string, options: BundleOptions) =>
       provision('replace', server, host, options),
     );
   addPortOptions(addClusterOptions(member.command('move')))
@@ -125,91 +128,24 @@ function addRemove(command: Command): void {
     .argument('<id>', 'ID of the server, which need not be in the configuration', parseServerId)
     .action(async (server: number, options: ManagedOptions) => {
       const { ManagedCluster } = await import('../../operations/secure/managed-cluster.ts');
-      const cluster = (await usesDirectory(options)) ? await ManagedCluster.open(options) : null;
-      await change('remove', cluster?.options ?? options, () => ({ kind: 'remove', server }));
+      const { locate, usesDirectory } = await directories();
+      const located = usesDirectory(options) ? locate(options) : null;
+      const cluster = located && (await ManagedCluster.open(located));
+      await change('remove', located?.options ?? options, () => ({ kind: 'remove', server }));
       await cluster?.refresh();
     });
 }
 
-/** Prints the risks of a membership change, applies the change, and prints the next steps. */
-async function change(
-  kind: keyof typeof alternatives,
+const change = async (
+  kind: ChangeKind,
   options: ServerOptions,
   changeOf: (places: readonly KnownAddress[]) => MemberChange,
-): Promise<void> {
-  const found = await findMembers(options);
-  if (found.engine === 'primary-backup') {
-    const message = `the primary-backup engine has no voters: ${alternatives[kind]}`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
-  }
-  const wantedIn = (rows: readonly StatusRow[]): [MemberChange, readonly KnownAddress[]] => {
-    // Release 1 can only remove a server.
-    const places = kind === 'remove' ? memberAddresses(rows) : reportedAddresses(rows);
-    const wanted = changeOf(places);
-    if ('place' in wanted) checkPorts(wanted.server, wanted.place, places);
-    return [wanted, places];
-  };
-  const printCosts = (costs: readonly string[]): void => {
-    if (kind !== 'transfer') for (const cost of costs) console.error(cost);
-  };
-  const asUser = async (admin: AdminClient): Promise<string> => {
-    const [wanted] = wantedIn((await found.ask()).rows);
-    const lines = await admin.ask<string[]>('cluster-change', { change: wanted, isTrial: false });
-    printCosts(lines.slice(0, -1));
-    return lines.at(-1) ?? '';
-  };
-  const atPeerPorts = async (): Promise<string> => {
-    const { rows, addresses } = await reachPeerPorts(found);
-    const up = rows.filter((row) => row.up).toSorted((a, b) => b.commitIndex - a.commitIndex);
-    const [wanted, places] = wantedIn(rows);
-    const plan = planChange(wanted, {
-      addresses: places,
-      voters: up[0]?.voters ?? [],
-      variables: joinVariables(found),
-      running: up.map(({ id }) => id),
-      refusals: new Map(up.map(({ id, refusal }) => [id, refusal])),
-      hasSecret: addresses.some(({ secret }) => secret != null),
-      hasTls: addresses.some(({ tls }) => tls != null),
-      isSecure: up.some(isOfSecureCluster),
-    });
-    printCosts(plan.costs);
-    return plan.done(await askServers(plan.change, addresses));
-  };
-  console.log(await administer(found, asUser, atPeerPorts));
-}
-
-/** The member addresses. Throws with the reason if no server reports them. */
-function reportedAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] {
-  const places = memberAddresses(rows);
-  if (places.length > 0) return places;
-  if (rows.some((row) => row.up && row.program === undefined)) {
-    const message = 'the servers run kvraft 0.1.0, which is too old for this command: upgrade them first';
-    throw new KvraftError('UNSUPPORTED_VERSION', message);
-  }
-  const refusing = rows.find(({ refused }) => refused);
-  throw refusing?.up === false
-    ? new KvraftError('INVALID_CONFIG', absenceOf('server', refusing))
-    : new KvraftError('UNREACHABLE', 'no server reported the member addresses');
-}
-
-/** The variables that name the secret and TLS files for a joining server, or undefined unless all of them are known. */
-function joinVariables({ file, tls: hasTls }: FoundMembers): string | undefined {
-  const { tls, secret } =
-    file === null
-      ? { tls: null, secret: secretOfEnvironment(process.env) }
-      : readConfig(file, { environment: process.env });
-  if (secret?.file === null || (tls === null && hasTls !== null)) return undefined;
-  return variablesText({
-    ...(secret !== null && { KVRAFT_CLUSTER_SECRET_FILE: secret.file }),
-    ...(secret?.isRequired === false && { KVRAFT_CLUSTER_SECRET_REQUIRED: 'false' }),
-    ...(tls !== null && { KVRAFT_TLS_CERT: tls.cert, KVRAFT_TLS_KEY: tls.key, KVRAFT_TLS_CA: tls.ca }),
-    ...(tls !== null && tls.mode !== 'require' && { KVRAFT_TLS_MODE: tls.mode }),
-  });
-}
+): Promise<void> =>
+  console.log(await changeMembers(await adminClientOf(options), kind, changeOf, stdoutReporter));
 
 async function list(options: ServerOptions & { readonly json?: true }): Promise<void> {
-  const found = await findMembers(options);
-  const { rows } = await found.ask();
+  const admin = await adminClientOf(options);
+  const { rows } = await admin.status();
   const places = reportedAddresses(rows);
   const voters = rows.find((row) => row.up && row.places === places);
   const votes = (id: number): boolean => voters?.up === true && voters.voters.includes(id);
@@ -218,7 +154,7 @@ async function list(options: ServerOptions & { readonly json?: true }): Promise<
   for (const { id, at, to, copy } of places) {
     // The primary-backup engine has no fixed roles: the servers that hold the data change over time.
     const part =
-      found.engine === 'primary-backup'
+      admin.members.engine === 'primary-backup'
         ? 'is'
         : votes(id)
           ? 'votes'

@@ -1,8 +1,9 @@
 import type { Command } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
+import { variablesOf } from '../../operations/config/client-directory.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { tableOf } from '../terminal/table.ts';
-import { clientDirectoryAt, contextNamed, readContexts, variablesOf, writeContexts } from './contexts.ts';
+import { clientDirectoryAt, contextNamed, readContexts, writeContexts } from './contexts.ts';
 
 export function registerContext(program: Command): void {
   const group = program

@@ -8,14 +8,13 @@ import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { decodeText } from '../../common/input/text.ts';
-import { parseVariables } from '../../common/input/variables.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { inHome } from '../../common/own-directories.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { DEFAULT_CONFIG, impliedConfig, REDIS_TOKEN_FILE } from '../../operations/config/layout.ts';
+import { FILE_VARIABLES, variablesOf, type Context } from '../../operations/config/client-directory.ts';
 
 const LOGIN_VARIABLES = ['KVRAFT_TOKEN', 'KVRAFT_USER', 'KVRAFT_PASSWORD'];
-const FILE_VARIABLES = ['KVRAFT_CA', 'KVRAFT_CERT', 'KVRAFT_KEY'];
 
 /** The command-line options that select a cluster. */
 export interface ClusterOptions {
@@ -28,11 +27,6 @@ export interface Contexts {
   readonly current: string | null;
   /** Absolute paths, by name. */
   readonly directories: Readonly<Record<string, string>>;
-}
-
-export interface Context {
-  readonly name: string;
-  readonly directory: string;
 }
 
 const unusable = (message: string): KvraftError => new KvraftError('INVALID_CONFIG', message);
@@ -99,30 +93,6 @@ export function findContext(options: ClusterOptions, environment: Environment): 
   if (named !== null || namesCluster(options, environment)) return named;
   const { current } = readContexts();
   return current === null ? null : contextNamed(current);
-}
-
-/** The variables of a client's directory, with absolute paths. Its file `token` takes precedence. */
-export function variablesOf({ name, directory }: Context): Record<string, string> {
-  const read = (file: string): string =>
-    decodeText(join(directory, file), readFileSync(join(directory, file)));
-  const has = (file: string): boolean => existsSync(join(directory, file));
-  if (!has('environment'))
-    throw unusable(
-      `context ${name}: ${directory} is not the directory of a cluster or a client, because it has no file "environment"`,
-    );
-  if (has('token') && trimWord(read('token')) === '')
-    throw unusable(`context ${name}: ${join(directory, 'token')} is empty`);
-  const variables = {
-    ...(has('client.pem') && { KVRAFT_CERT: 'client.pem', KVRAFT_KEY: 'client.key' }),
-    ...parseVariables(read('environment')),
-    ...(has('token') && { KVRAFT_TOKEN: trimWord(read('token')) }),
-  };
-  return Object.fromEntries(
-    Object.entries(variables).map(([key, text]) => [
-      key,
-      FILE_VARIABLES.includes(key) ? resolve(directory, text) : text,
-    ]),
-  );
 }
 
 /** Returns the configuration file to use, or null if the servers are specified directly or there is no file. */

@@ -7,7 +7,8 @@ import { KvraftError } from '../../common/errors.ts';
 import { savedForms, unsupportedForms } from '#test/support/common/input/saved-forms.js';
 import { makeToken } from '../../common/token.ts';
 import type { Credentials } from '../../client/index.ts';
-import { findCredentials, tryLogin } from './credentials.ts';
+import { tryLogin } from '../../common/input/credentials.ts';
+import { findCredentials } from './credentials.ts';
 
 let directory: string;
 before(() => void (directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'))));

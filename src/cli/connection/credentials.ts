@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs';
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import { credentialsLines, doubtAboutLogin, tryPassword } from '../../common/input/credentials.ts';
+import { credentialsLines, tryLogin } from '../../common/input/credentials.ts';
 import { decodeLeniently, lineError } from '../../common/input/text.ts';
 import { addressText, parseAddress, type ServerAddress } from '../../client/address.ts';
 import { connect, type Client, type ConnectOptions, type Credentials } from '../../client/index.ts';
@@ -56,26 +56,8 @@ function savedCredentials(
   return file === null ? null : inFile(file, new Set(servers.map(normalAddress)), user);
 }
 
-/** Calls `attempt` to log in, again if the password has stray blanks. A rejection gets its likely cause. */
-export async function tryLogin<Login extends Pick<ConnectOptions, 'user' | 'password' | 'token'> | null, T>(
-  login: Login,
-  attempt: (login: Login) => Promise<T>,
-): Promise<T> {
-  try {
-    if (login?.password === undefined) return await attempt(login);
-    return await tryPassword(login.password, (password) => attempt({ ...login, password }), isRejection);
-  } catch (error) {
-    const doubt = login === null ? null : doubtAboutLogin(login);
-    if (doubt === null || !isRejection(error)) throw error;
-    throw new KvraftError('UNAUTHENTICATED', `${messageOf(error)} (${doubt})`, { cause: error });
-  }
-}
-
 /** `connect`, for options that include the result of `findCredentials`. */
 export const logIn = (options: ConnectOptions): Promise<Client> => tryLogin(options, connect);
-
-const isRejection = (error: unknown): boolean =>
-  error instanceof KvraftError && error.code === 'UNAUTHENTICATED';
 
 const normalAddress = (server: unknown): string => addressText(parseAddress(server)).toLowerCase();
 

@@ -1,7 +1,5 @@
 import type { Command } from 'commander';
 import { bytesOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../common/errors.ts';
-import type { Address } from '../../replication/net/tcp-sockets.ts';
 import {
   durationText,
   LONG_RUNNING_MS,
@@ -9,18 +7,9 @@ import {
   type Step,
   type StepName,
 } from '../../replication/replica/traces/slow-request.ts';
-import { askAll, askAt } from '../../server/peers/admin-client.ts';
-import {
-  joinRequests,
-  SLOW_QUESTION,
-  withShownKey,
-  type ExplainedRequest,
-  type SlowAnswer,
-  type SlowRequests,
-} from '../../server/cluster/slow-requests.ts';
+import type { ExplainedRequest } from '../../server/cluster/slow-requests.ts';
 import { namedKey } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
-import type { AdminClient } from '../../operations/admin/admin-client.ts';
 import { databaseOption, type DatabaseOptions } from '../keys/key-naming.ts';
 import { jsonBytes } from '../keys/output.ts';
 import { clientText, keyText } from './request-text.ts';
@@ -28,13 +17,8 @@ import { tableOf } from '../terminal/table.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { coloured } from '../terminal/colours.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import {
-  administer,
-  findMembers,
-  reachPeerPorts,
-  type FoundMembers,
-} from '../../operations/admin/members.ts';
 import { addClusterOptions, parseCount } from '../program/options.ts';
+import { adminClientOf } from '../connection/admin.ts';
 
 const SHOWN = 5;
 
@@ -94,34 +78,14 @@ function inDatabase(
 }
 
 async function collect(options: ServerOptions): Promise<readonly ExplainedRequest[]> {
-  const members = await findMembers(options);
-  const { requests, silent } = await administer(members, askClientPort, () => askPeerPorts(members));
+  const { requests, silent } = await (
+    await adminClientOf(options)
+  ).ask('cluster-slow', { server: undefined });
   for (const { server, why } of silent)
     console.error(`server ${server} ${why}: its requests are not included`);
-  return requests;
-}
-
-async function askClientPort(admin: AdminClient): Promise<SlowRequests> {
-  const { requests, silent } = await admin.ask<SlowRequests>('cluster-slow');
-  const unescaped = ({ key, ...request }: ExplainedRequest): ExplainedRequest =>
-    key === undefined ? request : { ...request, key: unescapeBytes(key) };
-  return { requests: requests.map(unescaped), silent };
-}
-
-async function askPeerPorts(members: FoundMembers): Promise<SlowRequests> {
-  const reached = await reachPeerPorts(members);
-  const addresses = new Map(reached.addresses.map(({ id, ...address }) => [id, address]));
-  const askOne = (server: number): Promise<unknown> => askAt(addresses.get(server) as Address)(SLOW_QUESTION);
-  const { responses, silent } = await askAll<SlowAnswer>([...addresses.keys()], askOne, 'requests');
-  if (responses.length === 0) {
-    throw reached.rows.some((row) => row.up && row.program === undefined)
-      ? new KvraftError(
-          'UNSUPPORTED_VERSION',
-          'the servers are too old to record slow requests: upgrade them',
-        )
-      : new KvraftError('UNREACHABLE', 'no server responded');
-  }
-  return { requests: joinRequests(responses).map(withShownKey), silent };
+  return requests.map(({ key, ...request }) =>
+    key === undefined ? request : { ...request, key: unescapeBytes(key) },
+  );
 }
 
 const jsonOf = ({ key, ...request }: ExplainedRequest): object => ({

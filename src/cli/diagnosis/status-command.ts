@@ -9,9 +9,7 @@ import type { ServerOptions } from '../connection/servers.ts';
 import { coloured } from '../terminal/colours.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { withExitCodes } from '../program/help.ts';
-import { findMembers } from '../../operations/admin/members.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
-import { clusterOptionsText } from '../../operations/config/printed-commands.ts';
 import {
   absenceExitCode,
   leaderOf,
@@ -20,8 +18,10 @@ import {
   type StatusRow,
 } from '../../operations/admin/status-rows.ts';
 import { tableOf } from '../terminal/table.ts';
-import { programOf } from '../../operations/admin/upgrade-check.ts';
+import { programOf } from '../../operations/admin/upgrade.ts';
 import { waitUntilSettled } from '../../operations/admin/settled.ts';
+import { shellWord } from '../../operations/config/printed-commands.ts';
+import { adminClientOf } from '../connection/admin.ts';
 
 /** The indexes of the left-aligned text columns. All other columns are numeric. */
 const textColumns = new Set([1, 8, 9]);
@@ -74,7 +74,7 @@ export function registerStatus(program: Command): void {
 }
 
 async function observe(options: ServerOptions): Promise<Observation> {
-  const { rows, monitors } = await (await findMembers(options)).ask();
+  const { rows, monitors } = await (await adminClientOf(options)).status();
   return {
     engine: monitors.length > 0 ? 'primary-backup' : 'raft',
     servers: rows,
@@ -83,6 +83,12 @@ async function observe(options: ServerOptions): Promise<Observation> {
     optionsText: clusterOptionsText(options),
   };
 }
+
+/** The options, each with a leading space, that another command needs to reach the same cluster as this one. */
+const clusterOptionsText = ({ servers, config, context, ca, cert, key }: ServerOptions): string =>
+  Object.entries({ servers, config, context, ca, cert, key })
+    .map(([name, value]) => (value === undefined ? '' : ` --${name} ${shellWord(value)}`))
+    .join('');
 
 const DATA_PROBLEMS: ReadonlySet<string> = new Set<ProblemCode>([
   'data-damaged',

@@ -7,13 +7,14 @@ import { bytesText } from '../../common/input/parse-bytes.ts';
 import { durationText } from '../../replication/replica/traces/slow-request.ts';
 import { mapKeys, TOP_ROWS_MAX } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
-import { addAdminOptions, AdminClient, type AdminOptions } from '../../operations/admin/admin-client.ts';
+import type { LoadOrder } from '../../server/service/activity/load.ts';
 import { databaseOption, type DatabaseOptions } from '../keys/key-naming.ts';
 import { jsonBytes } from '../keys/output.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
 import { clientText, keyText } from './request-text.ts';
 import { tableOf } from '../terminal/table.ts';
+import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/admin.ts';
 
 const ROWS = 5;
 const REFUSALS_SHOWN_MIN = 20;
@@ -27,7 +28,7 @@ const CLEAR_SCREEN = '\x1b[H\x1b[J';
 interface TopOptions extends AdminOptions, DatabaseOptions {
   readonly limit: number;
   readonly since: number;
-  readonly sort: string;
+  readonly sort: LoadOrder;
   readonly once?: true;
 }
 
@@ -74,9 +75,7 @@ async function top(options: TopOptions): Promise<void> {
 async function read(options: TopOptions): Promise<Top> {
   const { sort, since } = options;
   const request = { limit: TOP_ROWS_MAX, sort, seconds: Math.max(1, Math.round(since / 1_000)) };
-  const [result, link] = await (await AdminClient.of(options)).open<Top>('cluster-top', request);
-  using _ = link;
-  return inDatabase(result, options);
+  return inDatabase(await (await clientPortsOf(options)).ask('cluster-top', request), options);
 }
 
 function inDatabase(result: Top, { db }: DatabaseOptions): Top {

@@ -17,7 +17,8 @@ import { configOption, dialectOption, logLevelOption } from '../program/options.
 import { findProblems } from '../../server/problems/problems.ts';
 import { configText, variablesText } from '../../operations/config/printed-commands.ts';
 import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
-import { askStatus, leaderOf, type StatusRow } from '../../operations/admin/status-rows.ts';
+import { leaderOf, type StatusRow } from '../../operations/admin/status-rows.ts';
+import { serverPort, statusesAt } from '../../operations/admin/peer-port.ts';
 
 const POLL_MS = 100;
 /** If there is no leader after this time, print diagnostics and keep waiting. */
@@ -170,7 +171,7 @@ class Cluster {
    * Returns the status of our child servers. A different process that responds on one of their ports counts as down.
    */
   async #askOwn(): Promise<StatusRow[]> {
-    const rows = await askStatus(this.#config.servers, this.#keys);
+    const rows = await statusesAt(this.#config.servers.map((server) => serverPort(server, this.#keys)));
     const pids = new Set([...this.#children.values()].map(({ pid }) => pid));
     return rows.map((row) => (row.up && !pids.has(row.pid) ? { id: row.id, up: false } : row));
   }

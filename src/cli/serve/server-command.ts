@@ -137,7 +137,9 @@ async function runJoining(
       `${image.volume} has the data of a single server: join with an empty volume`,
     );
   const { joinCluster } = await import('../../operations/serve/join.ts');
-  const { config, joins, warning } = await joinCluster(serverId, target, process.env);
+  const { config, joins, warning } = await joinCluster(serverId, target, process.env, async (address) =>
+    (await import('../connection/credentials.ts')).findCredentials([address], process.env),
+  );
   await serve(serverId, logLevel, (incarnation) => {
     if (warning !== null) incarnation.logger.warn({ target }, warning);
     return started(options, incarnation, {

@@ -1,13 +1,21 @@
 import type { Command } from 'commander';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import type { RenewalOptions } from '../../operations/secure/renewal.ts';
+import type { IssueOptions } from '../../operations/secure/cluster-directory.ts';
 import {
   addManagedOptions,
   altNameOption,
   daysOption,
   directoryOption,
-  type IssueOptions,
+  type ManagedOptions,
 } from './options.ts';
+
+/** The action loads the X.509 library. */
+const renewal =
+  (name: 'renewAll' | 'rotateAuthority') => async (options: ManagedOptions & RenewalOptions) => {
+    const { locate } = await import('./cluster-directory.ts');
+    await (await import('../../operations/secure/renewal.ts'))[name](locate(options), options);
+  };
 
 export function registerCert(program: Command): void {
   const cert = program
@@ -25,9 +33,7 @@ export function registerCert(program: Command): void {
     .description('renew the certificates of all servers and clients, without a restart')
     .addOption(daysOption())
     .addOption(altNameOption())
-    .action(async (options: RenewalOptions) =>
-      (await import('../../operations/secure/renewal.ts')).renewAll(options),
-    );
+    .action(renewal('renewAll'));
 
   addManagedOptions(cert.command('rotate-ca'))
     .description(
@@ -35,9 +41,7 @@ export function registerCert(program: Command): void {
     )
     .option('--finish', 'give the servers new keys and certificates, and withdraw the old CA')
     .addOption(daysOption())
-    .action(async (options: RenewalOptions) =>
-      (await import('../../operations/secure/renewal.ts')).rotateAuthority(options),
-    );
+    .action(renewal('rotateAuthority'));
 
   subcommand('server')
     .description(

@@ -1,17 +1,16 @@
-import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
-import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { parseConfig, type ClusterConfig } from '../../server/config/config.ts';
+import type { ClusterConfig } from '../../server/config/config.ts';
 import { localServers, plainServers, withSentinel } from '../../server/config/plain-config.ts';
 import { counted } from '../../base/counted.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { configFileText, newSecret, SECRET_FILE } from '../../operations/config/new-config.ts';
+import { createConfig, SECRET_FILE } from '../../operations/config/new-config.ts';
 import { configOption } from '../program/options.ts';
 import { configText } from '../../operations/config/printed-commands.ts';
 import { checkedHost, checkReachable } from '../../operations/secure/hosts.ts';
-import { altNameOption, daysOption, directoryOption, type IssueOptions } from './options.ts';
+import type { IssueOptions } from '../../operations/secure/cluster-directory.ts';
+import { altNameOption, daysOption, directoryOption } from './options.ts';
 
 const SECURE_OPTIONS = ['dir', 'altName', 'days', 'restore'];
 const PLAIN_OPTIONS = ['config', 'force'];
@@ -62,19 +61,17 @@ export function registerInit(program: Command): void {
       if (options.secure) {
         checkReachable(hosts);
         if (options.restore) {
-          const { dir, days, altName = [] } = options;
           const { provisionAll } = await import('../../operations/secure/provision.ts');
+          const { locate } = await import('./cluster-directory.ts');
           const isNamed = command.getOptionValueSource('dir') === 'cli';
-          return console.log(await provisionAll(entries, { days, altName, ...(isNamed && { dir }) }));
+          return console.log(
+            await provisionAll(locate(isNamed ? { dir: options.dir } : {}), entries, options),
+          );
         }
         const { createCluster } = await import('../../operations/secure/create-cluster.ts');
         return console.log(await createCluster(entries, options));
       }
-      const text = configFileText(entries);
-      const config = parseConfig(text, file);
-      write(file, text, force);
-      writeSecret(join(dirname(file), SECRET_FILE));
-      console.log(nextSteps(file, config));
+      console.log(nextSteps(file, createConfig(file, entries, force)));
     });
 }
 
@@ -93,26 +90,6 @@ function checkOptions(command: Command, isSecure: boolean): void {
     ? 'cannot be used with --secure, which writes a new directory: name it with --dir'
     : 'requires --secure';
   throw new KvraftError('INVALID_ARGUMENT', `${flag} ${reason}`);
-}
-
-function write(file: string, text: string, force: boolean): void {
-  try {
-    writeFileSync(file, text, { flag: force ? 'w' : 'wx' });
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause;
-    throw new KvraftError('INVALID_ARGUMENT', `${file} already exists: use --force to overwrite it`, {
-      cause,
-    });
-  }
-}
-
-/** Keeps an existing secret, because running servers may be using it. */
-function writeSecret(file: string): void {
-  try {
-    writeFileSync(file, newSecret(), { flag: 'wx', mode: PRIVATE_FILE });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-  }
 }
 
 function nextSteps(file: string, { servers }: ClusterConfig): string {

@@ -1,11 +1,14 @@
-import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { parseServerId } from '../program/options.ts';
 import { readBundle } from '../../operations/install/bundle.ts';
-import { install, type InstallOptions } from '../../operations/install/install.ts';
-import { BACKUP_UNIT, installationOf, SERVER_UNIT } from '../../operations/install/installation.ts';
+import { install, installedBundles, type InstallOptions } from '../../operations/install/install.ts';
+import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+
+const BUNDLE_BYTES_MAX = 16 * 1024 * 1024;
+
+const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 export function registerInstall(program: Command): void {
   withExitCodes(program.command('install'), { ...basicExitCodes, 4: '--rebuild found no quorum' })
@@ -25,19 +28,25 @@ export function registerInstall(program: Command): void {
       '\nExample:\n  tar -c kvraft-cluster/server-0 | ssh 10.0.0.10 sudo kvraft install -',
     )
     .action(async (source: string | undefined, options: InstallOptions & { readonly id?: number }) => {
-      for (const each of source === undefined ? installed(options) : [source])
-        await install(await readBundle(each, options.id), options);
+      for (const each of source === undefined ? installedBundles(options) : [source])
+        await install(
+          readBundle(each === '-' ? await readInput() : each, options.id),
+          options,
+          stdoutReporter,
+        );
     });
 }
 
-function installed({ rebuild }: InstallOptions): string[] {
-  const names = rebuild ? [SERVER_UNIT] : [SERVER_UNIT, BACKUP_UNIT];
-  const directories = names
-    .map((name) => installationOf(name).directory)
-    .filter((directory) => existsSync(directory));
-  if (directories.length > 0) return directories;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    'nothing is installed on this machine: pass the directory of a server or of the backup',
-  );
+async function readInput(): Promise<Buffer> {
+  const example = 'as in: tar -c kvraft-cluster/server-0 | ssh <host> sudo kvraft install -';
+  if (process.stdin.isTTY) throw invalid(`pass the bundle on standard input, ${example}`);
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+    if ((bytes += chunk.length) > BUNDLE_BYTES_MAX)
+      throw invalid(`standard input is too large for a bundle; pass one directory, ${example}`);
+    chunks.push(chunk);
+  }
+  if (bytes === 0) throw invalid(`standard input is empty; pass the bundle ${example}`);
+  return Buffer.concat(chunks);
 }

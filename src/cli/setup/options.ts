@@ -2,14 +2,13 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addClusterOptions } from '../program/options.ts';
 import { checkedAltName } from '../../operations/secure/hosts.ts';
+import type { ServerOptions } from '../connection/servers.ts';
 
 export const DEFAULT_DIRECTORY = 'kvraft-cluster';
-export const DEFAULT_DAYS = 365;
+const DEFAULT_DAYS = 365;
 
-export interface IssueOptions {
-  readonly dir: string;
-  readonly altName?: readonly string[];
-  readonly days: number;
+export interface ManagedOptions extends ServerOptions {
+  readonly dir?: string;
 }
 
 export const directoryOption = (description: string): Option =>

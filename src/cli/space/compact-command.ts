@@ -1,12 +1,11 @@
 import { Option, type Command } from 'commander';
 import type { Compaction, CompactRequest } from '../../api/http/usage.ts';
-import { KvraftError } from '../../common/errors.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
-import { addAdminOptions, AdminClient, type AdminOptions } from '../../operations/admin/admin-client.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
-import { readAnswer } from '../terminal/read-answer.ts';
+import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/admin.ts';
+import { confirm } from '../terminal/confirm.ts';
 import { diskTable, missingText } from './disk-table.ts';
 
 interface CompactOptions extends AdminOptions {
@@ -48,20 +47,16 @@ async function compact(options: CompactOptions): Promise<void> {
     keepMs: keep === undefined ? undefined : Math.round(keep),
     version: keepHistory ? 0 : to,
   };
-  const [plan, link] = await (
-    await AdminClient.of(options)
-  ).open<Compaction>('cluster-compact', {
-    ...request,
-    isTrial: true,
-  });
+  const ports = await clientPortsOf(options);
+  const [plan, link] = await ports.open('cluster-compact', { ...request, isTrial: true });
   using _ = link;
   if (dryRun) return console.log(json ? JSON.stringify(plan) : planText(plan));
   const losesHistory = plan.oldestAfter > plan.oldestBefore;
   if (!json) console.log(planText(plan));
-  if (losesHistory && !yes) await confirm();
+  if (losesHistory && !yes) await confirm('compact', 'compaction');
   // Without a confirmation, no history may be lost, even if it has grown or the quorum has returned since the plan.
   const isAgreed = losesHistory || yes === true;
-  const done = await link.request<Compaction>('cluster-compact', isAgreed ? request : { version: 0 });
+  const done = await link.request('cluster-compact', isAgreed ? request : { version: 0 });
   const result = isAgreed ? done : { ...done, historyError: plan.historyError };
   console.log(json ? JSON.stringify(result) : `\n${resultText(result, plan)}`);
   const isComplete =
@@ -69,14 +64,6 @@ async function compact(options: CompactOptions): Promise<void> {
     result.silent.length === 0 &&
     result.servers.every((server) => server.isComplete);
   if (!isComplete) process.exitCode = exitCodes.failed;
-}
-
-async function confirm(): Promise<void> {
-  const refused = (reason: string): KvraftError =>
-    new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
-  if (!process.stdin.isTTY) throw refused('confirm with --yes, or run this command in a terminal');
-  if ((await readAnswer('Type "compact" to continue: ')) !== 'compact')
-    throw refused('the compaction was not confirmed');
 }
 
 function planText({ version, oldestBefore, oldestAfter, historyError, notes }: Compaction): string {

@@ -4,12 +4,12 @@ import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { encodeUtf8, textOf } from '../../base/byte-strings.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { USAGE_DEFAULTS } from '../../server/space/requests.ts';
-import { addAdminOptions, AdminClient, type AdminOptions } from '../../operations/admin/admin-client.ts';
 import { databaseOption, type DatabaseOptions } from '../keys/key-naming.ts';
 import { keyText } from '../diagnosis/request-text.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
 import { tableOf } from '../terminal/table.ts';
+import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/admin.ts';
 import { diskTable, missingText } from './disk-table.ts';
 
 /** Compacting is worth a hint if it would free this much, and more than the live data takes. */
@@ -46,9 +46,9 @@ export function registerDu(program: Command): void {
 async function du(prefix = '', options: DuOptions): Promise<void> {
   const { db: database, depth, limit, since, json } = options;
   const request = { prefix: encodeUtf8(prefix), database, depth, limit, sinceMs: Math.round(since) };
-  const [usage, link] = await (await AdminClient.of(options)).open<KeyUsage>('cluster-usage', request);
+  const [usage, link] = await (await clientPortsOf(options)).open('cluster-usage', request);
   using _ = link;
-  const disks = await link.request<ClusterDisks>('cluster-disks', {});
+  const disks = await link.request('cluster-disks', {});
   if (json) return console.log(JSON.stringify({ ...usage, ...disks }));
   const sections = [
     ...keySections(usage),

@@ -1,4 +1,5 @@
 /** Passwords, tokens and the credentials file, as users save and type them. Messages never include a secret. */
+import { KvraftError, messageOf } from '../errors.ts';
 import { isDecomposed, isGarbled, lineError, NOT_UTF_8, splitLines } from './text.ts';
 import { isQuoted, trimWord } from './words.ts';
 
@@ -7,6 +8,7 @@ const TOKEN_PREFIX = 'kvraft_';
 const WHOLE_TOKEN = /^kvraft_[0-9a-z]+_[\w-]{43}$/;
 
 type Login = { readonly token: string } | { readonly user: string; readonly password: string };
+type LoginParts = Readonly<Partial<Record<'user' | 'password' | 'token', string>>>;
 
 export interface CredentialsLine {
   readonly number: number;
@@ -58,9 +60,7 @@ export async function tryPassword<T>(
 }
 
 /** Returns a likely reason why a login was rejected, or null. */
-export function doubtAboutLogin(
-  login: Readonly<Partial<Record<'user' | 'password' | 'token', string>>>,
-): string | null {
+export function doubtAboutLogin(login: LoginParts): string | null {
   for (const part of ['token', 'user', 'password'] as const) {
     const text = login[part] ?? '';
     if (isGarbled(text)) return `the ${part} ${NOT_UTF_8}`;
@@ -74,6 +74,24 @@ export function doubtAboutLogin(
     ? `a token starts with ${TOKEN_PREFIX}, and a user needs a password`
     : null;
 }
+
+/** Calls `attempt` to log in, again if the password has stray blanks. A rejection gets its likely cause. */
+export async function tryLogin<Given extends LoginParts | null, T>(
+  login: Given,
+  attempt: (login: Given) => Promise<T>,
+): Promise<T> {
+  try {
+    if (login?.password === undefined) return await attempt(login);
+    return await tryPassword(login.password, (password) => attempt({ ...login, password }), isRejected);
+  } catch (error) {
+    const doubt = login === null ? null : doubtAboutLogin(login);
+    if (doubt === null || !isRejected(error)) throw error;
+    throw new KvraftError('UNAUTHENTICATED', `${messageOf(error)} (${doubt})`, { cause: error });
+  }
+}
+
+const isRejected = (error: unknown): boolean =>
+  error instanceof KvraftError && error.code === 'UNAUTHENTICATED';
 
 /** Returns the password in a file that has nothing else, without its line ending. Returns null if there are several lines. */
 export function passwordLine(text: string): string | null {

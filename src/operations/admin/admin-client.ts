@@ -1,136 +1,238 @@
-import type { Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
-import type { Tls } from '../../common/tls/tls.ts';
+/**
+ * Administers a cluster through two transports. The client ports (`client-ports.ts`) serve a user. The peer ports (`peer-port.ts`)
+ * serve a command that has a server's configuration, has the cluster secret instead of a permission, or meets servers before 0.5.0.
+ */
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { namesTlsFault } from '../../common/tls/tls-faults.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
-import { openTls } from '../../common/tls/open-tls.ts';
-import { parseAddress, type ServerAddress } from '../../client/address.ts';
-import type { Credentials } from '../../client/credentials.ts';
-import { environmentFor } from '../../cli/connection/contexts.ts';
-import { findCredentials, tryLogin } from '../../cli/connection/credentials.ts';
-import { findCluster, rememberMembers, type ServerOptions } from '../../cli/connection/servers.ts';
-import { addClusterOptions, durationOption } from '../../cli/program/options.ts';
-import { AdminLink, type Described } from './admin-link.ts';
-import { explainRefusal, isOfClosedServer } from './refusals.ts';
+import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import type { RequestOf, ResponseOf } from '../../server/admin/admin.ts';
+import { withoutSuperseded } from '../../server/recovery/superseded.ts';
+import { openSecret } from '../../server/security/cluster-secret.ts';
+import type { Members } from '../../server/status/description.ts';
+import { absenceOf, type MonitorStatus } from '../../server/status/status.ts';
+import type { Described } from './admin-link.ts';
+import type { ClientPorts } from './client-ports.ts';
+import { monitorPort, serverPort, statusesAt, type PeerPort } from './peer-port.ts';
+import type { ClusterRequestName, KeyFiles } from './peer-requests.ts';
+import { attemptAt, completesTls, explainRefusal, refusalIn } from './refusals.ts';
+import { replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 
-/** The errors after which the next server is tried. */
-const ELSEWHERE = [
-  'UNREACHABLE',
-  'TIMEOUT',
-  'UNSUPPORTED_VERSION',
-  'OVERLOADED',
-  'STORE_DAMAGED',
-  'NOT_LEADER',
-];
-const DESCRIBE_MS_MAX = 2_000;
+const OUTAGES = ['UNREACHABLE', 'TIMEOUT'];
+const NOT_SERVING = 'it is running, but does not serve this client: it may be rebuilding, or be overloaded';
 
-export interface AdminOptions extends ServerOptions {
-  readonly timeout?: number;
+interface Statuses {
+  readonly rows: readonly StatusRow[];
+  readonly monitors: readonly MonitorRow[];
 }
 
-/** Adds the options of a command that uses an `AdminClient`. */
-export const addAdminOptions = (command: Command): Command =>
-  addClusterOptions(command).addOption(
-    durationOption(
-      '--timeout <duration>',
-      'timeout for each request (default: none, while the server responds)',
-    ),
+/** The client ports, and the responses with which they were discovered, the most recent first. */
+interface Discovery {
+  readonly ports: ClientPorts;
+  readonly described: readonly [Described, ...Described[]];
+}
+
+export class AdminClient {
+  readonly members: Members;
+  readonly #keys: ClusterKeys;
+  readonly #files: KeyFiles;
+  readonly #discovery: Discovery | null;
+  #statuses: Promise<Statuses> | null = null;
+
+  /** Without a discovery, the client uses only the peer ports. */
+  constructor(config: Members & KeyFiles, keys: ClusterKeys, discovery: Discovery | null = null) {
+    this.members = config;
+    this.#keys = keys;
+    this.#files = config;
+    this.#discovery = discovery;
+  }
+
+  /** Learns the members from these client ports, at least one of which must respond. */
+  static async discover(ports: ClientPorts, secret: KeyFiles['secret']): Promise<AdminClient> {
+    const keys = { tls: ports.tls, secret: openSecret(secret) };
+    const given = ports.addresses;
+    const answers = await Promise.allSettled(
+      given.map(async (address) => ({ address, ...(await ports.describe(address)) })),
+    );
+    const all = answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
+    // A server that has been removed or replaced may still respond, with the members of its time.
+    const current = withoutSuperseded(all.map(({ status }) => status));
+    const [first] = all
+      .filter(({ status }) => current.includes(status))
+      .toSorted(
+        ({ status: a }, { status: b }) =>
+          Number(b.leaderId !== null) - Number(a.leaderId !== null) || b.term - a.term,
+      );
+    if (first === undefined) {
+      const reasons = await Promise.all(
+        answers
+          .filter((answer) => answer.status === 'rejected')
+          .map(({ reason }) => explainRefusal(reason, attemptAt(given, ports.tls))),
+      );
+      const refusal = reasons.find(
+        (reason) => reason instanceof KvraftError && !OUTAGES.includes(reason.code),
+      );
+      throw refusal ?? new KvraftError('UNREACHABLE', reasons.map(messageOf).join('; '), { retryable: true });
+    }
+    const described = [first, ...all.filter((each) => each !== first)] as const;
+    ports.addresses = described.map(({ address }) => address);
+    return new AdminClient({ ...first.members, tls: null, secret }, keys, { ports, described });
+  }
+
+  /** Null if the client has a server's configuration instead of a user's credentials. */
+  get clientPorts(): ClientPorts | null {
+    return this.#discovery?.ports ?? null;
+  }
+
+  /** The status of all servers and monitors at the time of the first call. */
+  status(): Promise<Statuses> {
+    return (this.#statuses ??= this.#collectStatus());
+  }
+
+  /** The status of the servers. Throws with the reason if none of them can take a request. */
+  async respondingServers(): Promise<readonly StatusRow[]> {
+    return (await (this.#discovery === null ? this.#reachPeers() : this.status())).rows;
+  }
+
+  /** Sends a request through the transport that can serve it. */
+  async ask<Name extends ClusterRequestName>(
+    name: Name,
+    request: RequestOf<Name>,
+    onLine: (line: string) => void = () => undefined,
+  ): Promise<ResponseOf<Name>> {
+    const atPeerPorts = async (): Promise<ResponseOf<Name>> => {
+      const { peerRequests } = await import('./peer-requests.ts');
+      return peerRequests[name]({ ...(await this.#reachPeers()), files: this.#files, onLine }, request);
+    };
+    if (this.clientPorts === null) return atPeerPorts();
+    return this.clientPorts.ask(name, request).catch((error: unknown) => {
+      if (hasCode(error, 'UNSUPPORTED_VERSION')) return atPeerPorts();
+      if (hasCode(error, 'PERMISSION_DENIED'))
+        return atPeerPorts().catch(() => Promise.reject(error as Error));
+      throw error;
+    });
+  }
+
+  get #monitors(): PeerPort<MonitorStatus>[] {
+    return this.members.monitors.map((monitor) => monitorPort(monitor, this.#keys));
+  }
+
+  #portsOf(servers: Members['servers']): PeerPort[] {
+    return servers.map((server) => serverPort(server, this.#keys));
+  }
+
+  /** Prefers the addresses that the servers report. */
+  #servers(rows: readonly StatusRow[]): PeerPort[] {
+    const reported = replicatedServers(rows);
+    return this.#portsOf(reported.length > 0 ? reported : this.members.servers);
+  }
+
+  async #collectStatus(): Promise<Statuses> {
+    const discovery = this.#discovery;
+    const [servers, monitors] = await Promise.all([
+      discovery === null
+        ? this.#askConfigured()
+        : Promise.all(this.#portsOf(this.members.servers).map((peer) => statusAsUser(peer, discovery))),
+      statusesAt(this.#monitors),
+    ]);
+    const statuses = {
+      rows: await markRefusals(servers, this.#servers(servers)),
+      monitors: await markRefusals(monitors, this.#monitors),
+    };
+    return discovery === null ? statuses : withRelayed(statuses, discovery.ports);
+  }
+
+  /** Also asks the servers that were added or moved since the configuration was written, at the addresses that the others report. */
+  async #askConfigured(): Promise<StatusRow[]> {
+    const configured = this.members.servers;
+    const rows = await statusesAt(this.#portsOf(configured));
+    const elsewhere = replicatedServers(rows).filter(({ id, hostname, logPort }) => {
+      const named = configured.find((server) => server.id === id);
+      return named?.hostname !== hostname || named.logPort !== logPort;
+    });
+    const moved = await statusesAt(this.#portsOf(elsewhere));
+    const others = rows.filter(({ id }) => !moved.some((row) => row.id === id));
+    return [...others, ...moved].toSorted((a, b) => a.id - b.id);
+  }
+
+  /** Throws with the reason if no server accepts a connection at its peer port. */
+  async #reachPeers() {
+    const { rows } = await this.status();
+    const servers = this.#servers(rows);
+    const isUser = this.#discovery !== null;
+    const atPeerPorts = isUser ? await markRefusals(await statusesAt(servers), servers) : rows;
+    const absent = atPeerPorts.filter((row) => !row.up);
+    if (absent.length < atPeerPorts.length) return { rows, servers, monitors: this.#monitors };
+    const refusing = absent.find(({ refused }) => refused);
+    const advice = isUser
+      ? "; this command uses the peer ports: pass a server's configuration with --config"
+      : '';
+    if (refusing !== undefined)
+      throw new KvraftError('INVALID_CONFIG', absenceOf('server', refusing) + advice);
+    const reasons = absent.flatMap(({ reason }) => reason ?? []).join('; ');
+    const message = isUser
+      ? `this command needs the servers' peer port (LogPort), which cannot be reached from here: run it on a server's machine`
+      : 'no server responded';
+    throw new KvraftError('UNREACHABLE', reasons === '' ? message : `${message} (${reasons})`);
+  }
+}
+
+const refusalAt = ({ address }: PeerPort<unknown>, reason: string): Promise<string | null> =>
+  refusalIn(reason, attemptAt([address], address.tls));
+
+/** Marks the rows of members that refused the connection, and adds the remedy to their reason. */
+const markRefusals = <Status extends { readonly id: number }>(
+  rows: readonly StatusRow<Status>[],
+  peers: readonly PeerPort<Status>[],
+): Promise<StatusRow<Status>[]> =>
+  Promise.all(
+    rows.map(async (row) => {
+      const peer = peers.find(({ id }) => id === row.id);
+      if (row.up || row.reason === undefined || peer === undefined) return row;
+      const reason = await refusalAt(peer, row.reason);
+      return reason === null ? row : { ...row, refused: true as const, reason };
+    }),
   );
 
-interface AdminSetup {
-  readonly addresses: readonly ServerAddress[];
-  readonly tls: Tls | null;
-  readonly credentials: Credentials | null;
-  readonly options?: AdminOptions;
+/**
+ * Returns a server's status from its earlier response or from its client port. Falls back to the peer port, which gives the reason
+ * for a failure and also works with old servers.
+ */
+async function statusAsUser(peer: PeerPort, { ports, described }: Discovery): Promise<StatusRow> {
+  const { id } = peer;
+  const address = described[0].clientAddresses.find((each) => each.id === id);
+  const response =
+    described.find(({ status }) => status.id === id) ??
+    (address && (await ports.describe(address).catch(messageOf)));
+  if (typeof response === 'object' && response.status.id === id) return { ...response.status, up: true };
+  if (address === undefined || typeof response !== 'string' || namesTlsFault(response)) return peer.status();
+  const notServing: StatusRow = { id, up: false, reason: NOT_SERVING };
+  // The peer port would refuse a client without a certificate, and report that as a problem.
+  if (outgoingTls(ports.tls)?.expiresAtMs === null && (await completesTls(address))) return notServing;
+  const row = await peer.status();
+  // A client needs no credentials for the peer port, so a refusal there shows only that the process runs.
+  return row.up || row.reason === undefined || (await refusalAt(peer, row.reason)) === null
+    ? row
+    : notServing;
 }
 
-/** Sends administrative requests to the client ports. They run with the user's permissions, and connecting needs no quorum. */
-export class AdminClient {
-  /** The servers to try, in this order. */
-  addresses: readonly ServerAddress[];
-  readonly tls: Tls | null;
-  readonly #credentials: Credentials | null;
-  readonly #options: AdminOptions | undefined;
-
-  constructor({ addresses, tls, credentials, options }: AdminSetup) {
-    this.addresses = addresses;
-    this.tls = tls;
-    this.#credentials = credentials;
-    this.#options = options;
-  }
-
-  /** Finds the servers, TLS files and credentials as every command does. It does not connect yet. */
-  static async of(options: AdminOptions): Promise<AdminClient> {
-    const { servers, tls = null } = findCluster(options, process.env);
-    return new AdminClient({
-      addresses: servers.map(parseAddress),
-      tls: await openTls(tls),
-      credentials: await findCredentials(servers, environmentFor(options, process.env)),
-      options,
-    });
-  }
-
-  /** Requests a server's status and member list. Rejects with the cause of the failure. */
-  describe(address: ServerAddress): Promise<Described> {
-    return tryLogin(this.#credentials, async (login) => {
-      using link = new AdminLink(address, this.tls, login);
-      const described = await link.describe(DESCRIBE_MS_MAX);
-      if (described.status.leaderId !== null) this.#remember(described.clientAddresses);
-      return described;
-    });
-  }
-
-  /** Sends a request to one server. Returns the response with its connection, for further requests. */
-  async openAt<Response>(
-    address: ServerAddress,
-    name: string,
-    request: object,
-  ): Promise<[Response, AdminLink]> {
-    try {
-      return await tryLogin(this.#credentials, async (login) => {
-        const link = new AdminLink(address, this.tls, login, this.#options?.timeout);
-        const response = await link.request<Response>(name, request).catch((error: unknown) => {
-          link[Symbol.dispose]();
-          throw error;
-        });
-        return [response, link];
-      });
-    } catch (cause) {
-      throw await explainRefusal(cause, { addresses: [address], usesTls: outgoingTls(this.tls) !== null });
-    }
-  }
-
-  /** Like `openAt`, for the first server that can answer. The request must be safe to repeat. */
-  async open<Response>(name: string, request: object): Promise<[Response, AdminLink]> {
-    const failures: KvraftError[] = [];
-    for (const address of this.addresses) {
-      try {
-        return await this.openAt<Response>(address, name, request);
-      } catch (error) {
-        if (!(error instanceof KvraftError)) throw error;
-        // A server without data refuses all credentials, and one that was replaced may have another certificate.
-        const isOfServer =
-          error.code === 'INVALID_CONFIG' || (error.code === 'UNAUTHENTICATED' && isOfClosedServer(error));
-        if (!ELSEWHERE.includes(error.code) && !isOfServer) throw error;
-        failures.push(error);
-      }
-    }
-    throw (
-      failures.find(({ outcome }) => outcome === 'unknown') ??
-      failures.find(({ code }) => code !== 'UNREACHABLE') ??
-      new KvraftError('UNREACHABLE', failures.map(messageOf).join('; '), { retryable: true })
-    );
-  }
-
-  /** Sends one request, to the server at `address` or else to the first that can answer. */
-  async ask<Response>(name: string, request: object = {}, address?: ServerAddress): Promise<Response> {
-    const [response, link] = await (address === undefined
-      ? this.open<Response>(name, request)
-      : this.openAt<Response>(address, name, request));
-    link[Symbol.dispose]();
-    return response;
-  }
-
-  #remember(members: readonly ServerAddress[]): void {
-    if (this.#options !== undefined) rememberMembers(this.#options, process.env, members);
-  }
+/**
+ * Asks a server for the members that give a client no status: monitors, servers that refuse all clients, and those whose
+ * disk has kept them from applying a new token. One that is healthy by its own account keeps the failure, because clients cannot reach it.
+ */
+async function withRelayed({ rows, monitors }: Statuses, ports: ClientPorts): Promise<Statuses> {
+  if ([...rows, ...monitors].every((row) => row.up || row.reason === undefined)) return { rows, monitors };
+  const relayed = await ports.ask('cluster-members', {}).catch(() => null);
+  const refusesClients = (row: StatusRow): boolean =>
+    row.up &&
+    (row.waiting !== '' ||
+      row.refusal !== '' ||
+      (row.closed ?? '') !== '' ||
+      row.integrity?.isQuarantined === true);
+  const better = <Row extends StatusRow | MonitorRow>(row: Row, others: readonly Row[] = []): Row =>
+    row.up ? row : (others.find(({ id }) => id === row.id) ?? row);
+  return {
+    rows: rows.map((row) => better(row, relayed?.servers.filter(refusesClients))),
+    monitors: monitors.map((row) => better(row, relayed?.monitors)),
+  };
 }

@@ -10,6 +10,7 @@ import { Link } from '../../client/link.ts';
 import { tcpDial } from '../../client/tcp-dial.ts';
 import { timings } from '../../client/timings.ts';
 import type { ServerDescription } from '../../server/status/description.ts';
+import type { RequestOf, ResponseOf, RpcRequestName } from '../../server/admin/admin.ts';
 
 /** A busy server can be slow to answer a ping, and a command has no other request to fail over with. */
 const TICK_MS = 5 * timings.tickMs;
@@ -24,7 +25,10 @@ type Request =
   | { readonly type: 'describe' }
   | { readonly type: 'admin'; readonly name: string; readonly json: string };
 
-/** One connection of an `AdminClient`. */
+/** The fields of a request. The server has defaults for some. */
+export type Fields<Name extends RpcRequestName> = Partial<RequestOf<Name>> & object;
+
+/** One connection to a client port. */
 export class AdminLink {
   readonly #link: Link;
   readonly #name: string;
@@ -74,10 +78,10 @@ export class AdminLink {
     return { ...description, clientAddresses };
   }
 
-  async request<Response>(name: string, request: object): Promise<Response> {
+  async request<Name extends RpcRequestName>(name: Name, request: Fields<Name>): Promise<ResponseOf<Name>> {
     await this.#opened();
     using _ = this.#closeAfter(this.#timeoutMs, `${this.#name} did not finish in time: raise --timeout`);
-    return await this.#send<Response>({ type: 'admin', name, json: JSON.stringify(request) });
+    return await this.#send<ResponseOf<Name>>({ type: 'admin', name, json: JSON.stringify(request) });
   }
 
   async #opened(): Promise<RpcWelcome> {

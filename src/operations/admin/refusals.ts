@@ -8,6 +8,7 @@ import { hostOptions } from '../../common/host-options.ts';
 import { addressText, type ServerAddress } from '../../client/address.ts';
 import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '../../api/rpc/rpc-handshake.ts';
 import { namesTlsFault } from '../../common/tls/tls-faults.ts';
+import { outgoingTls, type TlsMode } from '../../common/tls/tls-mode.ts';
 
 /** How a command is given its TLS files. */
 export const CLIENT_TLS = 'use --ca, --cert and --key, or the tls setting of the configuration';
@@ -28,6 +29,12 @@ export interface Attempt {
   readonly usesTls: boolean;
   readonly tlsAdvice?: string;
 }
+
+export const attemptAt = (
+  addresses: readonly ServerAddress[],
+  tls: { readonly mode: TlsMode } | null = null,
+  tlsAdvice = CLIENT_TLS,
+): Attempt => ({ addresses, usesTls: outgoingTls(tls) !== null, tlsAdvice });
 
 /** Returns the cause and the remedy if `failure`, the message of a failed connection, is a refusal. Otherwise returns null. */
 export async function refusalIn(
@@ -93,12 +100,7 @@ async function speaksPlaintext({ host, port }: ServerAddress): Promise<boolean> 
   const responds = probe<boolean>(socket, false, (resolve) => {
     socket.once('data', ([first]: Buffer) => resolve(first !== TLS_ALERT));
   });
-  if (await responds) return true;
-  const { askAdmin, Unwelcome } = await import('../../replication/net/admin-client.ts');
-  return askAdmin({ host, port, timeoutMs: PROBE_MS_MAX }, { ask: 'status' }).then(
-    () => true,
-    (error: unknown) => error instanceof Unwelcome,
-  );
+  return (await responds) || (await import('./peer-port.ts')).isPeerPort({ host, port }, PROBE_MS_MAX);
 }
 
 /** Resolves with what `listen` reports, or with `fallback` if the socket closes or stays silent. Then closes it. */

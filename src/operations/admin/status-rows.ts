@@ -1,6 +1,3 @@
-import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
-import { monitorAddress, serverAddress } from '../../server/config/addresses.ts';
-import { askAt, statusRow } from '../../server/peers/admin-client.ts';
 import type { Members } from '../../server/status/description.ts';
 import type { MemberRow } from '../../server/problems/facts.ts';
 import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status/status.ts';
@@ -8,14 +5,6 @@ import { exitCodes } from '../../common/exit-codes.ts';
 
 export type StatusRow<Status = ServerStatus> = MemberRow<Status>;
 export type MonitorRow = StatusRow<MonitorStatus>;
-
-export const askStatus = (servers: Members['servers'], keys: ClusterKeys): Promise<StatusRow[]> =>
-  Promise.all(servers.map((server) => statusRow(server.id, askAt(serverAddress(server, keys)))));
-
-export const askMonitors = (monitors: Members['monitors'], keys: ClusterKeys): Promise<MonitorRow[]> =>
-  Promise.all(
-    monitors.map((monitor) => statusRow<MonitorStatus>(monitor.id, askAt(monitorAddress(monitor, keys)))),
-  );
 
 /**
  * Returns the member addresses reported by the server with the highest commit index, or none if no server reports them.

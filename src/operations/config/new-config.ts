@@ -1,6 +1,17 @@
-/** The contents of the files that `kvraft init` writes. */
+/** The files that `kvraft init` writes. */
 import { randomBytes } from 'node:crypto';
+import { writeFileSync, type WriteFileOptions } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { PlainServer } from '../../server/config/plain-config.ts';
+import { PRIVATE_FILE } from '../../base/private-files.ts';
+import { hasCode, KvraftError } from '../../common/errors.ts';
+import { parseConfig, type ClusterConfig } from '../../server/config/config.ts';
+
+/** File contents by name. */
+export type Files = Readonly<Record<string, string>>;
+
+export const modeOf = (name: string): number =>
+  /\.(?:pem|service)$|^config\.json$|^keys-version$/.test(name) ? 0o644 : PRIVATE_FILE;
 
 /** The secret file is created in the same directory as the configuration. */
 export const SECRET_FILE = 'cluster-secret';
@@ -22,4 +33,30 @@ export function configFileText(
   const top = fieldsOf({ path: './data', clusterSecretFile: SECRET_FILE, ...settings });
   const lines = servers.map((server) => `    ${lineOf(server)}`);
   return `{\n  ${top.join(',\n  ')},\n  "servers": [\n${lines.join(',\n')}\n  ]\n}\n`;
+}
+
+/** Writes a configuration for servers without TLS or users, and their secret. */
+export function createConfig(
+  file: string,
+  servers: readonly PlainServer[],
+  overwrites: boolean,
+): ClusterConfig {
+  const text = configFileText(servers);
+  const config = parseConfig(text, file);
+  if (!write(file, text, { flag: overwrites ? 'w' : 'wx' }))
+    throw new KvraftError('INVALID_ARGUMENT', `${file} already exists: use --force to overwrite it`);
+  // An existing secret is kept, because running servers may be using it.
+  write(join(dirname(file), SECRET_FILE), newSecret(), { flag: 'wx', mode: PRIVATE_FILE });
+  return config;
+}
+
+/** Returns false if the file exists, and the options forbid overwriting it. */
+function write(file: string, text: string, options: WriteFileOptions): boolean {
+  try {
+    writeFileSync(file, text, options);
+    return true;
+  } catch (error) {
+    if (hasCode(error, 'EEXIST')) return false;
+    throw error;
+  }
 }

@@ -19,11 +19,10 @@ import { decodeLeniently } from '../../common/input/text.ts';
 import { parseVariables } from '../../common/input/variables.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import { parseConfig } from '../../server/config/config.ts';
-import type { Files } from '../secure/cluster-directory.ts';
 import { ownId } from '../config/own-id.ts';
+import type { Files } from '../config/new-config.ts';
 import { BACKUP_UNIT, idInUnit, installationOf, SERVER_UNIT } from './installation.ts';
 
-const BUNDLE_BYTES_MAX = 16 * 1024 * 1024;
 const UNIT_FILE = /^(kvraft(?:-\d+|-backup)?)\.service$/;
 
 export interface Bundle {
@@ -39,14 +38,15 @@ export interface Bundle {
 
 const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
-/** `source` is a directory, a tar archive, or `-` for an archive on standard input. */
-export async function readBundle(source: string, id: number | undefined): Promise<Bundle> {
-  if (source !== '-' && statSync(source).isDirectory()) return bundleOf(filesIn(source), source, id);
-  const what = source === '-' ? 'standard input' : source;
+/** `source` is a directory, a tar archive, or the bytes of an archive from standard input. */
+export function readBundle(source: string | Buffer, id: number | undefined): Bundle {
+  const isPath = typeof source === 'string';
+  if (isPath && statSync(source).isDirectory()) return bundleOf(filesIn(source), source, id);
+  const what = isPath ? source : 'standard input';
   const scratch = mkdtempSync(join(temporaryDirectory(), 'kvraft-'));
   try {
-    const archive = source === '-' ? join(scratch, 'archive') : source;
-    if (source === '-') writeFileSync(archive, await readInput());
+    const archive = isPath ? source : join(scratch, 'archive');
+    if (!isPath) writeFileSync(archive, source);
     let directory = join(scratch, 'bundle');
     mkdirSync(directory);
     const { status, stderr, error } = spawnSync('tar', ['-xf', archive, '--no-same-owner', '-C', directory]);
@@ -72,20 +72,6 @@ export async function readBundle(source: string, id: number | undefined): Promis
 /** tar accepts an archive that is cut between two files, which lacks the two empty blocks at the end. */
 const isCut = (archive: Buffer): boolean =>
   archive.toString('latin1', 257, 262) === 'ustar' && archive.subarray(-1_024).some((byte) => byte !== 0);
-
-async function readInput(): Promise<Buffer> {
-  const example = 'as in: tar -c kvraft-cluster/server-0 | ssh <host> sudo kvraft install -';
-  if (process.stdin.isTTY) throw invalid(`pass the bundle on standard input, ${example}`);
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
-    if ((bytes += chunk.length) > BUNDLE_BYTES_MAX)
-      throw invalid(`standard input is too large for a bundle; pass one directory, ${example}`);
-    chunks.push(chunk);
-  }
-  if (bytes === 0) throw invalid(`standard input is empty; pass the bundle ${example}`);
-  return Buffer.concat(chunks);
-}
 
 /** Leaves out hidden files, such as those that tar adds on macOS. */
 const visibleIn = (directory: string): string[] =>

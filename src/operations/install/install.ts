@@ -16,15 +16,23 @@ import { silentLogger } from '../../base/logger.ts';
 import { replaceFile, type FileOwner } from '../../base/replace-file.ts';
 import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
 import { withVariables } from '../../common/input/variables.ts';
-import { otherServers } from '../../server/config/addresses.ts';
 import { parseConfig, readConfig, serverDirectory, type ClusterConfig } from '../../server/config/config.ts';
 import { isSecure, withCurrentMembers } from '../../server/members/cluster-record.ts';
 import { moveAside } from '../../server/members/rebuild.ts';
-import { majorityServes } from '../../server/peers/admin-client.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
-import { modeOf, type Files } from '../secure/cluster-directory.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import { modeOf, type Files } from '../config/new-config.ts';
+import { refused } from '../refused.ts';
+import { reachesQuorum, serverPort } from '../admin/peer-port.ts';
 import { ownFilesIn, textIn, type Bundle } from './bundle.ts';
-import { installationOf, unitVariables, variablesToKeep, type Installation } from './installation.ts';
+import {
+  BACKUP_UNIT,
+  installationOf,
+  SERVER_UNIT,
+  unitVariables,
+  variablesToKeep,
+  type Installation,
+} from './installation.ts';
 import { isOfOtherCluster, isOutdated, mergeFiles } from './installed-files.ts';
 import {
   asUser,
@@ -61,10 +69,20 @@ interface Step {
   readonly run: () => void | Promise<void>;
 }
 
-const refused = (reason: string): KvraftError =>
-  new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
+/** The directories of what is installed on this machine. */
+export function installedBundles({ rebuild }: InstallOptions): string[] {
+  const names = rebuild ? [SERVER_UNIT] : [SERVER_UNIT, BACKUP_UNIT];
+  const directories = names
+    .map((name) => installationOf(name).directory)
+    .filter((directory) => existsSync(directory));
+  if (directories.length > 0) return directories;
+  throw new KvraftError(
+    'INVALID_ARGUMENT',
+    'nothing is installed on this machine: pass the directory of a server or of the backup',
+  );
+}
 
-export async function install(bundle: Bundle, options: InstallOptions): Promise<void> {
+export async function install(bundle: Bundle, options: InstallOptions, reporter: Reporter): Promise<void> {
   const installation = installationOf(bundle.name);
   const { name, directory } = installation;
   if (process.getuid?.() !== 0 && !options.dryRun) throw refused('this command needs root: run it with sudo');
@@ -72,10 +90,10 @@ export async function install(bundle: Bundle, options: InstallOptions): Promise<
     throw refused('this machine does not run systemd; for containers, see docs/deploying.md');
   const installed = existsSync(directory) ? ownFilesIn(directory) : {};
   checkData(installation, installed, bundle, options);
-  if (!bundle.isInPlace) await checkHost(bundle);
+  if (!bundle.isInPlace) await checkHost(bundle, reporter);
   const { files: merged, removed, notes } = mergeFiles(installed, bundle);
   const files = withKeptVariables(installation, installed, merged);
-  for (const note of notes) console.log(`${directory}: ${note}`);
+  for (const note of notes) reporter.info(`${directory}: ${note}`);
   const unit = { [`${name}.service`]: unitText(installation) };
   const changed = Object.entries({ ...files, ...unit }).filter(
     // A link belongs to other software, such as one that renews certificates.
@@ -111,7 +129,7 @@ export async function install(bundle: Bundle, options: InstallOptions): Promise<
     ...(restarts ? [startStep(installation, bundle.serverId, mark)] : []),
   ];
   for (const step of steps) {
-    console.log(options.dryRun ? `would ${step.what}` : step.what);
+    reporter.info(options.dryRun ? `would ${step.what}` : step.what);
     try {
       if (!options.dryRun) await step.run();
     } catch (error) {
@@ -119,8 +137,8 @@ export async function install(bundle: Bundle, options: InstallOptions): Promise<
       throw failure(`cannot ${step.what} (${messageOf(error)}): correct the cause, and repeat this command`);
     }
   }
-  if (steps.length === 0) console.log(`${name} is up to date and running`);
-  else if (!options.dryRun) console.log(`${name} is running; journalctl --unit ${name} shows its log`);
+  if (steps.length === 0) reporter.info(`${name} is up to date and running`);
+  else if (!options.dryRun) reporter.info(`${name} is running; journalctl --unit ${name} shows its log`);
 }
 
 const systemctl = (what: string, ...args: string[]): Step => ({ what, run: () => run('systemctl', ...args) });
@@ -177,7 +195,7 @@ function checkData(
 }
 
 /** Behind NAT, a server's address is not one of its machine, so that alone is no error. */
-async function checkHost({ serverId, files }: Bundle): Promise<void> {
+async function checkHost({ serverId, files }: Bundle, reporter: Reporter): Promise<void> {
   if (serverId === null) return;
   const { servers } = parseConfig(textIn(files, 'config.json'), 'config.json');
   const areHere = await Promise.all(servers.map(({ hostname }) => isOwnHost(hostname)));
@@ -187,7 +205,7 @@ async function checkHost({ serverId, files }: Bundle): Promise<void> {
   const mismatch = `the bundle is for server ${serverId} at ${hostname}`;
   if (here[0] !== undefined)
     throw refused(`${mismatch}, but this machine is ${here[0].hostname}, of server ${here[0].id}`);
-  console.log(
+  reporter.info(
     `${mismatch}, which is not an address of this machine: check the host, unless it is behind NAT`,
   );
 }
@@ -259,9 +277,12 @@ const rebuildStep = (installation: Installation, serverId: number): Step => ({
   what: 'stop the server, and move its data aside if the others have a quorum',
   async run() {
     const config = installedConfig(installation, serverId);
-    const others = otherServers({ config, serverId, ...(await openClusterKeys(config)) });
+    const keys = await openClusterKeys(config);
+    const others = config.servers.flatMap((server) =>
+      server.id === serverId ? [] : serverPort(server, keys),
+    );
     run('systemctl', 'stop', installation.name);
-    if (!(await majorityServes(others))) {
+    if (!(await reachesQuorum(others))) {
       run('systemctl', 'start', installation.name);
       const message =
         'the data was kept, because the other servers have no quorum without this one: start them, or see docs/recovery.md#a-majority-is-lost';

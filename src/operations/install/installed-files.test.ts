@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Authority } from '../secure/authority.ts';
-import type { Files } from '../secure/cluster-directory.ts';
+import type { Files } from '../config/new-config.ts';
 import { mergeFiles } from './installed-files.ts';
 
 const [ca = '', otherCa = ''] = (await Promise.all([Authority.create(), Authority.create()])).map(

@@ -5,10 +5,9 @@ import { parseVariables, withVariables } from '../../common/input/variables.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { certificatesIn } from '../../common/tls/certificates.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
-import { SECRET_FILE } from '../config/new-config.ts';
+import { SECRET_FILE, type Files } from '../config/new-config.ts';
 import { secretsOf } from '../../server/security/cluster-secret.ts';
 import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
-import type { Files } from '../secure/cluster-directory.ts';
 import { textIn, type Bundle } from './bundle.ts';
 
 export interface Merged {

@@ -6,7 +6,7 @@ import { isDirectory, openStorage } from '../../backup/storage/location.ts';
 import { isSystemError } from '../../common/errors.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
 import { shellWord } from '../config/printed-commands.ts';
-import { refused } from './dialog.ts';
+import { refused } from '../refused.ts';
 
 export interface BackupOptions {
   readonly backup?: string;

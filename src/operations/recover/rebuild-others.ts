@@ -1,11 +1,11 @@
 /** Makes the members of a replaced cluster join the recovered server. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../common/errors.ts';
-import type { Address } from '../../replication/net/tcp-sockets.ts';
-import { monitorAddress } from '../../server/config/addresses.ts';
-import { askAt, majorityServes, statusRow } from '../../server/peers/admin-client.ts';
 import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status/status.ts';
-import { serversOf, type Cluster } from './survey.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import { monitorPort, reachesQuorum, type PeerPort } from '../admin/peer-port.ts';
+import { serversOf } from './survey.ts';
+import type { Recovery } from './target.ts';
 
 const ASK_EVERY_MS = 500;
 /** How long a member may take to begin its rebuild, and how long one that does not respond is given to restart. */
@@ -15,35 +15,35 @@ const SILENT_MS_MAX = 10_000;
 interface Member {
   readonly id: number;
   readonly name: string;
-  readonly addresses: readonly Address[];
+  readonly ports: readonly PeerPort<Status>[];
 }
 
 /** Returns once all members have copied the data. Throws with the members that have not begun to. */
 export async function rebuildOthers(
-  cluster: Cluster,
+  recovery: Recovery,
   formerClusterId: string,
   recorded: readonly KnownAddress[],
 ): Promise<void> {
-  const { config, keys } = cluster;
-  const known = serversOf(cluster, recorded);
+  const { config, keys, reporter } = recovery;
+  const known = serversOf(recovery, recorded);
   const servers = [...new Set(known.map(({ id }) => id))].map((id) => ({
     id,
     name: `server ${id}`,
-    addresses: known.flatMap((each) => (each.id === id ? each.address : [])),
+    ports: known.filter((each) => each.id === id),
   }));
   const monitors = config.monitors.map((monitor) => ({
     id: monitor.id,
     name: `monitor ${monitor.id}`,
-    addresses: [monitorAddress(monitor, keys)],
+    ports: [monitorPort(monitor, keys)],
   }));
   // A server needs a leader to copy from, which under the primary-backup engine needs the monitors.
-  const hasLeader = (): Promise<boolean> => majorityServes(known.map(({ address }) => address));
+  const hasLeader = (): Promise<boolean> => reachesQuorum(known);
   const failures = await Promise.all([
-    ...monitors.map((monitor) => rebuild(monitor, formerClusterId, async () => true)),
-    ...servers.map((server) => rebuild(server, formerClusterId, hasLeader)),
+    ...monitors.map((monitor) => rebuild(monitor, formerClusterId, async () => true, reporter)),
+    ...servers.map((server) => rebuild(server, formerClusterId, hasLeader, reporter)),
   ]);
   if (failures.flat().length === 0)
-    return console.log('All members belong to the new cluster. Take a backup.');
+    return reporter.info('All members belong to the new cluster. Take a backup.');
   const message = `the request was skipped, but ${failures.flat().join(', and ')}; fix that, and repeat this command`;
   throw new KvraftError('UNREACHABLE', message);
 }
@@ -53,6 +53,7 @@ async function rebuild(
   member: Member,
   clusterId: string,
   mayBegin: () => Promise<boolean>,
+  reporter: Reporter,
 ): Promise<string[]> {
   let endMs = performance.now() + SILENT_MS_MAX;
   let hasResponded = false;
@@ -64,9 +65,9 @@ async function rebuild(
     let obstacle = 'it does not respond';
     if (found?.status.clusterId === clusterId) {
       obstacle = (await mayBegin())
-        ? await askToRebuild(found.address, clusterId)
+        ? await askToRebuild(found.port, clusterId)
         : 'the new cluster has no leader';
-      if (obstacle === '' && !isAnnounced) console.log(`Rebuilding ${member.name}.`);
+      if (obstacle === '' && !isAnnounced) reporter.info(`Rebuilding ${member.name}.`);
       isAnnounced ||= obstacle === '';
     } else if (found !== null) {
       const { status } = found;
@@ -81,21 +82,18 @@ async function rebuild(
 
 type Status = ServerStatus | MonitorStatus;
 
-async function find({ id, addresses }: Member): Promise<{ address: Address; status: Status } | null> {
-  for (const address of addresses) {
-    const status = await statusRow<Status>(id, askAt(address));
-    if (status.up && status.id === id) return { address, status };
+async function find({ id, ports }: Member): Promise<{ port: PeerPort<Status>; status: Status } | null> {
+  for (const port of ports) {
+    const status = await port.status();
+    if (status.up && status.id === id) return { port, status };
   }
   return null;
 }
 
-async function askToRebuild(address: Address, clusterId: string): Promise<string> {
-  const response = await askAt(address)({ ask: 'rebuild', clusterId }).catch(() => null);
+async function askToRebuild(port: PeerPort<Status>, clusterId: string): Promise<string> {
+  const response = await port.ask('rebuild', { clusterId }).catch(() => null);
   if (response === null) return 'it does not respond';
-  const { refusal = 'it runs a version before 0.5.0, so it must be started with --rebuild' } = response as {
-    readonly refusal?: string;
-  };
-  return refusal;
+  return response.refusal ?? 'it runs a version before 0.5.0, so it must be started with --rebuild';
 }
 
 /** Under Raft, a server is a learner until it has caught up, unless it is a read replica. */

@@ -2,27 +2,26 @@
 import { entryIndexOf, fatalText, skipReportLines, type SkipReport } from '../../common/fatal-request.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { withoutSuperseded } from '../../server/recovery/superseded.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import { refused } from '../refused.ts';
 import { bestForSkip, objectionToSkip, type Peer, type Survey } from './checks.ts';
-import { confirm, recoveredText, refused, silentText } from './dialog.ts';
 import { rebuildOthers } from './rebuild-others.ts';
-import { askPeers, takeSurvey, type Cluster } from './survey.ts';
-import { withTarget, type Target } from './target.ts';
+import { askPeers, silentText, takeSurvey } from './survey.ts';
+import { recoveredText, withTarget, type Recovery, type Target } from './target.ts';
 
 /** A further request that throws takes one more trial, and one that kills the server takes two. */
 const TRIALS_MAX = 200;
 const DEATHS_MAX = 20;
 
-interface SkipOptions {
-  readonly given: number | undefined;
-  /** The server to recover if none is running. */
-  readonly local: () => number;
-  readonly yes?: true;
-  readonly dryRun?: true;
-}
-
-export async function skipFatalRequests(cluster: Cluster, options: SkipOptions): Promise<void> {
-  const [first] = await askPeers(cluster, []);
-  const running = withoutSuperseded(await askPeers(cluster, first?.places ?? [])).filter(
+/** Recovers the server `given`, or else the best one that is running, or else the `local` one. */
+export async function skipFatalRequests(
+  recovery: Recovery,
+  given: number | undefined,
+  local: () => number,
+): Promise<void> {
+  const { reporter } = recovery;
+  const [first] = await askPeers(recovery, []);
+  const running = withoutSuperseded(await askPeers(recovery, first?.places ?? [])).filter(
     ({ clusterId }) => clusterId !== '',
   );
   const hasStopped = running.some(({ integrity }) => integrity?.fatalRequest !== undefined);
@@ -30,9 +29,9 @@ export async function skipFatalRequests(cluster: Cluster, options: SkipOptions):
     ? undefined
     : running.find(({ survivor }) => survivor?.skippedIn !== undefined);
   if (recovered !== undefined) {
-    console.log(`Server ${recovered.id} has already been recovered.`);
-    if (!options.dryRun)
-      await rebuildOthers(cluster, recovered.survivor?.skippedIn ?? '', recovered.places ?? []);
+    reporter.info(`Server ${recovered.id} has already been recovered.`);
+    if (!recovery.isDryRun)
+      await rebuildOthers(recovery, recovered.survivor?.skippedIn ?? '', recovered.places ?? []);
     return;
   }
   const serving = running.find(({ isServing }) => isServing);
@@ -40,13 +39,11 @@ export async function skipFatalRequests(cluster: Cluster, options: SkipOptions):
     throw refused(
       `server ${serving.id} has applied the whole log, so no request needs to be skipped: see kvraft status`,
     );
-  const id = options.given ?? bestForSkip(ofStoppedCluster(running))?.id ?? options.local();
-  const target = await withTarget(cluster, id, async (each) =>
-    (await skip(cluster, each, options)) ? each : null,
-  );
-  if (target?.isRunning === true) await rebuildOthers(cluster, target.survivor.clusterId, target.addresses);
+  const id = given ?? bestForSkip(ofStoppedCluster(running))?.id ?? local();
+  const target = await withTarget(recovery, id, async (each) => ((await skip(recovery, each)) ? each : null));
+  if (target?.isRunning === true) await rebuildOthers(recovery, target.survivor.clusterId, target.addresses);
   else if (target !== null)
-    console.log(`Next: start server ${id} and the other members, and repeat this command to rebuild them.`);
+    reporter.info(`Next: start server ${id} and the other members, and repeat this command to rebuild them.`);
 }
 
 function ofStoppedCluster(running: readonly Peer[]): Peer[] {
@@ -55,30 +52,31 @@ function ofStoppedCluster(running: readonly Peer[]): Peer[] {
 }
 
 /** Returns whether the server was recovered. */
-async function skip(cluster: Cluster, target: Target, { yes, dryRun }: SkipOptions): Promise<boolean> {
+async function skip(recovery: Recovery, target: Target): Promise<boolean> {
+  const { reporter } = recovery;
   const id = serverOf(target.survivor.member);
   if (target.survivor.clusterId === '' || target.survivor.lastIndex === 0)
     throw refused(`server ${id} has no data: choose a server that has`);
-  console.log(`Trying the log of server ${id} without its fatal requests.`);
-  const report = await tryUntilComplete(target, id);
+  reporter.info(`Trying the log of server ${id} without its fatal requests.`);
+  const report = await tryUntilComplete(target, id, reporter);
   const [first] = report.skipped;
   if (first === undefined)
     throw refused(
       `server ${id} can apply its whole log, so no request needs to be skipped: start the servers that are down, or omit --skip-entry if they are lost`,
     );
   const check = async (): Promise<Survey> => {
-    const survey = await takeSurvey(cluster, target.survivor, target.addresses);
+    const survey = await takeSurvey(recovery, target.survivor, target.addresses);
     const own = survey.peers.find((peer) => peer.id === id)?.survivor ?? survey.own;
     const objection = objectionToSkip({ ...survey, own }, entryIndexOf(first.position));
     if (objection !== null && !target.isInterrupted) throw refused(objection);
     return survey;
   };
   const survey = await check();
-  console.log(`Verifying the data of server ${id}.`);
+  reporter.info(`Verifying the data of server ${id}.`);
   await target.verify();
-  console.log(consequences(survey, report));
-  if (dryRun) return false;
-  if (!yes) await confirm();
+  reporter.info(consequences(survey, report));
+  if (recovery.isDryRun) return false;
+  await recovery.confirm();
   // Servers may have returned during the verification or the prompt.
   await check();
   const { recovered, attempt } = await target.attempt('skip');
@@ -86,18 +84,18 @@ async function skip(cluster: Cluster, target: Target, { yes, dryRun }: SkipOptio
     throw refused(`the log or the memory of server ${id} has changed since the trial: repeat this command`);
   const lines = attempt === null ? [] : skipReportLines(attempt);
   if (lines.length > 0 && lines.join() !== skipReportLines(report).join())
-    console.log(['The log has grown since the trial.', ...lines].join('\n'));
-  console.log(recoveredText(id, recovered));
+    reporter.info(['The log has grown since the trial.', ...lines].join('\n'));
+  reporter.info(recoveredText(id, recovered));
   return true;
 }
 
 /** A trial that fails adds to the fatal requests that the server knows, so the next one gets further. */
-async function tryUntilComplete(target: Target, id: number): Promise<SkipReport> {
+async function tryUntilComplete(target: Target, id: number, reporter: Reporter): Promise<SkipReport> {
   for (let trials = 1, deaths = 0; trials <= TRIALS_MAX && deaths < DEATHS_MAX; trials++) {
     const { attempt } = await target.attempt('trial');
     if (attempt === null) {
       deaths++;
-      console.log(`Server ${id} has died during the trial, and has been restarted.`);
+      reporter.info(`Server ${id} has died during the trial, and has been restarted.`);
       continue;
     }
     const { failure, skipped } = attempt;
@@ -106,7 +104,7 @@ async function tryUntilComplete(target: Target, id: number): Promise<SkipReport>
       throw refused(
         `even when it skips that request, server ${id} ${fatalText(failure)}; this needs a fixed version, or a backup`,
       );
-    console.log(`Server ${id} ${fatalText(failure)}.`);
+    reporter.info(`Server ${id} ${fatalText(failure)}.`);
   }
   throw refused(
     `server ${id} keeps failing on further requests: give it more memory, or repeat this command to continue`,

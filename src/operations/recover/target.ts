@@ -6,20 +6,16 @@ import { KvraftError } from '../../common/errors.ts';
 import type { FatalRequest } from '../../common/fatal-request.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
-import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { recordOf } from '../../replication/replica/log/envelope.ts';
 import { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { verifyClosedStore } from '../../replication/store/lmdb-scrub.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { serverAddress } from '../../server/config/addresses.ts';
-import { askAt, statusRow, survivorsOf } from '../../server/peers/admin-client.ts';
 import { serverDirectory } from '../../server/config/config.ts';
 import type { AuditConfig } from '../../server/config/security.ts';
 import { AuditLog } from '../../server/security/audit-log.ts';
 import { dataSetup } from '../../server/runtime/data-setup.ts';
-import type { Verification } from '../../server/integrity/integrity.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import {
   attemptRecovery,
@@ -29,7 +25,10 @@ import {
 } from '../../server/recovery/stopped-member.ts';
 import type { Attempt, RecoveryMode, Survivor } from '../../server/recovery/survivor.ts';
 import type { KnownAddress, ServerStatus } from '../../server/status/status.ts';
-import { reportError } from '../../cli/program/errors.ts';
+import { counted } from '../../base/counted.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import { serverPort, type PeerPort } from '../admin/peer-port.ts';
+import { refused } from '../refused.ts';
 import { statusAt, type Cluster } from './survey.ts';
 
 /** How long a running server may take to apply its log and start again. */
@@ -37,6 +36,19 @@ const RECOVERY_MS_MAX = 120_000;
 const ASK_EVERY_MS = 200;
 
 export type Recovered = Pick<ServerStatus, 'clusterId' | 'keys' | 'version'>;
+
+export const recoveredText = (server: number, { clusterId, keys, version }: Recovered): string =>
+  `Recovered server ${server} as cluster ${clusterId}, with ${counted(keys, 'key')}; new versions are above ${version}.`;
+
+/** The cluster to recover, and the operator. */
+export interface Recovery extends Cluster {
+  readonly isDryRun: boolean;
+  readonly reporter: Reporter;
+  /** Throws unless the operator agrees. */
+  readonly confirm: () => Promise<void>;
+  /** Ends the process after a failed write to the data directory. */
+  readonly onFatal: (error: Error) => never;
+}
 
 export interface Outcome {
   /** Null if nothing was changed. */
@@ -60,11 +72,11 @@ export interface Target {
 }
 
 export function withTarget<Result>(
-  cluster: Cluster,
+  recovery: Recovery,
   serverId: number,
   use: (target: Target) => Promise<Result>,
 ): Promise<Result> {
-  return openTarget(cluster, serverId, use).catch((error: unknown) => {
+  return openTarget(recovery, serverId, use).catch((error: unknown) => {
     throw isDamage(error) ? unrecoverable(serverId, error) : error;
   });
 }
@@ -79,7 +91,7 @@ function unrecoverable(id: number, cause: KvraftError): KvraftError {
 }
 
 async function openTarget<Result>(
-  { config, keys }: Cluster,
+  { config, keys, onFatal }: Recovery,
   serverId: number,
   use: (target: Target) => Promise<Result>,
 ): Promise<Result> {
@@ -88,9 +100,9 @@ async function openTarget<Result>(
     throw new KvraftError('INVALID_CONFIG', `the configuration has no server ${serverId}`);
   const directory = serverDirectory(config, serverId);
   const last = lastEndpoints(nodeVfs, directory);
-  const address = serverAddress(last === null ? configured : { ...last, hostname: last.host }, keys);
-  const status = await statusAt(serverId, address);
-  if (status?.id === serverId) return use(await runningTarget(address, status));
+  const peer = serverPort(last === null ? configured : { ...last, id: serverId, hostname: last.host }, keys);
+  const status = await statusAt(peer);
+  if (status?.id === serverId) return use(await runningTarget(peer, status));
   if (!Identity.exists(nodeVfs, directory)) {
     const message =
       `server ${serverId} does not respond, and ${directory} is empty, missing or not readable: ` +
@@ -99,7 +111,6 @@ async function openTarget<Result>(
   }
   const path = becomeOwnerOf(directory);
   const lock = await lockDirectory(path);
-  const onFatal = (error: Error): never => process.exit(reportError(error, false));
   try {
     Identity.checkRelease(nodeVfs, path);
     // A damaged page could crash LMDB.
@@ -190,14 +201,14 @@ function addressesIn({ store, initial }: StoppedServer): KnownAddress[] {
   );
 }
 
-async function runningTarget(address: Address, status: ServerStatus): Promise<Target> {
-  const [survivor] = await survivorsOf([address]);
-  if (survivor === undefined) {
+async function runningTarget(peer: PeerPort, status: ServerStatus): Promise<Target> {
+  const survivor = await peer.survivor();
+  if (survivor === null) {
     const message = `server ${status.id} cannot recover while it runs, which needs kvraft 0.4.0: stop it, and repeat this command on its machine`;
     throw new KvraftError('INVALID_ARGUMENT', message);
   }
-  const attempt: Target['attempt'] = (mode) => attemptRunning(status.id, address, survivor.clusterId, mode);
-  const verify = (): Promise<void> => verifyRunning(status.id, address);
+  const attempt: Target['attempt'] = (mode) => attemptRunning(peer, survivor.clusterId, mode);
+  const verify = (): Promise<void> => verifyRunning(peer);
   const described = {
     survivor,
     addresses: status.places ?? [],
@@ -206,44 +217,39 @@ async function runningTarget(address: Address, status: ServerStatus): Promise<Ta
   return { isRunning: true, isInterrupted: false, ...described, verify, attempt };
 }
 
-async function verifyRunning(id: number, address: Address): Promise<void> {
+async function verifyRunning(peer: PeerPort): Promise<void> {
   for (let restart = true; ; restart = false) {
-    const response = await askAt(address)({ ask: 'verify', restart });
-    const { state, damage = '' } = Object(response) as Partial<Verification>;
+    const { state, damage = '' } = (await peer.ask('verify', { restart })) ?? {};
     if (state === 'passed') return;
     if (damage !== '') throw new KvraftError('STORE_DAMAGED', damage);
-    if (state !== 'running') {
-      const message = `nothing was changed: server ${id} could not verify its data: see its log, and repeat this command`;
-      throw new KvraftError('INVALID_ARGUMENT', message);
-    }
+    if (state !== 'running')
+      throw refused(`server ${peer.id} could not verify its data: see its log, and repeat this command`);
     await sleep(ASK_EVERY_MS);
   }
 }
 
-async function attemptRunning(
-  id: number,
-  address: Address,
-  clusterId: string,
-  mode: RecoveryMode,
-): Promise<Outcome> {
-  const ask = askAt(address);
-  const processId = await ask({ ask: 'process' });
-  const request = mode === 'keep' ? { ask: 'recover' } : { ask: 'skip-entry', isTrial: mode === 'trial' };
-  const response = await ask({ ...request, clusterId }).catch((error: unknown) => {
+async function attemptRunning(peer: PeerPort, clusterId: string, mode: RecoveryMode): Promise<Outcome> {
+  const { id } = peer;
+  const processId = await peer.ask('process', {});
+  const request =
+    mode === 'keep'
+      ? peer.ask('recover', { clusterId })
+      : peer.ask('skip-entry', { isTrial: mode === 'trial', clusterId });
+  const response = await request.catch((error: unknown) => {
     // The server may close its port before the response is sent.
     if (error instanceof KvraftError && error.outcome === 'unknown') return { refusal: '' };
     throw error;
   });
-  const { refusal = `--skip-entry needs kvraft 0.5.0 on server ${id}` } = (response ?? {
+  const { refusal = `--skip-entry needs kvraft 0.5.0 on server ${id}` } = response ?? {
     refusal: 'the server is restarting: repeat the command',
-  }) as { readonly refusal?: string };
-  if (refusal !== '') throw new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${refusal}`);
+  };
+  if (refusal !== '') throw refused(refusal);
   for (const endMs = performance.now() + RECOVERY_MS_MAX; performance.now() < endMs;) {
     await sleep(ASK_EVERY_MS);
-    const current = await ask({ ask: 'process' }).catch(() => null);
+    const current = await peer.ask('process', {}).catch(() => null);
     if (current === null || current === processId) continue;
-    const [row, [survivor]] = await Promise.all([statusRow(id, ask), survivorsOf([address])]);
-    if (!row.up || survivor === undefined) continue;
+    const [row, survivor] = await Promise.all([peer.status(), peer.survivor()]);
+    if (!row.up || survivor === null) continue;
     const recovered = row.formerClusterIds?.includes(clusterId) === true ? row : null;
     return { recovered, attempt: survivor.attempt ?? null };
   }

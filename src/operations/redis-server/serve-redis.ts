@@ -7,14 +7,12 @@ import { openTls } from '../../common/tls/open-tls.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
-import { ALONE } from '../../server/runtime/start-alone.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
-import { serve } from '../../cli/serve/serve.ts';
 import { usersOf, type RedisUser } from './acl.ts';
 import { load, planLoad } from './first-load.ts';
-import { prepareOwnServer } from './own-server.ts';
+import { prepareOwnServer, type ServerIncarnation } from './own-server.ts';
 import { checkEnvironment, redisRunningIn } from './surroundings.ts';
-import { saveApart } from '../../cli/serve/redis-save.ts';
+import type { WriteSnapshot } from '../../server/protocols/redis/snapshots.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
 import { Volume } from './volume.ts';
@@ -27,6 +25,7 @@ const isOpenTo = (users: readonly RedisUser[]): boolean => users.some(({ passwor
 async function redisSettingsOf(
   translation: Translation,
   users: readonly RedisUser[],
+  save: WriteSnapshot,
   logger: Logger,
 ): Promise<RedisSettings> {
   const { directory, tls, socket } = translation;
@@ -38,7 +37,7 @@ async function redisSettingsOf(
   const keys = await openTls(tls.port === 0 ? null : { cert, key, ...(tls.ca !== '' && { ca }) }, logger);
   return {
     ...translation,
-    save: saveApart(translation, logger),
+    save,
     tls: keys && { ...tls, keys },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     isDefaultUserOpen: isOpenTo(users),
@@ -83,15 +82,16 @@ function recordStop(volume: Volume, { version }: RunningServer, logger: Logger):
   }
 }
 
-export async function serveRedis(translation: Translation): Promise<void> {
-  const { directory, ignored, warnings, logLevel, isSupervised } = translation;
+/** Locks the directory. `start` starts the server, and `open` then loads the data and opens the Redis ports. */
+export async function prepareRedis(translation: Translation, saveWith: (logger: Logger) => WriteSnapshot) {
+  const { directory, ignored, warnings, isSupervised } = translation;
   const users = usersOf(translation, directory);
   checkEnvironment(process.env, { isOpen: isOpenTo(users), isSupervised });
   const volume = new Volume(directory);
   await lockDirectory(volume.volume);
   let phase: 'starting' | 'serving' | 'stopping' = 'starting';
   let open = (): Promise<void> => Promise.resolve();
-  await serve(ALONE, process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, async (incarnation) => {
+  const start = async (incarnation: ServerIncarnation) => {
     const { logger } = incarnation;
     if (ignored.length > 0)
       logger.info({}, `ignoring directives that do not apply to kvraft: ${ignored.join(' ')}`);
@@ -102,13 +102,13 @@ export async function serveRedis(translation: Translation): Promise<void> {
         {},
         `Redis is running in ${directory} as process ${redis}: if it uses the same files, kvraft lacks its latest writes; stop both, and start kvraft again`,
       );
-    const settings = await redisSettingsOf(translation, users, logger);
+    const settings = await redisSettingsOf(translation, users, saveWith(logger), logger);
     // A write-back must not replace files while they are compared or loaded.
     const lock = await lockDirectory(resolve(volume.volume, 'write-back'));
-    const start = await prepareOwnServer(volume, translation.connectionsMax);
+    const startOwn = await prepareOwnServer(volume, translation.connectionsMax);
     const plan = await planLoad(volume, translation, logger);
     volume.unmark('unchanged');
-    const server = await start({
+    const server = await startOwn({
       ...incarnation,
       whyClosed: () => (phase === 'starting' ? 'the server is loading its data' : ''),
     });
@@ -149,7 +149,6 @@ export async function serveRedis(translation: Translation): Promise<void> {
         recordStop(volume, server, logger);
       },
     };
-  });
-  // Only now does the process manage its heap, which a load needs.
-  await open();
+  };
+  return { start, open: () => open() };
 }

@@ -4,18 +4,15 @@ import { chmod, chown, copyFile, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { FileTarget } from '../../backup/target.ts';
 import { counted } from '../../base/counted.ts';
-import { connect, type Client } from '../../client/index.ts';
+import { connect, type Client, type ConnectOptions } from '../../client/index.ts';
 import { hasCode } from '../../common/errors.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { exportRdb } from '../../migration/rdb/export-rdb.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { createReporter } from '../../cli/program/reporter.ts';
-import { findCluster } from '../../cli/connection/servers.ts';
-import { createLogger } from '../../cli/terminal/logger.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
-import { die } from '../../cli/serve/process-lifecycle.ts';
-import { prepareOwnServer } from './own-server.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import { prepareOwnServer, type ServerIncarnation } from './own-server.ts';
 import { entriesIn, fingerprintsOf } from './redis-files.ts';
 import { OWN_TIMEOUT_MS } from './serve-redis.ts';
 import type { FileNames } from './settings.ts';
@@ -26,21 +23,29 @@ import { Volume } from './volume.ts';
 
 const PERMISSIONS = 0o777;
 
+/** What the command provides. */
+interface Surroundings {
+  readonly reporter: Reporter;
+  /** Finds the running server by its configuration file. */
+  readonly locate: (file: string) => Pick<ConnectOptions, 'servers' | 'tls'>;
+  /** For the server that runs if there is none. */
+  readonly incarnation: () => Promise<ServerIncarnation>;
+}
+
 interface Source extends AsyncDisposable {
   readonly client: Client;
   readonly isRunning: boolean;
 }
 
 /** Connects to the running server, or else runs one that has no Redis port. */
-async function openSource(volume: Volume): Promise<Source> {
+async function openSource(volume: Volume, { locate, incarnation }: Surroundings): Promise<Source> {
   try {
     await lockDirectory(volume.volume);
   } catch (error) {
     if (!hasCode(error, 'DATA_LOCKED')) throw error;
     const token = trimWord(readFileSync(volume.tokenFile, 'utf8'));
-    const location = findCluster({ config: volume.singleFile }, process.env);
     const client = await connect({
-      ...location,
+      ...locate(volume.singleFile),
       token,
       timeout: OWN_TIMEOUT_MS,
       connectTimeout: 5_000,
@@ -52,11 +57,9 @@ async function openSource(volume: Volume): Promise<Source> {
     });
     return { client, isRunning: true, [Symbol.asyncDispose]: () => client.close() };
   }
-  const logger = await createLogger({ level: 'error' });
   const start = await prepareOwnServer(volume, 0);
   const server = await start({
-    logger,
-    onFatal: (error) => die(logger, error),
+    ...(await incarnation()),
     whyClosed: () => 'a write-back is running',
   });
   const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
@@ -69,6 +72,7 @@ async function writeFiles(
   staging: string,
   names: FileNames,
   options: Translation['rdb'],
+  reporter: Reporter,
 ): Promise<number> {
   const snapshot = join(staging, names.snapshot);
   const target: FileTarget = {
@@ -80,14 +84,14 @@ async function writeFiles(
     connect: noOtherServer,
     connectTo: noOtherServer,
     isUnavailable: () => false,
-    notice: console.error,
+    notice: (message: string) => reporter.info(message),
   };
   const { signal } = new AbortController();
   const { keys } = await exportRdb(target, {
     client,
     connector,
     signal,
-    reporter: createReporter({}),
+    reporter,
     prefix: '',
     options,
   });
@@ -146,7 +150,9 @@ function becomeOwnerOf(path: string): void {
   process.setuid?.(uid);
 }
 
-export async function writeBack(translation: Translation): Promise<void> {
+/** Returns a description of the result. */
+export async function writeBack(translation: Translation, surroundings: Surroundings): Promise<string> {
+  const { reporter } = surroundings;
   const volume = new Volume(translation.directory);
   if (!volume.isLoaded)
     throw invalid(
@@ -168,26 +174,20 @@ export async function writeBack(translation: Translation): Promise<void> {
       `Redis is running in ${volume.directory} as process ${redis}, and would overwrite the new files with its own data. ` +
         `Stop it first. If it uses other files, add --use-data ${choices.kvraft}`,
     );
-  await using source = await openSource(volume);
-  await volume.withTemporaryFiles(join('write-back', 'files'), async (staging) => {
+  await using source = await openSource(volume, surroundings);
+  return await volume.withTemporaryFiles(join('write-back', 'files'), async (staging) => {
     const { version } = await source.client.status();
-    const keys = await writeFiles(source.client, staging, names, {
-      ...(rdbVersion !== undefined && { rdbVersion }),
-      ...translation.rdb,
-    });
+    const options = { ...(rdbVersion !== undefined && { rdbVersion }), ...translation.rdb };
+    const keys = await writeFiles(source.client, staging, names, options, reporter);
     const files = await fingerprintsOf(staging, names);
     // After a crash in between, neither the old files nor the new ones count as changed.
     volume.updateRecord({ files: [...before, ...files] });
     const archive = await install(volume, staging, names, isWriteBack && changed.length === 0);
     volume.updateRecord({ files, names, version, isWriteBack: true });
     if (!source.isRunning) volume.mark('unchanged');
-    console.log(
-      `wrote ${counted(keys, 'key')} to ${files.map(({ name }) => join(volume.directory, name)).join(' and ')}`,
-    );
-    if (archive !== null) console.log(`the replaced files are in ${archive}`);
     if (source.isRunning)
-      console.error(
-        'kvraft: warning: the server is still running, and these files will lack its later writes',
-      );
+      reporter.warn('the server is still running, and these files will lack its later writes');
+    const wrote = `wrote ${counted(keys, 'key')} to ${files.map(({ name }) => join(volume.directory, name)).join(' and ')}`;
+    return archive === null ? wrote : `${wrote}\nthe replaced files are in ${archive}`;
   });
 }

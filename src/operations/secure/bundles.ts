@@ -16,8 +16,10 @@ import { endpointsOf, serverAt, type NamedServer } from '../../server/config/con
 import { listenerName, portFields } from '../../server/config/listeners.ts';
 import { RECORD_FILE, recordText } from '../../server/members/cluster-record.ts';
 import { KEYS_VERSION_FILE, readKeysVersion } from '../../server/security/key-store.ts';
-import { variablesOf } from '../../cli/connection/contexts.ts';
-import { clientDirectory, replace, serverDirectory, serversText, type Files } from './cluster-directory.ts';
+import { certificatesIn } from '../../common/tls/certificates.ts';
+import { variablesOf } from '../config/client-directory.ts';
+import type { Files } from '../config/new-config.ts';
+import { clientDirectory, replace, serverDirectory, serversText } from './cluster-directory.ts';
 
 export const readText = (directory: string, name: string): string =>
   decodeLeniently(join(directory, name), readFileSync(join(directory, name)));
@@ -43,6 +45,9 @@ export function newestBundle(root: string, except?: number): string {
     `${root} has no server's directory: copy one back from its machine, as server-<id>`,
   );
 }
+
+export const fingerprintsOf = (pem: string): string[] =>
+  certificatesIn(pem).map(({ fingerprint256 }) => fingerprint256);
 
 export const serversIn = (directory: string): readonly NamedServer[] =>
   parseConfig(readText(directory, 'config.json'), join(directory, 'config.json')).servers;

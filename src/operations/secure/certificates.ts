@@ -23,11 +23,11 @@ import {
   SHARED_FILES,
   withAllPorts,
   writeNew,
-  type Files,
+  type IssueOptions,
 } from './cluster-directory.ts';
 import { checkedHost, checkReachable } from './hosts.ts';
 import { installStep } from './instructions.ts';
-import type { IssueOptions } from '../../cli/setup/options.ts';
+import type { Files } from '../config/new-config.ts';
 
 /** The limit of X.509. */
 const COMMON_NAME_CHARS_MAX = 64;

@@ -10,18 +10,16 @@
 import type { KeyObject } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
+import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/config/plain-config.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { addressText } from '../../client/address.ts';
 import type { NamedServer } from '../../server/config/configured-address.ts';
 import { rpcAddress } from '../../server/config/listeners.ts';
 import { INSTALLING_UNIT } from '../install/units.ts';
+import { modeOf, type Files } from '../config/new-config.ts';
 import { keyText, newKey, type Authority } from './authority.ts';
 import { LOOPBACK_HOSTS } from './hosts.ts';
-
-/** File contents by name. */
-export type Files = Readonly<Record<string, string>>;
 
 /** The files that are the same in the directories of all servers. */
 export const SHARED_FILES = ['config.json', 'cluster-secret', 'users.json', 'ca.pem'] as const;
@@ -36,6 +34,12 @@ const STAGGERED_SERVERS = 9;
 export interface Server {
   readonly id: number;
   readonly hostname: string;
+}
+
+export interface IssueOptions {
+  readonly dir: string;
+  readonly altName?: readonly string[];
+  readonly days: number;
 }
 
 export interface CertificateOptions {
@@ -102,9 +106,6 @@ export const clientFiles = (token: string, servers: readonly NamedServer[], ca: 
   token,
   environment: `KVRAFT_SERVERS=${serversText(servers)}\nKVRAFT_CA=ca.pem\nKVRAFT_TOKEN=${token}\n`,
 });
-
-export const modeOf = (name: string): number =>
-  /\.(?:pem|service)$|^config\.json$|^keys-version$/.test(name) ? 0o644 : PRIVATE_FILE;
 
 /** Creates the directory if needed. Fails instead of overwriting a file. */
 export function writeNew(directory: string, files: Files): void {

@@ -4,7 +4,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { makeToken, type NewToken } from '../../common/token.ts';
 import { parseConfig } from '../../server/config/config.ts';
 import type { PlainServer } from '../../server/config/plain-config.ts';
-import { configFileText, newSecret } from '../config/new-config.ts';
+import { configFileText, newSecret, type Files } from '../config/new-config.ts';
 import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
 import { BACKUP_UNIT } from '../install/installation.ts';
 import { INSTALLING_UNIT } from '../install/units.ts';
@@ -18,10 +18,9 @@ import {
   serverFiles,
   withAllPorts,
   writeNew,
-  type Files,
+  type IssueOptions,
 } from './cluster-directory.ts';
 import { firstSteps } from './instructions.ts';
-import type { IssueOptions } from '../../cli/setup/options.ts';
 
 const SETTINGS = {
   initialUsersFile: 'users.json',

@@ -1,10 +1,7 @@
 /** A running cluster together with the directory that `kvraft init --secure` wrote for it. */
-import { existsSync } from 'node:fs';
-import { join, relative, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { X509Certificate } from 'node:crypto';
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import { certificatesIn } from '../../common/tls/certificates.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { serverAt, type NamedServer } from '../../server/config/configured-address.ts';
 import { rpcAddress } from '../../server/config/listeners.ts';
@@ -13,112 +10,64 @@ import { readKeysVersion, type KeyChange, type KeyReport } from '../../server/se
 import { idsOf, listed } from '../../server/problems/facts.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import type { AdminClient } from '../admin/admin-client.ts';
-import { findMembers } from '../admin/members.ts';
-import { findContext, namedContext, namesCluster } from '../../cli/connection/contexts.ts';
-import type { ServerOptions } from '../../cli/connection/servers.ts';
 import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
-import { announceCluster } from '../../cli/connection/name-cluster.ts';
-import { bundleIds, newestBundle, readText, serversIn, writeMembers } from './bundles.ts';
-import { clientDirectory, serverDirectory } from './cluster-directory.ts';
+import { bundleIds, fingerprintsOf, newestBundle, readText, serversIn, writeMembers } from './bundles.ts';
+import { serverDirectory } from './cluster-directory.ts';
 import { installStep } from './instructions.ts';
-import { DEFAULT_DIRECTORY } from '../../cli/setup/options.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import type { RpcRequestName } from '../../server/admin/admin.ts';
+import type { Fields } from '../admin/admin-link.ts';
+import type { ClientPorts } from '../admin/client-ports.ts';
+import { refused } from '../refused.ts';
 
 /** A server reloads its files within a second. */
 const RELOAD_MS_MAX = 15_000;
 const POLL_MS = 250;
 
-export interface ManagedOptions extends ServerOptions {
-  readonly dir?: string;
-}
-
 /** The parts of a bundle that a running server can take. */
 export type KeyPart = 'certificate' | 'ca' | 'secret';
 
-const refused = (reason: string): KvraftError =>
-  new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
-
-const isRoot = (path: string): boolean => existsSync(join(path, 'clients')) && bundleIds(path).length > 0;
-
-/** The cluster's directory: `--dir`, that of a named context, one in or around the working directory, or that of the current context. */
-export function findRoot(options: ManagedOptions): string | null {
-  if (options.dir !== undefined) return options.dir;
-  const named = namedContext(options, process.env);
-  const nearby = named === null ? [DEFAULT_DIRECTORY, '.', '../..'].find(isRoot) : undefined;
-  const context = nearby === undefined ? (named ?? findContext(options, process.env)) : null;
-  const ofContext = context === null ? [] : [resolve(context.directory, '../..')];
-  return nearby ?? ofContext.find(isRoot) ?? null;
+/** A cluster's directory, and the means to reach its servers. */
+export interface LocatedCluster {
+  readonly root: string;
+  /** Discovers the members again with each call. */
+  readonly connect: () => Promise<AdminClient>;
+  readonly reporter: Reporter;
 }
-
-/** Commands that do not need the cluster's directory use the current context, so both must be of the same cluster. */
-function checkContext(root: string, options: ManagedOptions): void {
-  const context = findContext(options, process.env);
-  const authoritiesIn = (directory: string): string[] =>
-    existsSync(join(directory, 'ca.pem')) ? fingerprintsOf(readText(directory, 'ca.pem')) : [];
-  const own = authoritiesIn(newestBundle(root));
-  if (context !== null && !authoritiesIn(context.directory).some((each) => own.includes(each)))
-    throw refused(
-      `the current context is ${context.name}, but ${resolve(root)} belongs to another cluster: choose one with --context or --dir`,
-    );
-}
-
-/** The cluster's directory, and the options that reach its cluster: by default, as its administrator. */
-export function locate(options: ManagedOptions): { readonly root: string; readonly options: ServerOptions } {
-  const root = findRoot(options);
-  if (root === null || !isRoot(root))
-    throw refused(
-      `${root ?? DEFAULT_DIRECTORY} is not a cluster's directory: use --dir or a context to name the one that kvraft init --secure wrote`,
-    );
-  const named = namedContext(options, process.env);
-  if (options.dir === undefined) checkContext(root, options);
-  announceCluster(named?.name ?? resolve(root), options);
-  const hasOwnLogin = named !== null || (options.servers ?? process.env['KVRAFT_SERVERS']) !== undefined;
-  if (options.config !== undefined)
-    throw refused("this command uses the administrator's credentials instead of --config: omit it");
-  const shown = relative('.', root).startsWith('..') ? resolve(root) : relative('.', root) || '.';
-  return {
-    root: shown,
-    options: hasOwnLogin ? options : { ...options, context: resolve(clientDirectory(root, 'admin')) },
-  };
-}
-
-/** Whether `member add` and `member remove` keep a cluster's directory up to date. With other options they work as without one. */
-export const usesDirectory = (options: ManagedOptions): boolean =>
-  options.dir !== undefined ||
-  ((namedContext(options, process.env) !== null || !namesCluster(options, process.env)) &&
-    findRoot(options) !== null);
 
 export class ManagedCluster {
   readonly root: string;
   /** Null if no server could be reached. Only the bundles can then be changed. */
-  admin: AdminClient | null = null;
+  admin: ClientPorts | null = null;
   /** The status of the server that knows the members best. */
   status: ServerStatus | null = null;
   /** Each server at the address where it runs or is expected. */
   servers: readonly NamedServer[];
-  readonly options: ServerOptions;
+  readonly reporter: Reporter;
+  readonly #discover: LocatedCluster['connect'];
   /** The keys of each server, or why they are unknown. */
   readonly #reports = new Map<number, KeyReport | string>();
 
   /** Why `admin` is null. */
   #unreachable = '';
 
-  private constructor(root: string, options: ServerOptions) {
+  private constructor({ root, connect, reporter }: LocatedCluster) {
     this.root = root;
-    this.options = options;
+    this.reporter = reporter;
+    this.#discover = connect;
     this.servers = serversIn(newestBundle(root));
   }
 
   /** Throws if the directory is outdated or belongs to another cluster. `mayBeDown` tolerates that no server can be reached. */
-  static async open(given: ManagedOptions, mayBeDown = false): Promise<ManagedCluster> {
-    const { root, options } = locate(given);
-    const cluster = new ManagedCluster(root, options);
+  static async open(located: LocatedCluster, mayBeDown = false): Promise<ManagedCluster> {
+    const cluster = new ManagedCluster(located);
     try {
       await cluster.#connect();
     } catch (error) {
       const isDown =
         exitCodeOf(error) === exitCodes.unreachable || /certificate has expired/.test(messageOf(error));
       if (error instanceof Error && error.message.includes('not from a trusted CA'))
-        error.message += `; if the CA has been replaced, ${root} is an outdated copy`;
+        error.message += `; if the CA has been replaced, ${located.root} is an outdated copy`;
       if (!mayBeDown || !isDown) throw error;
       cluster.#unreachable = messageOf(error);
       return cluster;
@@ -155,7 +104,7 @@ export class ManagedCluster {
     const failed: NamedServer[] = [];
     for (const server of servers) {
       const failure = await this.#pushTo(server, parts).then(() => null, messageOf);
-      console.log(`server ${server.id} ${failure === null ? done : `was not updated: ${failure}`}`);
+      this.reporter.info(`server ${server.id} ${failure === null ? done : `was not updated: ${failure}`}`);
       if (failure !== null) failed.push(server);
     }
     return failed;
@@ -163,11 +112,11 @@ export class ManagedCluster {
 
   /** The error for servers that `push` has returned. `command` resumes the task. */
   unfinished(failed: readonly NamedServer[], command: string): KvraftError {
-    console.log(
+    this.reporter.info(
       `\nCorrect the cause, or replace a lost machine with kvraft member replace, and repeat ${command}.\nA server that refuses connections, as with an expired certificate, first needs its bundle:`,
     );
     for (const server of failed)
-      console.log(`  ${installStep(serverDirectory(this.root, server.id), server.hostname)}`);
+      this.reporter.info(`  ${installStep(serverDirectory(this.root, server.id), server.hostname)}`);
     return new KvraftError(
       'UNREACHABLE',
       `the change is unfinished, because of ${listed('server', idsOf(failed))}`,
@@ -178,15 +127,15 @@ export class ManagedCluster {
   }
 
   async #connect(): Promise<void> {
-    const found = await findMembers(this.options);
-    const { rows } = await found.ask();
+    const found = await this.#discover();
+    const { rows } = await found.status();
     const running = rows.flatMap((row) => (row.up ? row : []));
     const [status] = running.toSorted(
       (a, b) => Number(b.id === b.leaderId) - Number(a.id === a.leaderId) || b.commitIndex - a.commitIndex,
     );
     if (status?.places === undefined)
       throw new KvraftError('UNREACHABLE', 'no server reported the member addresses');
-    this.admin = found.admin;
+    this.admin = found.clientPorts;
     this.status = status;
     this.servers = status.places
       .flatMap(({ id, at, to }) => {
@@ -197,7 +146,7 @@ export class ManagedCluster {
   }
 
   async #report(server: NamedServer): Promise<void> {
-    const report = await this.#ask<KeyReport>(server, 'server-keys', {}).catch((error: unknown) => {
+    const report = await this.#ask(server, 'server-keys', {}).catch((error: unknown) => {
       if (error instanceof KvraftError && error.code === 'PERMISSION_DENIED') throw error;
       return messageOf(error);
     });
@@ -205,9 +154,9 @@ export class ManagedCluster {
     this.#reports.set(server.id, isOther ? `server ${report.server} runs at its address` : report);
   }
 
-  #ask<Response>(server: NamedServer, name: string, request: object): Promise<Response> {
+  #ask<Name extends RpcRequestName>(server: NamedServer, name: Name, request: Fields<Name>) {
     if (this.admin === null) return Promise.reject(new Error(this.#unreachable));
-    return this.admin.ask<Response>(name, request, rpcAddress(server));
+    return this.admin.ask(name, request, rpcAddress(server));
   }
 
   #checkDirectory(): void {
@@ -259,9 +208,6 @@ export class ManagedCluster {
     }
   }
 }
-
-const fingerprintsOf = (pem: string): string[] =>
-  certificatesIn(pem).map(({ fingerprint256 }) => fingerprint256);
 
 const isApplied = ({ cert, ca, secret }: KeyChange, report: KeyReport): boolean =>
   (cert === undefined ||

@@ -13,9 +13,8 @@ import { RECORD_FILE } from '../../server/members/cluster-record.ts';
 import { movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import type { KnownAddress } from '../../server/status/status.ts';
 import { isOfClosedServer } from '../admin/refusals.ts';
-import { findMembers } from '../admin/members.ts';
-import { checkPorts } from '../admin/member-ports.ts';
-import { configFileText, newSecret, SECRET_FILE } from '../config/new-config.ts';
+import { checkPorts } from '../admin/membership.ts';
+import { configFileText, newSecret, SECRET_FILE, type Files } from '../config/new-config.ts';
 import { Authorities } from './authorities.ts';
 import { readCertificate } from './authority.ts';
 import {
@@ -30,21 +29,15 @@ import {
   withServers,
   writeMembers,
 } from './bundles.ts';
-import {
-  clientDirectory,
-  serverDirectory,
-  serverFiles,
-  withAllPorts,
-  type Files,
-} from './cluster-directory.ts';
-import { checkedHost, checkReachable, LOOPBACK_HOSTS } from './hosts.ts';
+import { clientDirectory, serverDirectory, serverFiles, withAllPorts } from './cluster-directory.ts';
+import { checkReachable, LOOPBACK_HOSTS } from './hosts.ts';
 import { installStep } from './instructions.ts';
-import { locate, ManagedCluster, type ManagedOptions } from './managed-cluster.ts';
-import { DEFAULT_DAYS } from '../../cli/setup/options.ts';
+import { ManagedCluster, type LocatedCluster } from './managed-cluster.ts';
+import { refused } from '../refused.ts';
 
-export interface ProvisionOptions extends ManagedOptions, NamedPorts {
+export interface ProvisionOptions extends NamedPorts {
   readonly copy?: true;
-  readonly days?: number;
+  readonly days: number;
   readonly altName?: readonly string[];
 }
 
@@ -59,7 +52,7 @@ function sharedNames(root: string): string[] {
 }
 
 /** Returns a function that writes a server's bundle with a new key. Throws now if the directory cannot issue certificates. */
-function bundleWriter(root: string, { days = DEFAULT_DAYS, altName = [] }: ProvisionOptions) {
+function bundleWriter(root: string, { days, altName = [] }: ProvisionOptions) {
   const authorities = new Authorities(root);
   const { issuer, trusted } = authorities;
   const newest = newestBundle(root);
@@ -108,14 +101,14 @@ function changeFor(
 
 /** Registers a server at a host, and writes its bundle. Repeating it changes nothing in the cluster. */
 export async function provision(
+  located: LocatedCluster,
   kind: 'add' | 'replace',
   id: number,
-  given: string,
+  host: string,
   options: ProvisionOptions,
 ): Promise<void> {
-  const host = checkedHost(given);
-  const cluster = await ManagedCluster.open(options);
-  const { root, admin, status } = cluster;
+  const cluster = await ManagedCluster.open(located);
+  const { root, admin, status, reporter } = cluster;
   if (admin === null || status === null) throw new KvraftError('UNREACHABLE', 'no server responded');
   const { places = [], voters, learners } = status;
   checkReachable([...cluster.servers.flatMap((other) => (other.id === id ? [] : other.hostname)), host]);
@@ -132,9 +125,9 @@ export async function provision(
     ),
   );
   checkPorts(id, change.place, places);
-  const { text } = await admin.ask<{ readonly text: string }>('server-configuration');
-  const lines = await admin.ask<string[]>('cluster-change', { change, isTrial: false });
-  for (const cost of lines.slice(0, -1)) console.log(cost);
+  const { text } = await admin.ask('server-configuration', {});
+  const lines = await admin.ask('cluster-change', { change, isTrial: false });
+  for (const cost of lines.slice(0, -1)) reporter.info(cost);
   await cluster.refresh();
   const server = cluster.servers.find((each) => each.id === id && each.hostname === host);
   if (server === undefined)
@@ -145,7 +138,7 @@ export async function provision(
     );
   await write(server, cluster.servers, { 'config.json': withServers(portable(text), cluster.servers) });
   const before = places.find((each) => each.id === id)?.at?.host;
-  console.log(
+  reporter.info(
     [
       `Wrote ${serverDirectory(root, id)}. ${before === host ? 'If the machine is new, install' : 'Install'} it, and wait until the server has copied the data:`,
       `  ${installStep(serverDirectory(root, id), host)}`,
@@ -158,9 +151,9 @@ export async function provision(
 }
 
 /** Describes a server of the cluster that may still have data. Empty if there is none. */
-async function whatRuns(options: ManagedOptions): Promise<string> {
+async function whatRuns({ connect }: LocatedCluster): Promise<string> {
   try {
-    const { rows } = await (await findMembers(options)).ask();
+    const { rows } = await (await connect()).status();
     const server = rows.find((row) => row.up && row.awaitsRestore !== true && row.lastApplied > 0);
     return server === undefined ? '' : `server ${server.id} is running with data`;
   } catch (error) {
@@ -174,17 +167,15 @@ async function whatRuns(options: ManagedOptions): Promise<string> {
 
 /** `kvraft init --secure --restore`: bundles for servers that wait for a restore. A new secret keeps any old server out. */
 export async function provisionAll(
+  located: LocatedCluster,
   entries: readonly PlainServer[],
   options: ProvisionOptions,
 ): Promise<string> {
-  const { root, options: located } = locate(options);
+  const { root } = located;
   const { servers } = parseConfig(configFileText(entries.map(withAllPorts)), 'config.json');
   const running = await whatRuns(located);
   if (running !== '')
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      `nothing was changed: ${running}; use kvraft member replace or kvraft recover, or stop all servers first`,
-    );
+    throw refused(`${running}; use kvraft member replace or kvraft recover, or stop all servers first`);
   const write = bundleWriter(root, options);
   const files = {
     'config.json': withServers(portable(readText(newestBundle(root), 'config.json')), servers),

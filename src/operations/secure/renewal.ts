@@ -1,24 +1,23 @@
-/** `kvraft cert renew` and `kvraft cert rotate-ca`. */
+/** Replaces the certificates, the CA or the secret of a running cluster. */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { KvraftError } from '../../common/errors.ts';
 import { hostsOf } from '../../common/tls/certificates.ts';
 import type { NamedServer } from '../../server/config/configured-address.ts';
+import { secretsOf } from '../../server/security/cluster-secret.ts';
+import { refused } from '../refused.ts';
+import { newSecret, SECRET_FILE } from '../config/new-config.ts';
 import { Authorities } from './authorities.ts';
 import { keyText, newKey, readCertificate, readKey } from './authority.ts';
-import { clientDirectories, nextVersion, readText, replaceKeys } from './bundles.ts';
+import { clientDirectories, newestBundle, nextVersion, readText, replaceKeys } from './bundles.ts';
 import { clientDirectory, replace, serverCertificate, serverDirectory } from './cluster-directory.ts';
 import { installStep } from './instructions.ts';
-import { ManagedCluster, type ManagedOptions } from './managed-cluster.ts';
+import { ManagedCluster, type LocatedCluster } from './managed-cluster.ts';
 
-export interface RenewalOptions extends ManagedOptions {
+export interface RenewalOptions {
   readonly days: number;
   readonly altName?: readonly string[];
 }
-
-const refused = (reason: string): KvraftError =>
-  new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
 
 /** The certificate that a server uses, or else the one in its bundle. */
 function certificateOf(cluster: ManagedCluster, { id }: NamedServer): X509Certificate {
@@ -61,16 +60,16 @@ async function issueClients(root: string, days: number): Promise<string[]> {
   return directories;
 }
 
-export async function renewAll(options: RenewalOptions): Promise<void> {
-  const cluster = await ManagedCluster.open(options, true);
+export async function renewAll(located: LocatedCluster, options: RenewalOptions): Promise<void> {
+  const cluster = await ManagedCluster.open(located, true);
   const authorities = new Authorities(cluster.root);
   cluster.requireBundles();
   const own = cluster.servers.filter((server) => authorities.hasIssued(certificateOf(cluster, server)));
   for (const { id } of cluster.servers.filter((server) => !own.includes(server)))
-    console.log(`server ${id} keeps its certificate, because another CA has issued it`);
+    cluster.reporter.info(`server ${id} keeps its certificate, because another CA has issued it`);
   for (const server of own) await issue(cluster, server, options, false);
   for (const directory of await issueClients(cluster.root, options.days))
-    console.log(`renewed ${join(directory, 'client.pem')}: give it to its client`);
+    cluster.reporter.info(`renewed ${join(directory, 'client.pem')}: give it to its client`);
   const failed = await cluster.push(['certificate'], 'uses its new certificate', own);
   if (failed.length > 0) throw cluster.unfinished(failed, 'kvraft cert renew');
 }
@@ -90,8 +89,11 @@ const clientSteps = (root: string): string =>
   `Give every client its directory from ${join(root, 'clients')}, and restart it. For the backup:\n  ${installStep(clientDirectory(root, 'backup'), '<host>')}`;
 
 /** The first command creates a CA that everything trusts. The second issues certificates with it, and withdraws the old one. */
-export async function rotateAuthority(options: RenewalOptions & { readonly finish?: true }): Promise<void> {
-  const cluster = await ManagedCluster.open(options, true);
+export async function rotateAuthority(
+  located: LocatedCluster,
+  options: RenewalOptions & { readonly finish?: true },
+): Promise<void> {
+  const cluster = await ManagedCluster.open(located, true);
   const { root, servers } = cluster;
   const authorities = new Authorities(root);
   cluster.requireBundles();
@@ -116,7 +118,7 @@ export async function rotateAuthority(options: RenewalOptions & { readonly finis
     if (!options.finish) {
       await issueClients(root, options.days);
       authorities.clientsAreReady();
-      return console.log(
+      return cluster.reporter.info(
         `\n${clientSteps(root)}\nA client that misses this cannot connect after the next step:\n  kvraft cert rotate-ca --finish`,
       );
     }
@@ -130,7 +132,25 @@ export async function rotateAuthority(options: RenewalOptions & { readonly finis
   require(await cluster.push(['certificate'], 'uses a certificate from the new CA'));
   require(await trust(cluster, authorities.current, 'no longer trusts the old CA'));
   authorities.retire();
-  console.log(
+  cluster.reporter.info(
     `\nThe CA is replaced. Clients still trust the old one too; if its key was stolen, update them once more.\n${clientSteps(root)}`,
   );
+}
+
+/** All servers learn the new secret before any forgets the old one, so that they can connect at every moment. */
+export async function rotateSecret(located: LocatedCluster): Promise<void> {
+  const cluster = await ManagedCluster.open(located);
+  const { root, servers } = cluster;
+  cluster.requireBundles();
+  const use = async (secrets: readonly string[], done: string): Promise<void> => {
+    const [files, version] = [{ [SECRET_FILE]: `${secrets.join('\n')}\n` }, nextVersion(root)];
+    for (const { id } of servers) replaceKeys(serverDirectory(root, id), files, version);
+    const failed = await cluster.push(['secret'], done);
+    if (failed.length > 0) throw cluster.unfinished(failed, 'kvraft secret rotate');
+  };
+  const known = secretsOf(readText(newestBundle(root), SECRET_FILE));
+  // With two secrets, an earlier run has chosen the new one.
+  const both = known.length > 1 ? known : [...known, newSecret().trim()];
+  await use(both, 'accepts the old and the new secret');
+  await use(both.slice(-1), 'accepts only the new secret');
 }

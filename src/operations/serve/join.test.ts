@@ -17,8 +17,11 @@ test('if the cluster may require TLS, the error names the variables that a serve
   t.after(() => server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
-  await assert.rejects(joinCluster(1, `127.0.0.1:${port}`, { KVRAFT_PATH: directory }), {
-    code: 'UNREACHABLE',
-    message: /may require TLS \(set KVRAFT_TLS_CERT, KVRAFT_TLS_KEY and KVRAFT_TLS_CA\)$/,
-  });
+  await assert.rejects(
+    joinCluster(1, `127.0.0.1:${port}`, { KVRAFT_PATH: directory }, async () => null),
+    {
+      code: 'UNREACHABLE',
+      message: /may require TLS \(set KVRAFT_TLS_CERT, KVRAFT_TLS_KEY and KVRAFT_TLS_CA\)$/,
+    },
+  );
 });

@@ -6,7 +6,6 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
 import { TLS_ADVICE } from '../../client/link.ts';
-import { askAdmin, Unwelcome } from '../../replication/net/admin-client.ts';
 import { addressText, type Address, type ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { serverAddress } from '../../server/config/addresses.ts';
 import type { ServerInput } from '../../server/config/input.ts';
@@ -17,12 +16,12 @@ import { entryAt, type JoinAnswer } from '../../server/members/join.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import type { JoinConfig } from '../../server/members/shared-settings.ts';
 import type { NewIncarnation } from '../../server/members/join.ts';
-import { outgoingTls } from '../../common/tls/tls-mode.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
-import { AdminClient } from '../admin/admin-client.ts';
-import { findCredentials } from '../../cli/connection/credentials.ts';
+import type { Credentials } from '../../client/credentials.ts';
 import { JOINED_FILE } from '../config/layout.ts';
-import { explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
+import { attemptAt, explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
+import { ClientPorts } from '../admin/client-ports.ts';
+import { isUnwelcome, PeerPort } from '../admin/peer-port.ts';
 
 const ASK_MS_MAX = 3_000;
 /** How long to keep retrying, since the cluster may be electing a leader. */
@@ -36,6 +35,9 @@ export interface JoinedCluster {
   /** What the server has to log about its cached configuration, or null. */
   readonly warning: string | null;
 }
+
+/** Returns the credentials for a client port. */
+type FindLogin = (address: ServerAddress) => Promise<Credentials | null>;
 
 /** A placeholder configuration that contains only the settings from this machine's environment. */
 const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
@@ -90,6 +92,7 @@ export async function joinCluster(
   serverId: number,
   target: string,
   environment: Environment,
+  findLogin: FindLogin,
 ): Promise<JoinedCluster> {
   const address = parseAddress(target);
   const parse = (received: JoinConfig): ClusterConfig =>
@@ -105,7 +108,7 @@ export async function joinCluster(
     return parse({ ...shared, servers: place === null ? servers : [...others, entryAt(serverId, place)] });
   };
   try {
-    const answer = await askToJoin(address, await openClusterKeys(own), serverId);
+    const answer = await askToJoin(address, await openClusterKeys(own), serverId, findLogin);
     mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
     const warning = saveJoined(file, answer.config);
     return { config: withOwnAddress(answer.config), joins: answer, warning };
@@ -118,11 +121,7 @@ export async function joinCluster(
       return { config: withOwnAddress(received), joins: null, warning };
     }
     if (isAnonymous) throw withLogPortHint(target, error);
-    throw await explainRefusal(error, {
-      addresses: [address],
-      usesTls: outgoingTls(own.tls) !== null,
-      tlsAdvice: SERVER_TLS,
-    });
+    throw await explainRefusal(error, attemptAt([address], own.tls, SERVER_TLS));
   }
 }
 
@@ -140,10 +139,15 @@ const withServerTlsAdvice = ({ code, message, retryable }: KvraftError): KvraftE
 type Expected = Extract<JoinAnswer, { state: 'expected' }>;
 
 /** Retries the join request until the cluster expects this server. */
-async function askToJoin(target: ServerAddress, keys: ClusterKeys, server: number): Promise<Expected> {
+async function askToJoin(
+  target: ServerAddress,
+  keys: ClusterKeys,
+  server: number,
+  findLogin: FindLogin,
+): Promise<Expected> {
   const endMs = performance.now() + JOIN_TIMEOUT_MS;
   for (;;) {
-    const answer = await ask(target, keys, { ask: 'join', server });
+    const answer = await ask(target, keys, server, findLogin);
     if (answer.state === 'expected') return answer;
     if (answer.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
     if (performance.now() > endMs) throw new KvraftError('TIMEOUT', answer.reason, { retryable: true });
@@ -151,33 +155,35 @@ async function askToJoin(target: ServerAddress, keys: ClusterKeys, server: numbe
   }
 }
 
-async function ask(target: ServerAddress, keys: ClusterKeys, request: object): Promise<JoinAnswer> {
+async function ask(
+  target: ServerAddress,
+  keys: ClusterKeys,
+  server: number,
+  findLogin: FindLogin,
+): Promise<JoinAnswer> {
   try {
-    return await askServer({ ...target, ...keys }, request);
+    return await askServer({ ...target, ...keys }, server);
   } catch (error) {
     if (error instanceof KvraftError && error.code === 'UNSUPPORTED_VERSION') throw error;
     // The target is a LogPort, so retrying it as a client port would not help.
-    if (error instanceof Unwelcome) throw error;
+    if (isUnwelcome(error)) throw error;
     // Users usually know a server by its ClientPort. Look up its LogPort there.
-    const credentials = await findCredentials([target], process.env);
-    const { status, members } = await new AdminClient({ addresses: [target], tls: keys.tls, credentials })
+    const credentials = await findLogin(target);
+    const { status, members } = await new ClientPorts({ addresses: [target], tls: keys.tls, credentials })
       .describe(target)
       .catch((cause: unknown) => {
         throw cause instanceof KvraftError ? withServerTlsAdvice(cause) : cause;
       });
-    const server = members.servers.find(({ id }) => id === status.id);
-    if (server === undefined) throw error;
-    return askServer(serverAddress(server, keys), request);
+    const member = members.servers.find(({ id }) => id === status.id);
+    if (member === undefined) throw error;
+    return askServer(serverAddress(member, keys), server);
   }
 }
 
-async function askServer(address: Address, request: object): Promise<JoinAnswer> {
-  const answer = (await askAdmin({ ...address, timeoutMs: ASK_MS_MAX }, request)) as
-    | JoinAnswer
-    | object
-    | null;
+async function askServer(address: Address, server: number): Promise<JoinAnswer> {
+  const answer = await new PeerPort(server, address).ask('join', { server }, ASK_MS_MAX);
   if (answer === null) return { state: 'not-yet', reason: 'the server is still starting' };
-  if ('state' in answer) return answer;
+  if ('state' in answer) return answer as JoinAnswer;
   const message =
     'the contacted server does not support --join: it uses the primary-backup engine, or its version of kvraft is too old. ' +
     'Start the new server with a configuration file';

@@ -20,9 +20,10 @@ export type AdminParts = Omit<DiagnosticsParts, 'ask' | 'monitors'> &
   };
 
 type Rows = typeof adminRequests;
+export type PeerRequestName = Exclude<keyof Rows, ClientRequestName>;
 type ClientRequestName = { [N in keyof Rows]: Rows[N]['needs'] extends 'secret' ? never : N }[keyof Rows];
-type RequestOf<N extends keyof Rows> = Parameters<Rows[N]['handle']>[1];
-type ResponseOf<N extends keyof Rows> = Awaited<ReturnType<Rows[N]['handle']>>;
+export type RequestOf<N extends keyof Rows> = Parameters<Rows[N]['handle']>[1];
+export type ResponseOf<N extends keyof Rows> = Awaited<ReturnType<Rows[N]['handle']>>;
 
 /** The requests that the command line sends to a client port. */
 const RPC_REQUESTS = [
@@ -38,6 +39,8 @@ const RPC_REQUESTS = [
   'server-configuration',
   'set-server-keys',
 ] as const satisfies ClientRequestName[];
+
+export type RpcRequestName = (typeof RPC_REQUESTS)[number];
 
 /** Serves the administrative requests of one server. */
 export class Admin {

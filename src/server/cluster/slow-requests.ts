@@ -72,8 +72,11 @@ export function visibleRequests(
     .slice(0, REQUESTS_MAX)
     .map((request) => (seesAllClients || request.client?.user === user ? request : withoutClient(request)))
     .map(withShownKey)
-    .map(({ key, ...request }) => (key === undefined ? request : { ...request, key: escapeBytes(key) }));
+    .map(withEscapedKey);
 }
+
+export const withEscapedKey = ({ key, ...request }: ExplainedRequest): ExplainedRequest =>
+  key === undefined ? request : { ...request, key: escapeBytes(key) };
 
 /** Gives the key of a Redis command the name that applications use, and its database. */
 export function withShownKey({ isRedis, ...request }: ExplainedRequest): ExplainedRequest {

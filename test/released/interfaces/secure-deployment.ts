@@ -67,10 +67,10 @@ export class Deployment {
   }
 
   /** From release 5, the unit in a bundle only runs `kvraft install`. Returns the one that this would install, with local paths. */
-  async #unitOf(name: string): Promise<string> {
+  #unitOf(name: string): string {
     const unit = read(this.path(name));
     if (!/^ExecStart=.* kvraft install %Y$/m.test(unit)) return unit;
-    const bundle = await readBundle(dirname(this.path(name)), undefined);
+    const bundle = readBundle(dirname(this.path(name)), undefined);
     return unitText({ ...installationOf(bundle.name), directory: '%Y' })
       .replaceAll(/=\/var\/(?:tmp|cache\/.*)$/gm, '=%S')
       .replaceAll('=/var/lib/', '=%S/')
@@ -80,7 +80,7 @@ export class Deployment {
   /** Runs the command of a unit with this build. As under systemd, it gets only the files that the unit loads. */
   async start(name: string): Promise<void> {
     const credentials = mkdtempSync(join(this.cwd, 'credentials-'));
-    const unit = (await this.#unitOf(name))
+    const unit = this.#unitOf(name)
       .replaceAll('%Y', dirname(this.path(name)))
       .replaceAll('%d', credentials)
       .replaceAll('%S', this.cwd);

@@ -3,7 +3,10 @@ import { programVersion } from '../../common/program-version.ts';
 import { unlistedLeader, unreachableLeader } from '../../server/problems/availability.ts';
 import { describeLag } from '../../server/status/lag.ts';
 import { absenceOf } from '../../server/status/status.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Reporter } from '../../common/reporter.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
+import type { AdminClient } from './admin-client.ts';
 
 /**
  * Returns one message for each problem that blocks a rolling upgrade to this version. While one server is
@@ -60,4 +63,28 @@ export function releaseLine(servers: readonly StatusRow[]): string[] {
   const waits = upgrade === '' ? '' : `; the next upgrade is waiting for ${upgrade}`;
   const rest = migrating ? '; records are still being migrated to its format' : waits;
   return [`the cluster version is ${release}${rest}`];
+}
+
+/** Raises the cluster version. The monitors of the primary-backup engine form a separate cluster, which comes first. */
+export async function finishUpgrade(admin: AdminClient, reporter: Reporter): Promise<void> {
+  const { rows, monitors } = await admin.status();
+  const leader = leaderOf(rows);
+  if (leader?.up === true && leader.program === undefined) {
+    const message = `the leader runs kvraft ${programOf(leader)}, which is too old to finish an upgrade: first upgrade all servers to ${versionFor(RELEASE)}`;
+    throw new KvraftError('UNSUPPORTED_VERSION', message);
+  }
+  for (const ofMonitors of monitors.length > 0 ? [true, false] : [false]) {
+    const what = ofMonitors ? 'the monitor cluster' : 'the cluster';
+    const response = await admin.ask('cluster-finish-upgrade', { ofMonitors });
+    if (response === null) {
+      const message = `no leader of ${what} can finish the upgrade: all servers must be running kvraft ${versionFor(RELEASE)} or newer`;
+      throw new KvraftError('UNREACHABLE', message, { retryable: true });
+    }
+    const waiting = response.waiting || outdatedLeader(response.release, ofMonitors ? monitors : rows);
+    if (waiting !== '') {
+      const message = `${what} version is still ${response.release}: waiting for ${waiting}`;
+      throw new KvraftError('TIMEOUT', message, { retryable: true });
+    }
+    reporter.info(`${what} version is ${response.release}: the upgrade is finished`);
+  }
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
 import type { StatusRow } from './status-rows.ts';
-import { outdatedLeader, upgradeBlockers } from './upgrade-check.ts';
+import { outdatedLeader, upgradeBlockers } from './upgrade.ts';
 
 const running = (...programs: readonly string[]): StatusRow[] =>
   programs.map((program, id) => ({ id, up: true, program }) as StatusRow);
