@@ -20,19 +20,9 @@ import type { Traces } from './traces/traces.ts';
 
 type HandlerParts = Pick<EngineParts, 'identity' | 'transport'> & { readonly node: Core };
 
-/** The components of a replica that react to its peers. */
-interface PeerLoop<Result> {
-  readonly engine: ReplicaEngine;
-  readonly requests: Requests<Result>;
-  readonly snapshots: SnapshotTraffic;
-  readonly reserve: SpaceReserve;
-  readonly fitness: Fitness;
+/** The state and the controls of the replica loop. */
+export interface LoopControl {
   readonly ticks: Ticks;
-  readonly logTime: LogTime;
-  readonly timeBroadcaster: TimeBroadcaster;
-  readonly stalls: Stalls;
-  readonly traces: Traces;
-  readonly damage: Damage;
   /** Whether the replica is stopped or excluded. */
   readonly isHalted: () => boolean;
   /** Whether the core or the engine has work for a turn. */
@@ -43,6 +33,20 @@ interface PeerLoop<Result> {
   readonly contain: (error: unknown) => void;
   /** Called when a stalled peer reports that it makes progress. */
   readonly onProgress: () => void;
+}
+
+/** The components of a replica that react to its peers. */
+interface PeerLoop<Result> extends LoopControl {
+  readonly engine: ReplicaEngine;
+  readonly requests: Requests<Result>;
+  readonly snapshots: SnapshotTraffic;
+  readonly reserve: SpaceReserve;
+  readonly fitness: Fitness;
+  readonly logTime: LogTime;
+  readonly timeBroadcaster: TimeBroadcaster;
+  readonly stalls: Stalls;
+  readonly traces: Traces;
+  readonly damage: Damage;
 }
 
 /** A replica's transport callbacks: admits peers, and dispatches each message to the component that handles it. */

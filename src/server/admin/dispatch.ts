@@ -22,7 +22,7 @@ const FORWARD_MS_MAX = 1_500;
 export interface Member {
   readonly replica: Pick<
     Replica<unknown>,
-    'engine' | 'isLeader' | 'leaderServer' | 'readBarrier' | 'status' | 'finishUpgrade' | 'slowRequests'
+    'engine' | 'isLeader' | 'leaderServer' | 'readBarrier' | 'status' | 'finishUpgrade' | 'traces'
   >;
   readonly clock: Clock;
   readonly status: () => object;

@@ -228,8 +228,8 @@ export const adminRequests = {
   slow: peer({
     needs: 'secret',
     shape: fields({ withClients: optional(flag) }),
-    handle: ({ replica: { slowRequests } }, { withClients }) => ({
-      requests: withClients === true ? slowRequests : slowRequests.map(withoutClient),
+    handle: ({ replica: { traces } }, { withClients }) => ({
+      requests: withClients === true ? traces.requests : traces.requests.map(withoutClient),
     }),
   }),
   top: peer({

@@ -57,7 +57,7 @@ export class Diagnostics {
       sessions: new CounterTimes(machine.listings.lastIds.session),
     };
     const servers = (): number[] => this.#servers;
-    const logTimeMs = (): number => replica.logTimeMs;
+    const logTimeMs = (): number => replica.logTime.nowMs();
     this.holders = new Holders({ clock, machine, times: this.#times, logTimeMs, servers, ask });
     this.problems = new ProblemSampler(
       clock,
@@ -125,7 +125,7 @@ export class Diagnostics {
 
   #counts(): Counts {
     const { replica, machine, wal, store, admission, dataDirectory } = this.#parts;
-    const { proposals, reads } = replica.measures;
+    const { proposals, reads } = replica.requests.measures;
     statfs(dataDirectory).then(
       (space) => {
         this.diskFreeBytes = freeBytes(dataDirectory, space);

@@ -27,7 +27,7 @@ export function watchForCrashes(
     record,
     triesAgain: record.isAfterGivingUp || record.isImproved,
   });
-  replica.applyThrough({
+  replica.applier.machine = {
     apply(...command) {
       try {
         return guard.apply(...command);
@@ -36,10 +36,10 @@ export function watchForCrashes(
         throw error;
       }
     },
-  });
+  };
   const cancel = whenCaughtUp({ replica, isBlank: false, clock: nodeClock }, () => {
     if (replica.damage.isQuarantined) return;
-    replica.applyThrough(machine);
+    replica.applier.machine = machine;
     machine.gate = null;
     record.clear();
   });

@@ -10,7 +10,7 @@ import { Scrubber } from '../../replication/replica/integrity/scrubber.ts';
 import { compareHashes } from '../../replication/replica/integrity/state-hashes.ts';
 import { Verdicts, type Verdict } from '../../replication/replica/integrity/verdicts.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
-import { isRaft } from '../../replication/replica/engines/raft-engine.ts';
+import { isRaft } from '../../replication/replica/open/open-replica.ts';
 import type { Replica } from '../../replication/replica/replica.ts';
 import type { Store } from '../../replication/store/store.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';

@@ -172,7 +172,7 @@ function addRequests(
   to: PrometheusText,
   { replica, wal, admission, exceptions, refusals, activity }: MeasuredParts,
 ): void {
-  const { proposals, reads } = replica.measures;
+  const { proposals, reads } = replica.requests.measures;
   to.gauge('kvraft_proposals_pending', 'Number of write proposals in flight.', proposals.count);
   to.counter('kvraft_proposals_failed_total', 'Number of failed write proposals.', proposals.failed);
   to.histogram('kvraft_proposal_duration_seconds', 'Time until a write is applied.', proposals.durations);
@@ -213,7 +213,7 @@ function addState(to: PrometheusText, { replica, machine, wal, store }: Measured
   to.gauge(
     'kvraft_disk_space_low',
     'Whether this server has less free disk space than twice its reserve.',
-    Number(replica.diskSpace !== 'ample'),
+    Number(replica.reserve.level !== 'ample'),
   );
   to.gauge(
     'kvraft_refuses_new_data',
@@ -342,7 +342,7 @@ function addBackup(to: PrometheusText, { machine, replica }: MeasuredParts): voi
   to.gauge(
     'kvraft_backup_lag_seconds',
     'Time since the continuous backup last had all writes, or 0 if there is none.',
-    (backupLagMs(machine, replica.logTimeMs) ?? 0) / MS_PER_S,
+    (backupLagMs(machine, replica.logTime.nowMs()) ?? 0) / MS_PER_S,
   );
   to.gauge(
     'kvraft_backup_due_timestamp_seconds',

@@ -27,7 +27,7 @@ export function etcdBackend(context: ListenerContext): EtcdBackend {
     header(revision = revisionOf(machine.version)) {
       if (clusterId === 0)
         clusterId = Number.parseInt(replicator.status().clusterId.slice(0, ID_DIGITS) || '0', 16);
-      return { cluster_id: clusterId, member_id: memberId, revision, raft_term: replicator.term };
+      return { cluster_id: clusterId, member_id: memberId, revision, raft_term: replicator.node.term };
     },
   };
 }

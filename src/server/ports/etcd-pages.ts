@@ -50,7 +50,7 @@ function etcdMetricsOf(
 ): string {
   const to = new PrometheusText();
   const { node } = replica;
-  const { proposals } = replica.measures;
+  const { proposals } = replica.requests.measures;
   const hasLeader = replica.leaderServer() !== null;
   to.gauge('etcd_server_has_leader', 'Whether this server is in contact with a leader.', Number(hasLeader));
   to.gauge('etcd_server_is_leader', 'Whether this server is the leader.', Number(replica.isLeader));
@@ -80,7 +80,7 @@ function etcdMetricsOf(
   const failures = 'Number of messages that could not be sent to another server.';
   to.counters('etcd_network_peer_sent_failures_total', failures, byPeer(transport.dropped));
   const roundTrips = 'Round-trip time to another server, measured while this server leads.';
-  to.histograms('etcd_network_peer_round_trip_time_seconds', roundTrips, byPeer(replica.roundTrips));
+  to.histograms('etcd_network_peer_round_trip_time_seconds', roundTrips, byPeer(replica.traces.times.roundTrips));
   return to.text;
 }
 

@@ -28,8 +28,8 @@ export interface ListenerContext {
   readonly rpc: RpcService;
   readonly replicator: ServiceSetup['replica'] &
     RpcServiceOptions['engine'] & {
-      readonly term: number;
-      readonly isRefusing: boolean;
+      readonly node: { readonly term: number };
+      readonly requests: { readonly isRefusing: boolean };
     };
   readonly machine: KvStateMachine;
   /** Renders the metrics in the Prometheus text format. */

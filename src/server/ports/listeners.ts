@@ -136,7 +136,7 @@ export class Listeners {
     const watch = new LeaderWatch({
       clock,
       leader: () => replicator.leaderServer(),
-      isVain: () => replicator.isRefusing,
+      isVain: () => replicator.requests.isRefusing,
     });
     const shared = {
       service: context.service,

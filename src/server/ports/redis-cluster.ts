@@ -66,7 +66,7 @@ export function redisCluster(listener: ListenerConfig, context: ListenerContext)
     own: () => address,
     servers: () => [self, ...otherMembers(context).flatMap((server) => redisServer(server, config) ?? [])],
     leader: () => replicator.leaderServer(),
-    progress: () => ({ term: replicator.term, appliedIndex: context.measured().store.position.index }),
+    progress: () => ({ term: replicator.node.term, appliedIndex: context.measured().store.position.index }),
     quorum: () => majorityOf(context.status().voters.length),
     info: processInfo(context),
     parameters: processParameters(listener.port, context),

@@ -21,9 +21,8 @@ import {
   type OpenPrimaryBackup,
 } from '../../replication/replica/open/open-primary-backup.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
-import { openReplica, type OpenReplica } from '../../replication/replica/open/open-replica.ts';
+import { isRaft, openReplica, type OpenReplica } from '../../replication/replica/open/open-replica.ts';
 import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
-import { isRaft } from '../../replication/replica/engines/raft-engine.ts';
 import { generationOf } from '../../replication/raft/types.ts';
 import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
 import { rpcAddress } from '../config/listeners.ts';
@@ -540,9 +539,9 @@ export class Server implements OpenServer {
       sessions: machine.sessionCount,
       listeners: this.#listeners.status(),
       rssBytes: memoryUsage().rss,
-      diskFreeBytes: replica.diskShortage?.freeBytes ?? this.admin.diagnostics.diskFreeBytes,
-      diskSpace: replica.diskSpace,
-      ...(replica.diskShortage && { spaceRemedy: replica.diskShortage.remedy }),
+      diskFreeBytes: replica.reserve.shortage?.freeBytes ?? this.admin.diagnostics.diskFreeBytes,
+      diskSpace: replica.reserve.level,
+      ...(replica.reserve.shortage && { spaceRemedy: replica.reserve.shortage.remedy }),
       ...(pinned && { pinnedByBackup: pinned }),
       lowResources: this.#lowResources,
       ...requestMemoryShortage(machine, this.memory),
@@ -572,7 +571,7 @@ export class Server implements OpenServer {
       migrating: machine.isMigrating,
       clockSkewMs: this.#clockCheck.skewMs,
       lastBackupAt: machine.lastBackupMs,
-      backupLagMs: backupLagMs(machine, replica.logTimeMs),
+      backupLagMs: backupLagMs(machine, replica.logTime.nowMs()),
       backupRestorableAt: machine.archived?.timeMs || null,
       backupSchedule: machine.backupSchedule,
       ...(machine.backupReport && { backupReport: machine.backupReport }),

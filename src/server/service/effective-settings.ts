@@ -38,13 +38,13 @@ export class EffectiveSettings {
   /** Called after `keyBytesMax` or `valueBytesMax` has changed. */
   onSizesChange: () => void = () => undefined;
   readonly #machine: Machine;
-  readonly #replica: { readonly logBytesMax?: number };
+  readonly #log: { readonly bytesMax: number } | undefined;
   readonly #configured: ChosenSettings;
 
   /** Takes over `onSettingsChange` of the machine. */
-  constructor(machine: Machine, replica: { readonly logBytesMax?: number }, configured: ChosenSettings = {}) {
+  constructor(machine: Machine, log?: { readonly bytesMax: number }, configured: ChosenSettings = {}) {
     this.#machine = machine;
-    this.#replica = replica;
+    this.#log = log;
     this.#configured = configured;
     this.requests = requestSettings(this.#chosen);
     machine.onSettingsChange = () => this.#update();
@@ -56,7 +56,7 @@ export class EffectiveSettings {
     const ofFiles: Record<FileSettingName, number> = {
       historyMsMax: this.#chosen.historyMsMax ?? FILE_SETTINGS.historyMsMax.default,
       historyBytesMax: Math.floor(historyBytesMax),
-      logBytesMax: Math.floor(this.#replica.logBytesMax ?? FILE_SETTINGS.logBytesMax.default),
+      logBytesMax: Math.floor(this.#log?.bytesMax ?? FILE_SETTINGS.logBytesMax.default),
       keyBytesMax,
       valueBytesMax,
       requestTimeoutMs,

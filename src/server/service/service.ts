@@ -65,8 +65,8 @@ export interface ServiceSetup
       readonly damage?: { readonly refusal: KvraftError | null };
       readonly traces?: Pick<Traces, 'subjects' | 'ran'>;
       readonly stalls: Pick<Stalls, 'timeoutClockMs'>;
-      readonly acceptsOnlyRemovals?: boolean;
-      readonly logBytesMax?: number;
+      readonly reserve: { readonly acceptsOnlyRemovals: boolean };
+      readonly compaction?: { readonly bytesMax: number };
       readLog(after: EntryId | null): LogPage | KvraftError;
       runLong<T>(work: () => T, isLarge: boolean): T;
     };
@@ -137,12 +137,12 @@ export class Service {
     this.#replica = replica;
     this.#machine = machine;
     this.#clock = clock;
-    this.settings = new EffectiveSettings(machine, replica, setup.fileSettings);
+    this.settings = new EffectiveSettings(machine, replica.compaction, setup.fileSettings);
     const tokenUses = new TokenUses({
       machine,
       clock,
       logTimeMs: () => this.logTimeMs,
-      canWrite: () => this.leader.isKnown && replica.acceptsOnlyRemovals !== true,
+      canWrite: () => this.leader.isKnown && !replica.reserve.acceptsOnlyRemovals,
       write: (tokens, deadlineMs, done) =>
         this.#propose({ command: 'note-token-use', tokens }, deadlineMs, ({ ok }) => done(ok)),
     });
@@ -486,7 +486,7 @@ export class Service {
 
   /** The cluster's time, as far as this server knows it. */
   get logTimeMs(): number {
-    return Math.floor(this.#replica.logTimeMs);
+    return this.#replica.logTime.nowMs();
   }
 
   /** The time to live that a lease was granted; 0 if it has ended. */
@@ -669,7 +669,7 @@ export class Service {
 
   /** While no checkpoint fits, the log cannot be compacted, so even a refused write would take the space that removals need. */
   #wouldFillLog(ops: readonly Op[]): boolean {
-    return this.#replica.acceptsOnlyRemovals === true && !ops.every(onlyRemoves);
+    return this.#replica.reserve.acceptsOnlyRemovals && !ops.every(onlyRemoves);
   }
 
   #isWindowFull({ session, number, lowest }: BatchCommand): boolean {

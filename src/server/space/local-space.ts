@@ -134,7 +134,7 @@ export class LocalSpace {
 
   async #trimLog(): Promise<void> {
     const { replica, wal } = this.#parts;
-    replica.trimLog();
+    replica.compaction.trim();
     await this.#until(() => !wal.isCompacting, LOG_MS_MAX);
     wal.removeSpares();
   }

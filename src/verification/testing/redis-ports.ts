@@ -132,7 +132,7 @@ export class RedisPorts {
         })),
       leader: () => server.open?.replica.leaderServer() ?? null,
       progress: () => ({
-        term: server.open?.replica.term ?? 0,
+        term: server.open?.replica.node.term ?? 0,
         appliedIndex: progressOf(server)?.appliedIndex ?? 0,
       }),
       quorum: () => Math.floor(servers.length / 2) + 1,

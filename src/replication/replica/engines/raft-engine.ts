@@ -1,17 +1,17 @@
 import { isRaftMessage, type PeerIdentity, type PeerMessage } from '../../net/transport.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { NO_MEMBER, serverOf, type ConfState, type Entry, type MemberId } from '../../raft/types.ts';
-import { handOver, Succession } from '../fitness/succession.ts';
+import { Succession } from '../fitness/succession.ts';
 import { encodeRecord, type BindRecord, type FoundRecord, type MembersRecord } from '../log/envelope.ts';
 import type { AddressBook } from '../members/address-book.ts';
 import { AddressRecorder } from '../members/address-recorder.ts';
 import { beginChange, type ChangeAnswer, type MemberChange } from '../members/changes.ts';
 import { Founding } from '../members/founding.ts';
+import { handOver } from '../members/hand-over.ts';
 import { Joining } from '../members/joining.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from '../members/membership.ts';
 import { Moving } from '../members/moving.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
-import type { Replica } from '../replica.ts';
 import { VoteHold } from './vote-hold.ts';
 import type { Voters } from '../members/voters.ts';
 
@@ -20,11 +20,6 @@ export interface RaftParts extends EngineParts {
   readonly membership: Membership;
   readonly addressBook: AddressBook;
 }
-
-export type RaftReplica<Result> = Replica<Result, RaftEngine>;
-
-export const isRaft = <Result>(replica: Replica<Result>): replica is RaftReplica<Result> =>
-  replica.engine instanceof RaftEngine;
 
 /**
  * The Raft engine. The members elect the leader, and the log records the cluster's bootstrap and all

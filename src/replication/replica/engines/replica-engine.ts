@@ -19,7 +19,7 @@ import type { LogTime } from '../time/log-time.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { ReplicaStatus } from '../replica-status.ts';
 import type { Requests } from '../requests/requests.ts';
-import type { Voters } from '../members/voters.ts';
+import type { HeartbeatSource } from '../stalls/long-work.ts';
 
 /** The replication core of either engine, and the messages that cores exchange. */
 export type Core = CoreNode<CoreMessage>;
@@ -59,17 +59,12 @@ export interface Loop {
  * What an engine adds to the common loop in `Replica`: its membership, its own messages, and its way of
  * changing the leader.
  */
-export interface ReplicaEngine {
+export interface ReplicaEngine extends HeartbeatSource {
   readonly node: Core;
   /** Empty until the cluster is bootstrapped. Proposals are accepted only after that. */
   readonly clusterId: string;
   /** The address that this server announces to its peers, if any. */
   readonly ownAddress?: OwnAddress | undefined;
-  /** All members that replicate this server's log. */
-  readonly members: readonly MemberId[];
-  readonly voters: Voters;
-  /** The interval at which peers expect a heartbeat. */
-  readonly heartbeatIntervalMs: number;
   start(): void;
   stop?(): void;
   /** Advances the core by this number of ticks. */
@@ -80,11 +75,6 @@ export interface ReplicaEngine {
   beginTurn(): void;
   /** True if `beginTurn` has work to do even though the core has no Ready. */
   readonly needsTurn?: boolean;
-  /**
-   * Sends heartbeats so that peers do not presume this server dead. Called while an entry is being applied,
-   * so it must not change any state.
-   */
-  sendHeartbeats(send: (to: MemberId, message: PeerMessage) => void): void;
   status(): Pick<ReplicaStatus, 'role' | 'voters' | 'learners' | 'members' | 'waiting'>;
   /** See `Replica.handOver`. */
   handOver(): boolean;

@@ -1,9 +1,9 @@
 /** Judges the health of a server by its progress, for the status, the metrics and the readiness check. */
 import type { Clock } from '../../../base/clock.ts';
+import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Wal } from '../../wal/wal-types.ts';
 import type { ReplicaOptions } from '../options.ts';
-import type { Core } from '../engines/replica-engine.ts';
 import type { Fitness, Impairment } from './fitness.ts';
 import { THROTTLED_PERCENT, type Slowdown } from './vitals.ts';
 
@@ -34,7 +34,7 @@ export interface HealthStatus {
 
 interface HealthParts {
   readonly node: Pick<
-    Core,
+    CoreNode,
     'id' | 'term' | 'leaderId' | 'commitIndex' | 'appliedIndex' | 'lastIndex' | 'progress'
   >;
   readonly clock: Pick<Clock, 'monotonicMs'>;

@@ -2,10 +2,9 @@ import type { Prng } from '../../../base/prng.ts';
 import { jointVoteResult } from '../../raft/quorum.ts';
 import type { PeerProgress, RawNode } from '../../raft/raw-node.ts';
 import { NO_MEMBER, type MemberId } from '../../raft/types.ts';
+import { activeVoters } from '../members/hand-over.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { Fitness, Impairment } from './fitness.ts';
-
-type Leading = Pick<RawNode, 'id' | 'role' | 'progress' | 'transferLeadership'>;
 
 /** The interval between the transfers that an impaired leader attempts. Each one delays writes. */
 const TRANSFER_EVERY_MS = 5_000;
@@ -63,19 +62,4 @@ export class Succession {
     this.#fitness.resign(impairment);
     this.#transferAtMs = nowMs + TRANSFER_EVERY_MS;
   }
-}
-
-/**
- * Transfers leadership to the most up-to-date active voter that `mayLead` accepts. Returns false if no
- * transfer was started.
- */
-export function handOver(node: Leading, mayLead: (member: MemberId) => boolean = () => true): boolean {
-  if (node.role !== 'leader') return false;
-  const successors = activeVoters(node).filter(({ member }) => mayLead(member));
-  const best = successors.toSorted((a, b) => b.matchIndex - a.matchIndex)[0];
-  return best !== undefined && node.transferLeadership(best.member);
-}
-
-function activeVoters(node: Leading): PeerProgress[] {
-  return node.progress().filter((peer) => peer.member !== node.id && !peer.isLearner && peer.recentActive);
 }

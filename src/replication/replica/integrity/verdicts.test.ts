@@ -54,7 +54,7 @@ for (const isFull of [false, true]) {
     disk.losePower();
     disk.capacityBytes = Infinity;
     const { replica } = start(0, 1, 2);
-    assert.ok(replica.isRefusing);
+    assert.ok(replica.requests.isRefusing);
     assert.match(replica.damage.error?.message ?? '', isFull ? /an earlier run/ : /^page 7$/);
     replica.peers.onMessage(2, VOTE);
     run();
@@ -80,7 +80,7 @@ for (const [name, kind, proof] of [
       replica.peers.onMessage(1, append(10, [1, 1, 1, 1, 1, 10]));
       run();
       assert.deepEqual([sent, kindsOf(open), replica.node.lastIndex], [[], [kind], 3]);
-      assert.ok(replica.isRefusing);
+      assert.ok(replica.requests.isRefusing);
       disk.losePower();
       open = start(0, 1, 2);
     }
@@ -97,7 +97,7 @@ test('a verdict that the disk refuses holds at once, is saved later, and applies
     throw Object.assign(new Error('no inode is left'), { code: 'ENOSPC' });
   });
   replica.peers.onMessage(1, BEYOND_LOG);
-  assert.ok(replica.isRefusing);
+  assert.ok(replica.requests.isRefusing);
   mock.restore();
   run();
   assert.deepEqual(kindsOf({ verdicts: new Verdicts(setup, identity.incarnation) }), ['stale']);

@@ -2,7 +2,7 @@ import type { Clock } from '../../../base/clock.ts';
 import { isSameEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
 import { serverOf, type ConfState, type MemberId } from '../../raft/types.ts';
-import { handOver } from '../fitness/succession.ts';
+import { handOver } from './hand-over.ts';
 import { isLaterIncarnation, isLatest } from './membership.ts';
 import type { AddressBook } from './address-book.ts';
 

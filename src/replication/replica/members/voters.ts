@@ -6,3 +6,10 @@ export interface Voters {
   /** How many of them must be up for an entry to commit. */
   readonly quorum: number;
 }
+
+/** The current members, as either engine reports them. */
+export interface MemberView {
+  /** All members that replicate this server's log. */
+  readonly members: readonly MemberId[];
+  readonly voters: Voters;
+}

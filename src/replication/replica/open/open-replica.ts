@@ -10,7 +10,7 @@ import {
   type ReplicaSetup,
   type ResultOf,
 } from './open-data-directory.ts';
-import { RaftEngine, type RaftReplica } from '../engines/raft-engine.ts';
+import { RaftEngine } from '../engines/raft-engine.ts';
 import { Replica } from '../replica.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
 
@@ -19,6 +19,11 @@ import type { StateMachine } from '../../../common/state-machine.ts';
  * idle cluster costs.
  */
 const BEATS_IN_TIMEOUT = 2;
+
+export type RaftReplica<Result> = Replica<Result, RaftEngine>;
+
+export const isRaft = <Result>(replica: Replica<Result>): replica is RaftReplica<Result> =>
+  replica.engine instanceof RaftEngine;
 
 export type OpenReplicaOptions<Machine extends StateMachine> = ReplicaSetup<Machine>;
 

@@ -12,8 +12,7 @@ import { serverOf, type MemberId } from '../../raft/types.ts';
 import { namespaces, type StateStorage } from '../../store/store.ts';
 import { refusalOf } from '../members/membership.ts';
 import type { PrimaryBackupTimings } from './open-primary-backup.ts';
-import { openReplica, type OpenReplica, type OpenReplicaOptions } from './open-replica.ts';
-import type { RaftReplica } from '../engines/raft-engine.ts';
+import { openReplica, type OpenReplica, type OpenReplicaOptions, type RaftReplica } from './open-replica.ts';
 import { VIEW_SERVER_IDS_FROM } from '../members/view-server-ids.ts';
 
 /** How long a command may take to commit before it is recomputed from the current state. */

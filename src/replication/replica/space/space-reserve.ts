@@ -8,7 +8,7 @@ import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Store } from '../../store/store.ts';
 import type { Wal } from '../../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
-import type { ReplicaEngine } from '../engines/replica-engine.ts';
+import type { MemberView } from '../members/voters.ts';
 
 const MIB = 1024 * 1024;
 
@@ -141,7 +141,7 @@ interface ReserveParts {
 }
 
 interface ReserveHooks {
-  readonly engine: Pick<ReplicaEngine, 'members' | 'voters'>;
+  readonly engine: MemberView;
   /** Returns the cluster version. */
   readonly release: () => number;
 }

@@ -1,15 +1,38 @@
+import type { Clock } from '../../../base/clock.ts';
 import { supports } from '../../../common/releases.ts';
-import type { PeerMessage } from '../../net/transport.ts';
+import type { PeerMessage, Transport } from '../../net/transport.ts';
+import type { CoreNode } from '../../raft/core-node.ts';
 import type { MemberId } from '../../raft/types.ts';
+import type { Wal } from '../../wal/wal-types.ts';
 import { ApplyHeartbeats } from './apply-heartbeats.ts';
-import type { EngineParts, ReplicaEngine } from '../engines/replica-engine.ts';
+import type { MemberView } from '../members/voters.ts';
+import type { ReplicaOptions } from '../options.ts';
 import type { Stalls } from './stalls.ts';
 
 /** A store that stays full for longer than this has failed, and no longer counts as stalled. */
 const FULL_MS_MAX = 60_000;
 
+/** The part of an engine that keeps its peers informed during long work. */
+export interface HeartbeatSource extends MemberView {
+  readonly node: Pick<CoreNode, 'id' | 'role'>;
+  /** The interval at which peers expect a heartbeat. */
+  readonly heartbeatIntervalMs: number;
+  /**
+   * Sends heartbeats so that peers do not presume this server dead. Called while an entry is being applied,
+   * so it must not change any state.
+   */
+  sendHeartbeats(send: (to: MemberId, message: PeerMessage) => void): void;
+}
+
+interface LongWorkParts {
+  readonly clock: Clock;
+  readonly transport: Transport;
+  readonly wal: Pick<Wal, 'stalledMs'>;
+  readonly options: ReplicaOptions;
+}
+
 interface LongWorkHooks {
-  readonly engine: Pick<ReplicaEngine, 'node' | 'members' | 'heartbeatIntervalMs' | 'sendHeartbeats'>;
+  readonly engine: HeartbeatSource;
   readonly stalls: Stalls;
   readonly logTimeMs: () => number;
   /** Returns the cluster version. */
@@ -32,7 +55,7 @@ export class LongWork {
   /** The timestamp of the entry that is being applied, or Infinity if there is none. */
   stampMs = Infinity;
   readonly heartbeats: ApplyHeartbeats;
-  readonly #parts: Pick<EngineParts, 'clock' | 'transport' | 'wal' | 'options'>;
+  readonly #parts: LongWorkParts;
   readonly #hooks: LongWorkHooks;
   /** When long work was last seen, and how much of it has overlapped the log write that was in flight then. */
   #workedMs = -Infinity;
@@ -40,7 +63,7 @@ export class LongWork {
   /** Since when the store has been full, or Infinity if it is not. */
   #fullSinceMs = Infinity;
 
-  constructor(parts: Pick<EngineParts, 'clock' | 'transport' | 'wal' | 'options'>, hooks: LongWorkHooks) {
+  constructor(parts: LongWorkParts, hooks: LongWorkHooks) {
     this.#parts = parts;
     this.#hooks = hooks;
     this.heartbeats = new ApplyHeartbeats({

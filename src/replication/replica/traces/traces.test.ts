@@ -46,7 +46,7 @@ function ask(stage: Stage, server: SimServer, key: string | null): ExplainedRequ
   stage.until('an answer', () => isAnswered);
   stage.run(100);
   const responses = stage.servers.flatMap(({ id, open }) =>
-    open === null ? [] : [{ server: id, answer: { requests: open.replica.slowRequests } }],
+    open === null ? [] : [{ server: id, answer: { requests: open.replica.traces.requests } }],
   );
   const found = joinRequests(responses).find(
     (one) => one.key === (key ?? undefined) && one.server === server.id,
@@ -131,7 +131,7 @@ test('writes and reads are traced with the name that their client had', () => {
   });
   stage.until('both answers', () => answers === 2);
   service.self.clientName = 'renamed';
-  const named = open.replica.slowRequests.flatMap(({ kind, client }) =>
+  const named = open.replica.traces.requests.flatMap(({ kind, client }) =>
     client ? [`${kind} ${client.name}`] : [],
   );
   assert.deepEqual(named.toSorted(), ['read mailer', 'write mailer']);

@@ -29,9 +29,7 @@ class Bench {
   constructor(release = RELEASE) {
     const { clock, machine, made } = this;
     this.service = new TestService(clock, machine, {
-      get logTimeMs() {
-        return clock.monotonicMs();
-      },
+      logTime: { nowMs: () => clock.monotonicMs(), isCurrent: true },
       propose: (bytes, _deadlineMs, done) =>
         void this.proposals.push((isApplied) => {
           const stampMs = clock.monotonicMs();

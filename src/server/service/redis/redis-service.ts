@@ -43,7 +43,7 @@ export class RedisService {
     hub: WatchHub,
     replica: ProbedReplica & {
       readonly stalls: TimeoutClock;
-      readonly logTimeMs: number;
+      readonly logTime: { nowMs(): number };
       readonly damage?: { readonly refusal: KvraftError | null };
     },
     clock: Clock,
@@ -57,7 +57,7 @@ export class RedisService {
     this.polls = new Polls(hub.machine, this.waiters, () => (replica.damage?.refusal ?? null) !== null);
     const memory = new SubscriptionMemory(hub.memory, {
       requestBytesMax: () => hub.machine.settings.redisRequestMemoryBytesMax,
-      othersBytes: () => hub.machine.pubsub.bytesExcept(String(serverId), replica.logTimeMs),
+      othersBytes: () => hub.machine.pubsub.bytesExcept(String(serverId), replica.logTime.nowMs()),
       release: () => hub.machine.release,
     });
     this.subscriptions = new Subscriptions(

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import { supports } from '../../../common/releases.ts';
+import type { LogTime } from '../../../replication/replica/time/log-time.ts';
 import { EPOCH_TOLERANCE_MS } from '../../../state/legacy/request-clock.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import type { WriteAlone } from './redis-service.ts';
@@ -8,8 +9,7 @@ const UPDATE_MS_MAX = 10_000;
 
 export interface ClockSource {
   readonly isLeader: boolean;
-  readonly logTimeMs: number;
-  readonly hasCurrentLogTime: boolean;
+  readonly logTime: Readonly<Pick<LogTime, 'nowMs' | 'isCurrent'>>;
   onClockCheck: () => void;
 }
 
@@ -37,9 +37,9 @@ export class RequestClock {
     const machine = this.#machine;
     const counts =
       machine.epochMs === null
-        ? replica.hasCurrentLogTime
+        ? replica.logTime.isCurrent
         : replica.isLeader && !supports(machine.release, 'clusterClock');
-    return counts ? Math.max(0, Math.floor(this.#clock.wallMs()) - Math.floor(replica.logTimeMs)) : 0;
+    return counts ? Math.max(0, Math.floor(this.#clock.wallMs()) - replica.logTime.nowMs()) : 0;
   }
 
   /** All clients may be connected to followers, so the leader sends a request of its own if the clock is off, as after downtime. */

@@ -14,7 +14,7 @@ for (const [engine, create] of Object.entries(engines)) {
     const stage = create();
     stage.startAll();
     stage.run(3_000);
-    return { stage, term: () => stage.leader().open!.replica.term };
+    return { stage, term: () => stage.leader().open!.replica.node.term };
   };
 
   test(`${engine}: a leader with an expired certificate stays until another server has a valid one`, () => {

@@ -87,7 +87,7 @@ function fillStore(stage: AnyStage, server: Server, durationMs: number): void {
   Reflect.deleteProperty(store, 'dirtyBytes');
 }
 
-const termOf = (server: Server): number => server.open?.replica.term ?? 0;
+const termOf = (server: Server): number => server.open?.replica.node.term ?? 0;
 
 /** Runs `play` with lease holders on every server, and checks that the leader stays and an abandoned lease still expires. */
 function withBystanders(stage: AnyStage, play: (leader: Server, others: Server[]) => void): void {

@@ -77,11 +77,11 @@ const falseAlarm =
 function crashedLeader(stage: Stage): void {
   for (let round = 0; round < 5; round++) {
     const old = leaseHolder(stage);
-    const [term, sinceMs] = [old.open?.replica.term ?? 0, stage.scheduler.nowMs];
+    const [term, sinceMs] = [old.open?.replica.node.term ?? 0, stage.scheduler.nowMs];
     old.crash();
     for (const server of stage.others(old)) suspect(server, old);
     const next = stage.leader(stage.others(old));
-    stage.expect(next.open?.replica.term === term + 1, 'the first election succeeds');
+    stage.expect(next.open?.replica.node.term === term + 1, 'the first election succeeds');
     stage.expect(stage.scheduler.nowMs - sinceMs < 100 + 50, 'a lease delays a failover by at most 100 ms');
     old.start();
   }

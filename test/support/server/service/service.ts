@@ -29,7 +29,8 @@ export class TestService extends Service {
       replica: {
         leaderContact,
         isLeader: true,
-        hasCurrentLogTime: true,
+        logTime: replica.logTime ?? { nowMs: () => machine.stampMs, isCurrent: true },
+        reserve: { acceptsOnlyRemovals: false },
         onClockCheck: () => undefined,
         stalls: replica.stalls ?? { timeoutClockMs: (nowMs) => nowMs },
         runLong: replica.runLong ?? ((read) => read()),
@@ -41,9 +42,6 @@ export class TestService extends Service {
         readBarrier(...barrier) {
           if (replica.readBarrier !== undefined) return replica.readBarrier(...barrier);
           clock.defer(() => barrier[1]({ ok: true, stampMs: machine.stampMs }));
-        },
-        get logTimeMs() {
-          return replica.logTimeMs ?? machine.stampMs;
         },
       },
     });

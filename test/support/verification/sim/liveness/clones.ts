@@ -24,7 +24,7 @@ export function startClone({ stage }: Scene, original: Server): Server {
 }
 
 export function expectExcluded({ stage }: Scene, clone: Server): void {
-  stage.until('the clone refuses clients', () => clone.open?.replica.isRefusing === true, 2_000);
+  stage.until('the clone refuses clients', () => clone.open?.replica.requests.isRefusing === true, 2_000);
 }
 
 /** Restarts a clone while its original is down, when it looks like the original's restart. */
