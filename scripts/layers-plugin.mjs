@@ -89,6 +89,47 @@ const uses = {
  * The build checks every layer in this table.
  */
 export const ORDERS = {
+  'replication/replica': [
+    ...[
+      'options.ts',
+      'replicator.ts',
+      'replica-status.ts',
+      'log',
+      'traces',
+      'members',
+      'integrity',
+      'snapshots',
+    ],
+    ...['space', 'fitness', 'stalls', 'time', 'apply', 'requests', 'engines'],
+    ...['peer-handler.ts', 'assemble.ts', 'replica.ts', 'open', 'recovery'],
+  ],
+  state: [
+    ...[
+      'options.ts',
+      'format',
+      'commands.ts',
+      'access',
+      'values',
+      'pages',
+      'history',
+      'cluster',
+      'leases',
+      'keys',
+    ],
+    ...[
+      'legacy',
+      'past',
+      'sessions',
+      'eviction',
+      'usage',
+      'txn',
+      'redis',
+      'saved',
+      'backup',
+      'machine',
+      'fatal',
+    ],
+  ],
   server: [
     ...['service', 'listeners', 'protocols', 'host', 'config', 'security', 'status', 'metrics', 'problems'],
     ...['recovery', 'peers', 'members', 'integrity', 'space', 'cluster', 'admin', 'ports', 'runtime'],
@@ -121,9 +162,6 @@ const MACHINE_PARTS =
 
 /** The modules that send requests to a peer port. */
 const PEER_CLIENTS = /^(replication\/net|server\/peers)\/admin-client\.ts$/;
-
-/** The storage layers that all protocols share. Redis is built on top of them. */
-const BELOW_REDIS = /^state\/(txn|keys|history|past|pages|values)\//;
 
 /**
  * The only modules of the state machine and the service that protocols and listeners can import. None of them holds the
@@ -166,8 +204,6 @@ function refusal(importer, target, isType) {
     return 'primary/backup shares only the log and its replication with Raft';
   if (/^(backup|migration)\//.test(importer) && MACHINE_PARTS.test(target))
     return 'backups and migrations use the state machine only through its public methods';
-  if (BELOW_REDIS.test(importer) && target.startsWith('state/redis/') && !isType)
-    return 'the shared storage layers import only the types of Redis';
   if (codecsOf(importer) !== undefined && target.startsWith('server/') && codecsOf(target) === undefined)
     return 'the codecs of a protocol import nothing else of the server';
   const open = ['server/protocols', 'server/listeners'].includes(from) ? openToProtocols[to] : undefined;

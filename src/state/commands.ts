@@ -3,7 +3,6 @@ import { RELEASE, supports } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
-import type { Victim } from './eviction/sweep.ts';
 import { keyBytesCeilingAt, longestKeyOf } from './format/key-sizes.ts';
 import { decodeOp, encodeOp } from '../api/op-codec.ts';
 import { tooNew } from '../api/operations.ts';
@@ -18,6 +17,9 @@ interface Managing {
   /** The version of users and roles at which the sender was authorized. Absent if there have never been any. */
   readonly access?: number;
 }
+
+/** A key to evict, unless it has been written since. */
+export type Victim = readonly [key: string, version: number];
 
 /** The commands that restore a backup into an empty store. */
 export type RestoreCommand = Managing & RestoreStep;

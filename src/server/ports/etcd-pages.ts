@@ -80,7 +80,11 @@ function etcdMetricsOf(
   const failures = 'Number of messages that could not be sent to another server.';
   to.counters('etcd_network_peer_sent_failures_total', failures, byPeer(transport.dropped));
   const roundTrips = 'Round-trip time to another server, measured while this server leads.';
-  to.histograms('etcd_network_peer_round_trip_time_seconds', roundTrips, byPeer(replica.traces.times.roundTrips));
+  to.histograms(
+    'etcd_network_peer_round_trip_time_seconds',
+    roundTrips,
+    byPeer(replica.traces.times.roundTrips),
+  );
   return to.text;
 }
 

@@ -9,12 +9,24 @@ import {
   type SettingValues,
 } from '../../api/settings.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
-import { RELEASE_3_LIMITS } from '../redis/legacy/work.ts';
 import { MemberMemory } from './member-memory.ts';
 import { MetadataEntry, metadataKey } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';
 
 export const REPLICATED_SETTINGS_KEY: StateKey = metadataKey('settings');
+
+const MIB = 1024 * 1024;
+
+/** Release 3 has no replicated settings, and its logs must replay with these limits. */
+export const RELEASE_3_LIMITS: SettingValues = {
+  ...DEFAULT_SETTINGS,
+  redisWorkMsBase: 500,
+  redisWorkMsMax: 500,
+  redisScriptBytesMax: 64 * MIB,
+  redisChangesBytesMax: Number.MAX_SAFE_INTEGER,
+  redisCommandBytesMax: 16 * MIB + 32 * 1024,
+  redisReplyBytesMax: 64 * MIB,
+};
 
 export class Settings {
   /** Called when `chosen` may have changed. */

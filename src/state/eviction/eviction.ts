@@ -7,10 +7,11 @@
 import type { Usage } from '../../api/access-change.ts';
 import { intersectionOf } from '../../api/transaction.ts';
 import { rangeOf } from '../access/permissions.ts';
+import type { Victim } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
 import { isEvictable, type EvictingQuota, type Quotas } from '../keys/quotas.ts';
 import { recordVersion } from '../format/records.ts';
-import { isUsedUp, PATIENCE, Sweep, type SweepParts, type Victim } from './sweep.ts';
+import { isUsedUp, PATIENCE, Sweep, type SweepParts } from './sweep.ts';
 
 /** Eviction frees this share of a limit more than it has to, so that most writes need no command. */
 const SLACK = 1 / 128;

@@ -30,9 +30,6 @@ const SPARSE_SHARE = 1 / 8;
 
 const EXPIRY_RANGES = /* @__PURE__ */ EXPIRY_NAMESPACES.toSorted().map(prefixRange);
 
-/** A key to evict, unless it has been written since. */
-export type Victim = readonly [key: string, version: number];
-
 /** What one command can still do. All sweeps share it. */
 export interface SweepBudget {
   examined: number;

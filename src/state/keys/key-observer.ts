@@ -18,3 +18,21 @@ export interface KeyObserver {
   /** A snapshot has replaced the state. */
   loaded(): void;
 }
+
+/** The Redis databases, whose counters and notifications follow the changes of the key space. */
+export interface DatabaseObserver {
+  /** False until `turnOn`. */
+  readonly isOn: boolean;
+  readonly observer: KeyObserver | null;
+  /** Starts counting, or starts again. `records` are the unflushed ones that are already stored under the Redis prefix. */
+  turnOn(
+    versions: { readonly version: number; readonly flushedThrough: number },
+    records: Iterable<readonly [key: string, record: Uint8Array]>,
+  ): void;
+  /** Called when the change with this version hides all keys, or those of a range. */
+  flushed(version: number, range?: KeyRange): void;
+  /** Reports a key that no client has deleted. */
+  removed(key: string, event: 'expired' | 'evicted'): void;
+  /** Called before any record is written or removed. Returns true if that left pages to remove. */
+  replaced(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean;
+}

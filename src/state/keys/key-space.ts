@@ -3,7 +3,6 @@ import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import { rangeOf } from '../access/permissions.ts';
-import type { ChangeLog } from '../legacy/change-log.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from '../format/change-event.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { KeyUses } from './key-uses.ts';
@@ -27,7 +26,7 @@ import {
   storedExpiryMs,
 } from '../format/records.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
-import type { RedisState } from '../redis/state.ts';
+import type { DatabaseObserver } from './key-observer.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.ts';
 import type { LazyValues, ValueStorage } from '../values/value-storage.ts';
@@ -59,17 +58,23 @@ type KeyChangeType = ChangeType | 'announcedDelete' | 'announcedExpire';
 
 export type OnHidden = (record: Uint8Array, key: string) => boolean;
 
+/** Records the changes until the history begins, as at release 1. */
+interface ChangeRecorder {
+  append(version: number, type: ChangeType, key: string, record: Uint8Array | null): void;
+  restart(version: number): void;
+}
+
 interface KeySpaceParts {
   readonly options: KvOptions;
   readonly storage: ValueStorage;
   readonly records: LazyValues;
   readonly hash: StateHash;
-  readonly changes: ChangeLog;
+  readonly changes: ChangeRecorder;
   readonly history: History;
   readonly clock: ClusterClock;
   readonly leases: Leases;
   readonly quotas: Quotas;
-  readonly redis: RedisState;
+  readonly redis: DatabaseObserver;
   readonly release: () => number;
   readonly onChange: (version: number, key: string) => void;
 }
@@ -87,11 +92,11 @@ export class KeySpace {
   readonly #storage: ValueStorage;
   readonly #records: LazyValues;
   readonly #hash: StateHash;
-  readonly #changes: ChangeLog;
+  readonly #changes: ChangeRecorder;
   readonly #history: History;
   readonly #leases: Leases;
   readonly #quotas: Quotas;
-  readonly #redis: RedisState;
+  readonly #redis: DatabaseObserver;
   readonly #release: KeySpaceParts['release'];
   readonly #onChange: KeySpaceParts['onChange'];
   readonly #pinned: PinnedKeys;

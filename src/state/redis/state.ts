@@ -9,7 +9,7 @@ import { rangeOf } from '../access/permissions.ts';
 import { epochOfRequest } from '../legacy/request-clock.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../format/records.ts';
-import type { KeyObserver } from '../keys/key-observer.ts';
+import type { DatabaseObserver, KeyObserver } from '../keys/key-observer.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import { encodeNumber, encodeText, hashText, Reader } from '../../api/redis/encoding.ts';
 import { PageStore, type PageOptions, type PageStorage } from '../pages/pages.ts';
@@ -48,7 +48,7 @@ export interface StoredScript {
   readonly digest: string;
 }
 
-export class RedisState {
+export class RedisState implements DatabaseObserver {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly pages: PageStore;
@@ -88,7 +88,6 @@ export class RedisState {
     return this.pubsub.events === '' ? null : this.pubsub.notify;
   }
 
-  /** Starts maintaining the state, or starts again. `records` are the unflushed ones that are already stored under the Redis prefix. */
   turnOn(
     { version, flushedThrough }: { readonly version: number; readonly flushedThrough: number },
     records: Iterable<readonly [key: string, record: Uint8Array]>,
@@ -150,7 +149,6 @@ export class RedisState {
     );
   }
 
-  /** Called when the change with this version hides all keys, or those of a range. */
   flushed(version: number, range: KeyRange = rangeOf('')): void {
     for (const [index, database] of this.#databases.entries()) {
       const { start, end } = rangeOf(databasePrefix(index));
@@ -161,7 +159,6 @@ export class RedisState {
     }
   }
 
-  /** Reports a key that no client has deleted. */
   removed(key: string, event: 'expired' | 'evicted'): void {
     const database = databaseOf(key);
     if (database === null) return;
@@ -174,7 +171,6 @@ export class RedisState {
     });
   }
 
-  /** Called before any record is written or removed. Returns true if that left pages to remove. */
   replaced(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
     this.#count(key, old, record);
     const id = old === undefined ? 0 : collectionId(old);

@@ -3,21 +3,9 @@
  * pages that earlier requests of its batch have decoded, for the scripts that earlier ones of its entry have compiled, or for a SET on
  * the fast path. Its seed depends on those charges.
  */
-import { DEFAULT_SETTINGS, type SettingValues } from '../../../api/settings.ts';
+import { RELEASE_3_LIMITS } from '../../cluster/settings.ts';
 import { type Aborted, LimitExceeded } from '../aborted.ts';
 import { costOfBytes, COST, costOfPage, type UsedPage, Work } from '../work.ts';
-
-const MIB = 1024 * 1024;
-
-export const RELEASE_3_LIMITS: SettingValues = {
-  ...DEFAULT_SETTINGS,
-  redisWorkMsBase: 500,
-  redisWorkMsMax: 500,
-  redisScriptBytesMax: 64 * MIB,
-  redisChangesBytesMax: Number.MAX_SAFE_INTEGER,
-  redisCommandBytesMax: 16 * MIB + 32 * 1024,
-  redisReplyBytesMax: 64 * MIB,
-};
 
 export class Release3Work extends Work {
   override readonly ignoresCaches = false;
