@@ -131,7 +131,7 @@ export const ORDERS = {
     ],
   ],
   server: [
-    ...['service', 'listeners', 'protocols', 'host', 'config', 'security', 'status', 'metrics', 'problems'],
+    ...['service', 'listeners', 'protocols', 'host', 'config', 'security', 'metrics', 'status', 'problems'],
     ...['recovery', 'peers', 'members', 'integrity', 'space', 'cluster', 'admin', 'ports', 'runtime'],
     ...['pod', 'embedded', 'library'],
   ],

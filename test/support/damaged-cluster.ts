@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { Client } from 'kvraft/client';
 import { openClusterKeys } from '#dist/server/security/cluster-secret.js';
 import { readConfig } from '#dist/server/config/config.js';
-import type { IntegrityStatus } from '#dist/server/status/status.js';
+import type { IntegrityStatus } from '#dist/server/status/parts.js';
 import { Authority } from './common/tls/authority.ts';
 import { kvraftIn, type CommandResult } from './command.ts';
 import { flipBit, offsetsOf } from './damage.ts';

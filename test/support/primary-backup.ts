@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { askAdmin } from '#dist/replication/net/admin-client.js';
-import type { MonitorStatus } from '#dist/server/status/status.js';
+import type { MonitorStatus } from '#dist/server/status/member-status.js';
 import { Command, Program } from './command.ts';
 import { freePorts } from './ports.ts';
 import { executableOf, ProcessCluster, STATUS_MS_MAX, until } from './processes.ts';

@@ -2,7 +2,7 @@ import { InvalidArgumentError, type Command } from 'commander';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
-import type { KnownAddress } from '../../server/status/status.ts';
+import type { KnownAddress } from '../../server/status/member-status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { addManagedOptions, altNameOption, daysOption, type ManagedOptions } from '../setup/options.ts';
 import type { ProvisionOptions } from '../../operations/secure/provision.ts';

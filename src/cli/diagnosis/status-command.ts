@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { Problem, Severity } from '../../api/http/problems.ts';
 import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
-import { unreachableLeader } from '../../server/problems/availability.ts';
-import { factsOf, type Observation } from '../../server/problems/facts.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
-import type { ServerStatus } from '../../server/status/status.ts';
+import { factsOf } from '../../server/status/facts.ts';
+import { unreachableLeader } from '../../server/status/member-status.ts';
+import type { Observation, ServerStatus } from '../../server/status/status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { coloured } from '../terminal/colours.ts';
 import { exitCodes } from '../../common/exit-codes.ts';

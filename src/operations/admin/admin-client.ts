@@ -10,7 +10,7 @@ import type { RequestOf, ResponseOf } from '../../server/admin/admin.ts';
 import { withoutSuperseded } from '../../server/recovery/superseded.ts';
 import { openSecret } from '../../server/security/cluster-secret.ts';
 import type { Members } from '../../server/status/description.ts';
-import { absenceOf, type MonitorStatus } from '../../server/status/status.ts';
+import { absenceOf, type MonitorStatus } from '../../server/status/member-status.ts';
 import type { Described } from './admin-link.ts';
 import type { ClientPorts } from './client-ports.ts';
 import { monitorPort, serverPort, statusesAt, type PeerPort } from './peer-port.ts';

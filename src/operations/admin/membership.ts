@@ -2,7 +2,7 @@
 import { KvraftError } from '../../common/errors.ts';
 import { portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import { takenBy, type MemberChange } from '../../replication/replica/members/changes.ts';
-import { absenceOf, type KnownAddress } from '../../server/status/status.ts';
+import { absenceOf, type KnownAddress } from '../../server/status/member-status.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { AdminClient } from './admin-client.ts';
 import { memberAddresses, type StatusRow } from './status-rows.ts';

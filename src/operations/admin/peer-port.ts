@@ -6,7 +6,8 @@ import { monitorAddress, serverAddress } from '../../server/config/addresses.ts'
 import { askAt, majorityServes, statusRow, survivorsOf } from '../../server/peers/admin-client.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
 import type { Members } from '../../server/status/description.ts';
-import type { MonitorStatus, ServerStatus, StatusRow } from '../../server/status/status.ts';
+import type { MonitorStatus } from '../../server/status/member-status.ts';
+import type { ServerStatus, StatusRow } from '../../server/status/status.ts';
 
 export class PeerPort<Status = ServerStatus> {
   readonly id: number;

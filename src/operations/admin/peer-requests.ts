@@ -14,7 +14,7 @@ import {
 import type { ClusterConfig } from '../../server/config/config.ts';
 import { planChange } from '../../server/members/plan.ts';
 import { askAll, askServers, askToFinish } from '../../server/peers/admin-client.ts';
-import { isOfSecureCluster } from '../../server/status/status.ts';
+import { isOfSecureCluster } from '../../server/status/subsystems/access.ts';
 import { variablesText } from '../config/printed-commands.ts';
 import type { PeerPort } from './peer-port.ts';
 import { memberAddresses, type StatusRow } from './status-rows.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
-import type { Observation } from '../../server/problems/facts.ts';
+import type { Observation } from '../../server/status/status.ts';
 import { waitUntilSettled } from './settled.ts';
 
 /** A cluster without problems, in which server 1 has applied the log up to `lastApplied`. */

@@ -1,8 +1,9 @@
 /** Decides when `kvraft status --wait` is over. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../common/errors.ts';
-import { factsOf, type Observation } from '../../server/problems/facts.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
+import { factsOf } from '../../server/status/facts.ts';
+import type { Observation } from '../../server/status/status.ts';
 import { isOfClosedServer } from './refusals.ts';
 
 const POLL_MS = 500;

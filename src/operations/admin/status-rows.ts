@@ -1,6 +1,6 @@
 import type { Members } from '../../server/status/description.ts';
-import type { MemberRow } from '../../server/problems/facts.ts';
-import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status/status.ts';
+import type { KnownAddress, MemberRow, MonitorStatus } from '../../server/status/member-status.ts';
+import type { ServerStatus } from '../../server/status/status.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 
 export type StatusRow<Status = ServerStatus> = MemberRow<Status>;

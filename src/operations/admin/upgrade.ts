@@ -1,8 +1,7 @@
 import { RELEASE, versionFor } from '../../common/releases.ts';
 import { programVersion } from '../../common/program-version.ts';
-import { unlistedLeader, unreachableLeader } from '../../server/problems/availability.ts';
+import { absenceOf, unlistedLeader, unreachableLeader } from '../../server/status/member-status.ts';
 import { describeLag } from '../../server/status/lag.ts';
-import { absenceOf } from '../../server/status/status.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';

@@ -2,7 +2,8 @@
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
 import { successorOf } from '../../server/recovery/superseded.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
-import type { MonitorStatus, ServerStatus } from '../../server/status/status.ts';
+import type { MonitorStatus } from '../../server/status/member-status.ts';
+import type { ServerStatus } from '../../server/status/status.ts';
 
 /** A server that responds. */
 export interface Peer extends Pick<

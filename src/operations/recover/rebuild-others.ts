@@ -1,7 +1,8 @@
 /** Makes the members of a replaced cluster join the recovered server. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../common/errors.ts';
-import type { KnownAddress, MonitorStatus, ServerStatus } from '../../server/status/status.ts';
+import type { KnownAddress, MonitorStatus } from '../../server/status/member-status.ts';
+import type { ServerStatus } from '../../server/status/status.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { monitorPort, reachesQuorum, type PeerPort } from '../admin/peer-port.ts';
 import { serversOf } from './survey.ts';

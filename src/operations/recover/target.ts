@@ -24,7 +24,8 @@ import {
   type StoppedServer,
 } from '../../server/recovery/stopped-member.ts';
 import type { Attempt, RecoveryMode, Survivor } from '../../server/recovery/survivor.ts';
-import type { KnownAddress, ServerStatus } from '../../server/status/status.ts';
+import type { KnownAddress } from '../../server/status/member-status.ts';
+import type { ServerStatus } from '../../server/status/status.ts';
 import { counted } from '../../base/counted.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { serverPort, type PeerPort } from '../admin/peer-port.ts';

@@ -7,7 +7,7 @@ import { serverAt, type NamedServer } from '../../server/config/configured-addre
 import { rpcAddress } from '../../server/config/listeners.ts';
 import { secretNamesIn } from '../../server/security/cluster-secret.ts';
 import { readKeysVersion, type KeyChange, type KeyReport } from '../../server/security/key-store.ts';
-import { idsOf, listed } from '../../server/problems/facts.ts';
+import { idsOf, listed } from '../../server/status/facts.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import type { AdminClient } from '../admin/admin-client.ts';
 import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';

@@ -11,7 +11,7 @@ import type { NamedServer } from '../../server/config/configured-address.ts';
 import type { PlainServer } from '../../server/config/plain-config.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
 import { movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
-import type { KnownAddress } from '../../server/status/status.ts';
+import type { KnownAddress } from '../../server/status/member-status.ts';
 import { isOfClosedServer } from '../admin/refusals.ts';
 import { checkPorts } from '../admin/membership.ts';
 import { configFileText, newSecret, SECRET_FILE, type Files } from '../config/new-config.ts';

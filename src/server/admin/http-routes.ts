@@ -17,7 +17,7 @@ import type { KvService } from '../service/kv-service.ts';
 import type { AdminCaller, MemberChange } from '../service/admin.ts';
 import { kindsOfHolding, type KindOfHolding } from '../cluster/holders.ts';
 import { newEndpoints, movedEndpoints } from '../members/next-address.ts';
-import type { KnownAddress } from '../status/status.ts';
+import type { KnownAddress } from '../status/member-status.ts';
 import type { Admin } from './admin.ts';
 import { compactFields, USAGE_DEFAULTS } from '../space/requests.ts';
 import { bytes } from '../protocols/http/http-fields.ts';

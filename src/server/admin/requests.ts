@@ -27,7 +27,8 @@ import { compact, readDisks, type CompactionHost } from '../space/compaction.ts'
 import type { LocalSpace } from '../space/local-space.ts';
 import { compactFields, usageFields, usageRequestOf } from '../space/requests.ts';
 import type { RecoveryMode, Survivor } from '../recovery/survivor.ts';
-import { isOfSecureCluster, visibleStatus, type ServerStatus } from '../status/status.ts';
+import { visibleStatus, type ServerStatus } from '../status/status.ts';
+import { isOfSecureCluster } from '../status/subsystems/access.ts';
 import type { Directory } from '../peers/directory.ts';
 import { askLeader, askToFinish, type Ask, type FinishResponse } from '../peers/admin-client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';

@@ -5,13 +5,12 @@ import { memoryUsage } from '../../base/memory-usage.ts';
 import { Shared } from '../../base/shared.ts';
 import { freeBytes } from '../../replication/wal/free-space.ts';
 import { askAll } from '../peers/admin-client.ts';
-import type { MeasuredParts } from '../metrics/metrics.ts';
+import { findProblems } from '../problems/problems.ts';
+import type { ServerParts, Usage } from '../status/parts.ts';
 import type { Activity } from '../service/activity/activity.ts';
-import type { Usage } from '../status/resources.ts';
 import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';
 import { readOverview, type Overview, type OverviewParts } from './overview.ts';
-import { findProblems } from '../problems/problems.ts';
 import { ProblemSampler } from './problem-sampler.ts';
 import { SeriesLog, type Counts, type Series } from './series.ts';
 import { joinRequests, SLOW_QUESTION, type SlowAnswer, type SlowRequests } from './slow-requests.ts';
@@ -21,7 +20,7 @@ const SECOND_MS = 1_000;
 const SERIES_MS = 5_000;
 
 export interface DiagnosticsParts
-  extends OverviewParts, Pick<MeasuredParts, 'replica' | 'machine' | 'wal' | 'store' | 'admission'> {
+  extends OverviewParts, Pick<ServerParts, 'replica' | 'machine' | 'wal' | 'store' | 'admission'> {
   readonly clock: Clock;
   readonly service: { readonly activity: Pick<Activity, 'keysRead'> };
   /** The data directory. */

@@ -3,27 +3,21 @@ import type { Clock } from '../../base/clock.ts';
 import { statusRow, type Ask } from '../peers/admin-client.ts';
 import type { Directory } from '../peers/directory.ts';
 import { remainingSteps } from '../members/plan.ts';
-import { unreachableLeader } from '../problems/availability.ts';
-import type { Observation } from '../problems/facts.ts';
 import { findProblems } from '../problems/problems.ts';
-import type { Principal } from '../service/access/principal.ts';
-import { describeLag, lagEntriesOf, lagMsOf } from '../status/lag.ts';
+import { isEmptied, newestFirst, unreachableLeader, type MonitorStatus } from '../status/member-status.ts';
+import { describeCurrentTolerance, majorityOf, votersNow } from '../status/resilience.ts';
 import {
-  isOfSecureCluster,
   visibleMonitor,
   visibleStatus,
-  type MonitorStatus,
+  type Observation,
   type ServerStatus,
   type StatusRow,
+  type Viewer,
 } from '../status/status.ts';
-import {
-  describeCurrentTolerance,
-  newestFirst,
-  isEmptied,
-  isExcluded,
-  majorityOf,
-  votersNow,
-} from '../status/resilience.ts';
+import { isOfSecureCluster } from '../status/subsystems/access.ts';
+import { isExcluded } from '../status/subsystems/integrity.ts';
+import { describeLag, lagEntriesOf, lagMsOf } from '../status/lag.ts';
+import { only } from '../status/subsystem.ts';
 import type { ClusterState, ExpectedServer } from '../../api/http/cluster.ts';
 
 export interface OverviewParts {
@@ -57,21 +51,21 @@ export interface Overview extends ClusterState {
   readonly observation: Observation;
 }
 
-type Viewer = Pick<Principal, 'enforcedPermissions'>;
-
-const visibleRows = <Row extends StatusRow>(rows: readonly Row[], viewer: Viewer): Row[] =>
-  rows.map((row) => (row.up ? visibleStatus(row as Row & ServerStatus, viewer) : row));
+function visibleShown(server: ShownServer, viewer: Viewer): ShownServer {
+  if (!server.up) return server;
+  return { ...visibleStatus(server, viewer), ...only(server, 'up', 'lag', 'lagMs', 'isEmptied') };
+}
 
 export const visibleObservation = (observation: Observation, viewer: Viewer): Observation => ({
   ...observation,
-  servers: visibleRows(observation.servers, viewer),
-  monitors: observation.monitors.map((row) => (row.up ? visibleMonitor(row, viewer) : row)),
+  servers: observation.servers.map((row) => (row.up ? { ...visibleStatus(row, viewer), up: true } : row)),
+  monitors: observation.monitors.map((row) => (row.up ? { ...visibleMonitor(row, viewer), up: true } : row)),
 });
 
 /** The overview as a user is allowed to see it, with the problems that follow from that part of it. */
 export const visibleOverview = ({ observation, ...overview }: Overview, viewer: Viewer): ClusterState => ({
   ...overview,
-  servers: visibleRows(overview.servers, viewer),
+  servers: overview.servers.map((server) => visibleShown(server, viewer)),
   problems: findProblems(visibleObservation(observation, viewer)),
 });
 

@@ -23,7 +23,8 @@ import { askAt, statusesOf } from '../peers/admin-client.ts';
 import type { Directory } from '../peers/directory.ts';
 import { lastEndpoints } from '../members/known-addresses.ts';
 import { successorOf } from '../recovery/superseded.ts';
-import type { IntegrityStatus, ServerStatus } from '../status/status.ts';
+import type { IntegrityStatus } from '../status/parts.ts';
+import type { ServerStatus } from '../status/status.ts';
 import { watchForCrashes } from './crash-watch.ts';
 import { discardableSpace, readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
 import {

@@ -2,7 +2,7 @@ import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { Verdicts } from '../../replication/replica/integrity/verdicts.ts';
 import { isLaterIncarnation } from '../../replication/replica/members/membership.ts';
-import { HAS_SPACE_AGAIN, OLD_COPIES_TAKE_SPACE } from '../status/status.ts';
+import { HAS_SPACE_AGAIN, OLD_COPIES_TAKE_SPACE } from '../status/subsystems/space.ts';
 import type { IntegrityReport } from './report.ts';
 
 export interface DamagedServer {

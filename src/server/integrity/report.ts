@@ -2,7 +2,7 @@ import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { serverOf, type MemberId } from '../../replication/raft/types.ts';
 import type { HashSample } from '../../replication/replica/integrity/state-hashes.ts';
 import { askAt, majorityServes } from '../peers/admin-client.ts';
-import type { KnownAddress } from '../status/status.ts';
+import type { KnownAddress } from '../status/member-status.ts';
 
 /** A server's response to the `integrity` request, with which the others compare their states and plan their repairs. */
 export interface IntegrityReport {

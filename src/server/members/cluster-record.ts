@@ -15,7 +15,7 @@ import { isEndpoints, type ServerEndpoints } from '../../replication/net/server-
 import type { AccessView } from '../../state/access/access.ts';
 import type { ClusterConfig, ServerConfig } from '../config/config.ts';
 import { endpointsOf, serverAt } from '../config/configured-address.ts';
-import type { KnownAddress } from '../status/status.ts';
+import type { KnownAddress } from '../status/member-status.ts';
 
 export const RECORD_FILE = 'cluster-record.json';
 

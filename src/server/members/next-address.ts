@@ -2,7 +2,7 @@ import { KvraftError } from '../../common/errors.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { listenerName, type ListenerConfig } from '../config/listeners.ts';
 import { FIRST_PORTS } from '../config/plain-config.ts';
-import type { KnownAddress } from '../status/status.ts';
+import type { KnownAddress } from '../status/member-status.ts';
 
 /** The ports that the operator specified when adding or moving a server. */
 export interface NamedPorts {

@@ -1,9 +1,9 @@
 import { KvraftError } from '../../common/errors.ts';
+import type { KnownAddress } from '../status/member-status.ts';
 import { describeTolerance, describeToleranceWith } from '../status/resilience.ts';
 import { isSameEndpoints, portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import { addressText } from '../../replication/net/tcp-sockets.ts';
 import { takenBy, type MemberChange } from '../../replication/replica/members/changes.ts';
-import type { KnownAddress } from '../status/status.ts';
 
 /** The current members of the cluster. */
 export interface PresentMembers {

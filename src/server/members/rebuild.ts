@@ -10,7 +10,8 @@ import { Identity, type IdentitySetup } from '../../replication/replica/members/
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { majorityServes, statusesOf, surveyUntilQuorum } from '../peers/admin-client.ts';
 import { withoutSuperseded } from '../recovery/superseded.ts';
-import type { MonitorStatus, ServerStatus } from '../status/status.ts';
+import type { MonitorStatus } from '../status/member-status.ts';
+import type { ServerStatus } from '../status/status.ts';
 
 /** The files and directories in a server's data directory. */
 const CONTENT = ['identity.json', 'log', 'state'];

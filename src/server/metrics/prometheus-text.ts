@@ -1,6 +1,6 @@
 import { durationBoundsMs, type Durations } from '../../base/durations.ts';
 
-const MS_PER_S = 1_000;
+export const MS_PER_S = 1_000;
 
 type Labels = Readonly<Record<string, string>>;
 

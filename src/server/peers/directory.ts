@@ -6,7 +6,7 @@ import { monitorAddress, serverAddress } from '../config/addresses.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import { monitorNode } from '../config/monitors.ts';
 import { endpointsOf, serverAt, type NamedServer } from '../config/configured-address.ts';
-import type { KnownAddress } from '../status/status.ts';
+import type { KnownAddress } from '../status/member-status.ts';
 
 export interface DirectoryOptions {
   readonly config: ClusterConfig;

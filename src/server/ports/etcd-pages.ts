@@ -7,7 +7,7 @@ import { etcdHealthPages } from './etcd-health.ts';
 import { grpcMetricsOf } from '../metrics/grpc-metrics.ts';
 import { bytesInUse } from '../space/disk-usage.ts';
 import type { ListenerContext } from './listener-context.ts';
-import type { MeasuredParts } from '../metrics/metrics.ts';
+import type { ServerParts } from '../status/parts.ts';
 import { PrometheusText } from '../metrics/prometheus-text.ts';
 
 /**
@@ -44,7 +44,7 @@ export function etcdPages(context: ListenerContext, counts: GrpcCounts): Readonl
 
 /** Exports kvraft's metrics under etcd's metric names, so that etcd dashboards work. */
 function etcdMetricsOf(
-  { replica, machine, wal, store, transport }: MeasuredParts,
+  { replica, machine, wal, store, transport }: ServerParts,
   watches: number,
   diskFreeBytes: number | null,
 ): string {

@@ -9,7 +9,7 @@ import type { Tls } from '../../common/tls/tls.ts';
 import type { Admin } from '../admin/admin.ts';
 import type { ClusterConfig, ServerConfig } from '../config/config.ts';
 import type { Directory } from '../peers/directory.ts';
-import type { MeasuredParts } from '../metrics/metrics.ts';
+import type { ServerParts } from '../status/parts.ts';
 import type { ServerStatus } from '../status/status.ts';
 import type { RpcServiceOptions } from '../protocols/rpc/rpc-call.ts';
 import type { ServiceSetup } from '../service/service.ts';
@@ -35,7 +35,7 @@ export interface ListenerContext {
   /** Renders the metrics in the Prometheus text format. */
   readonly metrics: (principal: Principal | null) => string;
   /** The components that the metrics are read from. */
-  readonly measured: () => MeasuredParts;
+  readonly measured: () => ServerParts;
   readonly status: () => ServerStatus;
   /** Empty unless the readiness check must fail although the server can serve requests. */
   readonly whyNotReady: () => string;

@@ -25,7 +25,7 @@ import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
 import { redisCluster } from './redis-cluster.ts';
 import type { RedisSettings } from './redis-settings.ts';
-import type { ListenerStatus } from '../status/status.ts';
+import type { ListenerStatus } from '../status/parts.ts';
 
 /** The context passed to the listener factories. */
 interface FactoryContext extends ListenerContext {

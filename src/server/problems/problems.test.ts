@@ -6,16 +6,12 @@ import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
 import { Permissions } from '../../state/access/permissions.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
-import {
-  OLD_COPIES_TAKE_SPACE,
-  visibleStatus,
-  type IntegrityStatus,
-  type MonitorStatus,
-  type ServerStatus,
-} from '../status/status.ts';
 import type { ConfiguredSettings } from '../status/configured-settings.ts';
+import type { MemberRow, MonitorStatus } from '../status/member-status.ts';
+import type { IntegrityStatus } from '../status/parts.ts';
 import { describeCurrentTolerance } from '../status/resilience.ts';
-import type { MemberRow, Observation } from './facts.ts';
+import { visibleStatus, type Observation, type ServerStatus } from '../status/status.ts';
+import { OLD_COPIES_TAKE_SPACE } from '../status/subsystems/space.ts';
 import { findProblems, RULES, type ProblemCode } from './problems.ts';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -619,7 +615,7 @@ test('a user sees only the quotas and imports of keys that the user can read, an
   });
   const enforcedPermissions = new Permissions([{ read: ['own/', 'redis/1/'], write: [], manage: [] }]);
   const servers = observation.servers.map((row) =>
-    row.up ? visibleStatus(row, { enforcedPermissions }) : row,
+    row.up ? { ...visibleStatus(row, { enforcedPermissions }), up: row.up } : row,
   );
   const text = findProblems({ ...observation, servers })
     .map(textOf)

@@ -47,10 +47,7 @@ export function lastWriteIn(newestFirst: Iterable<Entry>): string | undefined {
   return undefined;
 }
 
-/** The entries of a running server. */
-export function* newestEntries(
-  node: Pick<Core, 'firstIndex' | 'lastIndex' | 'entriesWithin'>,
-): Iterable<Entry> {
+function* newestEntries(node: Pick<Core, 'firstIndex' | 'lastIndex' | 'entriesWithin'>): Iterable<Entry> {
   for (let index = node.lastIndex; index >= node.firstIndex; index--) {
     const [entry] = node.entriesWithin(index, 1, Infinity);
     if (entry === undefined) return;
@@ -86,4 +83,14 @@ export function describeSurvivor(
     lastEntryAt: epochMs === null ? null : Math.round(epochMs + lastStampMs),
     firstView: awaitsMonitors ? { clusterId, release, number: term, server: member, folder } : null,
   };
+}
+
+export function describeRunningSurvivor(
+  parts: SurvivorParts,
+  node: Log & Pick<Core, 'firstIndex' | 'entriesWithin' | 'confStateAt'>,
+  attempt: Attempt | null,
+): Survivor {
+  const conf = node.confStateAt(node.lastIndex);
+  const survivor = describeSurvivor(parts, node, conf, lastWriteIn(newestEntries(node)));
+  return { ...survivor, ...(attempt !== null && { attempt }) };
 }

@@ -10,7 +10,8 @@ import { isLaterIncarnation } from '../../replication/replica/members/membership
 import { RETRY_MS } from '../integrity/integrity.ts';
 import { majorityServes, statusesOf } from '../peers/admin-client.ts';
 import { successorOf } from '../recovery/superseded.ts';
-import type { MonitorStatus, ServerStatus } from '../status/status.ts';
+import type { MonitorStatus } from '../status/member-status.ts';
+import type { ServerStatus } from '../status/status.ts';
 
 export interface RunningViewServer {
   readonly status: () => MonitorStatus;

@@ -1,17 +1,14 @@
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Timer } from '../../base/clock.ts';
-import { memoryUsage } from '../../base/memory-usage.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { Admission } from '../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../listeners/client-connection.ts';
 import { RpcService, type AcceptedConnection } from '../protocols/rpc/rpc-service.ts';
-import { AWAITING_RESTORE } from '../../state/access/access.ts';
-import { halfRestored } from '../../state/backup/restore.ts';
 import { Service } from '../service/service.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
 import type { TcpTransport, TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
@@ -22,7 +19,6 @@ import {
 } from '../../replication/replica/open/open-primary-backup.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { isRaft, openReplica, type OpenReplica } from '../../replication/replica/open/open-replica.ts';
-import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
 import { generationOf } from '../../replication/raft/types.ts';
 import type { DirectoryLock } from '../../replication/wal/directory-lock.ts';
 import { rpcAddress } from '../config/listeners.ts';
@@ -39,43 +35,24 @@ import { changeAccess } from '../service/access/own-changes.ts';
 import { AuditLog } from '../security/audit-log.ts';
 import { closeMember, handOver } from './lifecycle.ts';
 import { logMemory, type MemoryBudget } from '../host/memory-budget.ts';
-import { metricsOf, type MeasuredParts } from '../metrics/metrics.ts';
+import type { ServerParts } from '../status/parts.ts';
+import { metricsOf, statusOf, visibleStatus, type ServerStatus } from '../status/status.ts';
 import { Admin } from '../admin/admin.ts';
 import { statusesOf } from '../peers/admin-client.ts';
 import { startSelfChecks } from './self-checks.ts';
+import { Opening } from './opening.ts';
 import { dataSetup } from './data-setup.ts';
 import { successorCheck } from '../recovery/superseded.ts';
-import {
-  describeSurvivor,
-  lastWriteIn,
-  newestEntries,
-  type Attempt,
-  type RecoveryMode,
-  type Survivor,
-} from '../recovery/survivor.ts';
+import { describeRunningSurvivor, type Attempt, type RecoveryMode } from '../recovery/survivor.ts';
 import { clientCapacity } from '../ports/open-files.ts';
-import {
-  administratorsIn,
-  isFirstStart,
-  RECORD_FILE,
-  type ClusterRecord,
-} from '../members/cluster-record.ts';
+import { isFirstStart, type ClusterRecord } from '../members/cluster-record.ts';
 import { foundingOf, type Founding } from '../members/cluster-search.ts';
 import type { NewIncarnation } from '../members/join.ts';
 import type { KnownAddresses } from '../members/known-addresses.ts';
 import { logReach, serverPortWarnings, type Reach } from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
-import { programVersion } from '../../common/program-version.ts';
 import { ReadSharing } from '../cluster/read-sharing.ts';
-import { backupLagMs, nearlyUsedQuotas, visibleStatus, type ServerStatus } from '../status/status.ts';
-import { configuredSettings } from '../status/configured-settings.ts';
 import { ClockCheck } from '../status/clock-check.ts';
-import {
-  lowResources,
-  memoryShortage,
-  requestMemoryShortage,
-  type LowResource,
-} from '../status/resources.ts';
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
 import { Integrity, type IntegritySetup } from '../integrity/integrity.ts';
@@ -168,7 +145,7 @@ const addressBookOf = (open: OpenEngine): AddressBook | null =>
   'addressBook' in open ? open.addressBook : null;
 
 /** What `openServer` prepares for a server in addition to its setup. */
-interface ServerParts {
+interface PreparedParts {
   readonly own: ServerConfig;
   readonly dataDirectory: string;
   /** Null under the primary-backup engine. */
@@ -179,7 +156,7 @@ interface ServerParts {
   readonly attempt: Attempt | null;
 }
 
-function openEngine(owner: OpenSetup, { known, opened }: ServerParts, transport: TcpTransport): OpenEngine {
+function openEngine(owner: OpenSetup, { known, opened }: PreparedParts, transport: TcpTransport): OpenEngine {
   const { config, record, tls } = owner;
   // A member that is missing could have the data.
   const needsAll = record !== null && !isFirstStart(record, tls, nodeClock.wallMs());
@@ -203,21 +180,16 @@ export class Server implements OpenServer {
   readonly #transport: TcpTransport;
   readonly #open: OpenEngine;
   readonly #directory: Directory;
-  readonly #admission: Admission;
   readonly #integrity: Integrity;
-  readonly #exceptions: ExceptionLog;
   readonly #audit: AuditLog | null;
   readonly #passwords: PasswordThread;
-  readonly #keys: KeyStore;
   readonly #selfChecks: Timer;
   readonly #rpc: RpcService;
   readonly #service: Service;
-  readonly #refusals: Service['gate']['refusals'];
-  readonly #watches: Service['watch'];
   readonly #clockCheck: ClockCheck;
-  readonly #stateFileBytesMax = mappedFileBytesMax();
   readonly #listeners: Listeners;
-  readonly #startedMs = nodeClock.monotonicMs();
+  readonly #opening: Opening;
+  readonly #parts: ServerParts;
   /** In-process connections, which belong to no listener. */
   readonly #accepted = new Set<ClientConnection>();
   #isStopping = false;
@@ -228,8 +200,9 @@ export class Server implements OpenServer {
   /** Once a recovered cluster has replaced this server's cluster, `waiting` no longer changes. */
   #isSuperseded = false;
 
-  constructor(setup: OpenSetup, parts: ServerParts, lock: DirectoryLock, transport: TcpTransport) {
-    const { own } = parts;
+  constructor(setup: OpenSetup, parts: PreparedParts, lock: DirectoryLock, transport: TcpTransport) {
+    const startedMs = nodeClock.monotonicMs();
+    const { own, exceptions } = parts;
     const { config, serverId, logger, tls } = setup;
     this.#setup = setup;
     this.#own = own;
@@ -243,26 +216,21 @@ export class Server implements OpenServer {
     const addressBook = addressBookOf(this.#open);
     const directory = new Directory({ config, keys: setup, clock: nodeClock, addressBook });
     this.#directory = directory;
+    const opening = new Opening(setup, { replica, machine, directory });
+    this.#opening = opening;
     const onQuarantine = (): void => this.#listeners.setRemoved(true);
     this.#integrity = new Integrity(setup, { ...this.#open, directory, onQuarantine });
-    parts.exceptions.onDamage = (error) => this.#open.store.fail(error);
+    exceptions.onDamage = (error) => this.#open.store.fail(error);
     const { connectionsMax, fullMessage } = clientCapacity(config);
     const onFull = (): void => logger.warn({}, fullMessage);
-    this.#exceptions = parts.exceptions;
-    const onException = parts.exceptions.report;
-    machine.redis.onException = parts.exceptions.reportRedis;
+    const onException = exceptions.report;
+    machine.redis.onException = exceptions.reportRedis;
     const memory = new MemoryAccount(config.memory.clientBytes);
-    this.#admission = new Admission({
-      clock: nodeClock,
-      connectionsMax,
-      memory,
-      onFull,
-      onException,
-    });
+    const admission = new Admission({ clock: nodeClock, connectionsMax, memory, onFull, onException });
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     this.#passwords = new PasswordThread(nodeClock, logger);
     const service = new Service({
-      whyClosed: () => this.#whyClosed(),
+      whyClosed: () => opening.whyClosed,
       keepsAuthentication: config.initialUsersFile !== null,
       logger,
       serverId,
@@ -276,14 +244,12 @@ export class Server implements OpenServer {
       clock: nodeClock,
     });
     this.#service = service;
-    this.#refusals = service.gate.refusals;
-    this.#watches = service.watch;
     this.#clockCheck = new ClockCheck(nodeClock, replica);
     this.#rpc = new RpcService({
       service,
       engine: replica,
       clock: nodeClock,
-      admission: this.#admission,
+      admission,
       serverId,
       servers: () => directory.servers.map(rpcAddress),
       settings: service.settings.requests,
@@ -293,7 +259,7 @@ export class Server implements OpenServer {
         members: membersOf(config, directory.servers),
       }),
     });
-    this.#keys = new KeyStore({ ...setup, host: own.hostname, nowMs: () => nodeClock.wallMs() });
+    const keys = new KeyStore({ ...setup, host: own.hostname, nowMs: () => nodeClock.wallMs() });
     service.settings.onSizesChange = () => this.#rpc.sendNotices();
     this.admin = new Admin({
       ...this.#open,
@@ -306,15 +272,15 @@ export class Server implements OpenServer {
       addressBook,
       transport,
       audit: this.#audit,
-      admission: this.#admission,
+      admission,
       service,
       leaseHolders: service.gate.leaseHolders,
       watches: service.watch,
-      keys: this.#keys,
+      keys,
       record: setup.record,
       changeAccess: (change) => changeAccess(service, change, nodeClock.monotonicMs() + OWN_CHANGE_MS_MAX),
       onRecover: setup.onRecover,
-      survivor: () => this.#describeSurvivor(parts.attempt),
+      survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
       integrity: this.#integrity,
       status: () => this.status(),
     });
@@ -324,51 +290,52 @@ export class Server implements OpenServer {
       own,
       clock: nodeClock,
       logger,
-      admission: this.#admission,
+      admission,
       service,
       rpc: this.#rpc,
       replicator: replica,
       machine,
-      metrics: (principal) => metricsOf(this.#measured, principal),
-      measured: () => this.#measured,
+      metrics: (principal) => metricsOf(this.#parts, principal),
+      measured: () => this.#parts,
       status: () => this.status(),
-      whyNotReady: () => this.#whyNotReady(),
+      whyNotReady: () => opening.whyNotReady,
       isDraining: setup.isDraining,
       onReadiness: (isReady) => progress.checked(isReady),
       admin: this.admin,
       tls,
     });
+    this.#parts = {
+      ...setup,
+      ...this.#open,
+      ...{ clock: nodeClock, startedMs, stateFileBytesMax: mappedFileBytesMax() },
+      ...{ exceptions, transport, admission, service, keys, opening, directory },
+      server: this,
+      audit: this.#audit,
+      clockCheck: this.#clockCheck,
+      diagnostics: this.admin.diagnostics,
+      listeners: this.#listeners,
+      integrity: this.#integrity,
+    };
     this.#followAddresses(parts.known);
-    const reads = new ReadSharing(machine.keyUses, (server, message) => this.admin.ask(server, message));
-    this.#selfChecks = startSelfChecks(nodeClock, logger, setup, () => {
-      parts.known?.save();
-      service.gate.tokenUses.tick();
-      reads.send(directory.servers.flatMap(({ id }) => (id === serverId ? [] : [id])));
-      this.#updateRecord();
-      if (this.#keys.takeWithdrawal()) this.#reconnect();
+    this.#selfChecks = this.#startChecks(parts.known, keys);
+  }
+
+  #startChecks(known: KnownAddresses | null, keys: KeyStore): Timer {
+    const { serverId, logger } = this.#setup;
+    const reads = new ReadSharing(this.#open.machine.keyUses, (server, message) =>
+      this.admin.ask(server, message),
+    );
+    return startSelfChecks(nodeClock, logger, this.#setup, () => {
+      known?.save();
+      this.#service.gate.tokenUses.tick();
+      reads.send(this.#directory.servers.flatMap(({ id }) => (id === serverId ? [] : [id])));
+      this.#opening.updateRecord();
+      if (keys.takeWithdrawal()) this.#reconnect();
     });
   }
 
-  #whyClosed(): string {
-    const { isOn } = this.#open.machine.access;
-    return this.#setup.config.initialUsersFile !== null && !isOn
-      ? 'waiting for the leader to create the initial users: if this lasts, see its log'
-      : (this.#setup.whyClosed?.(isOn) ?? '');
-  }
-
-  #whyNotReady(): string {
-    if (this.#open.replica.health.isCommitStalled) return COMMIT_STALLED;
-    return this.#whyClosed() || (this.#awaitsRestore ? 'waiting for a restore' : '');
-  }
-
-  get #awaitsRestore(): boolean {
-    return (
-      this.#setup.config.initialUsersFile !== null && this.#open.machine.access.roles.has(AWAITING_RESTORE)
-    );
-  }
-
   get isInUse(): boolean {
-    return this.#open.machine.access.isOn && !this.#awaitsRestore;
+    return this.#opening.isInUse;
   }
 
   async founding(): Promise<Founding> {
@@ -382,61 +349,7 @@ export class Server implements OpenServer {
   }
 
   get isUnused(): boolean {
-    const { machine, replica } = this.#open;
-    return !this.isInUse && machine.version === 0 && replica.node.appliedIndex === replica.node.lastIndex;
-  }
-
-  /** A server that is replaying its log, or has been cut off, may know less than the record. */
-  #updateRecord(): void {
-    const { record, logger } = this.#setup;
-    const { replica, machine } = this.#open;
-    if (record === null || !this.isInUse || (record.exists && !this.hearsLeader)) return;
-    if (replica.damage.isQuarantined) return;
-    try {
-      const administrators = administratorsIn(machine.access);
-      record.update(this.#directory.addresses, { administrators, changedAtMs: nodeClock.wallMs() });
-      logger.succeeded('record-file');
-    } catch (error) {
-      logger.failed('record-file', `cannot write ${RECORD_FILE}`, { error: messageOf(error) });
-    }
-  }
-
-  #describeSurvivor(attempt: Attempt | null): Survivor {
-    const { node } = this.#open.replica;
-    const conf = node.confStateAt(node.lastIndex);
-    const survivor = describeSurvivor(this.#open, node, conf, lastWriteIn(newestEntries(node)));
-    return { ...survivor, ...(attempt !== null && { attempt }) };
-  }
-
-  get #measured(): MeasuredParts {
-    return {
-      ...this.#open,
-      transport: this.#transport,
-      admission: this.#admission,
-      redis: this.#service.redis,
-      activity: this.#service.activity,
-      refusals: this.#refusals,
-      lowResources: this.#lowResources,
-      clockSkewMs: this.#clockCheck.skewMs,
-      integrity: this.#integrity.status(),
-      exceptions: this.#exceptions,
-      problems: this.admin.diagnostics.problems,
-      tls: this.#setup.tls,
-      tlsUsage: this.#listeners.tlsUsage,
-      audit: this.#audit,
-    };
-  }
-
-  get #lowResources(): LowResource[] {
-    const { inodes, stateFileBytes } = this.admin.diagnostics;
-    return lowResources({
-      config: this.#setup.config,
-      admission: this.#admission,
-      machine: this.#open.machine,
-      watches: this.#watches.count,
-      map: { used: stateFileBytes, limit: this.#stateFileBytesMax },
-      inodes,
-    });
+    return this.#opening.isUnused;
   }
 
   #reconnect(): void {
@@ -463,7 +376,7 @@ export class Server implements OpenServer {
     });
     this.#directory.watch(() => {
       follow();
-      this.#updateRecord();
+      this.#opening.updateRecord();
       this.#addressProbe?.check();
       this.#rpc.sendNotices();
     });
@@ -511,79 +424,7 @@ export class Server implements OpenServer {
   }
 
   status(): ServerStatus {
-    const { replica, machine, wal } = this.#open;
-    const { pinned } = this.#open.store;
-    const status = replica.status();
-    const { tls, record } = this.#setup;
-    const clients = this.#listeners.tlsUsage?.report();
-    return {
-      id: status.serverId,
-      role: status.role,
-      term: status.term,
-      leaderId: status.leaderId === -1 ? null : status.leaderId,
-      commitIndex: status.commitIndex,
-      lastApplied: status.lastApplied,
-      keys: machine.keyCount,
-      pid: process.pid,
-      clusterId: status.clusterId,
-      ...(replica.formerClusterIds.length > 0 && { formerClusterIds: replica.formerClusterIds }),
-      stateHash: status.stateHash,
-      voters: status.voters,
-      learners: status.learners,
-      members: status.members,
-      version: machine.version,
-      logBytes: status.logBytes,
-      walBytesOnDisk: wal.bytesOnDisk,
-      unflushedBytes: status.dirtyBytes,
-      connections: this.#admission.connections,
-      sessions: machine.sessionCount,
-      listeners: this.#listeners.status(),
-      rssBytes: memoryUsage().rss,
-      diskFreeBytes: replica.reserve.shortage?.freeBytes ?? this.admin.diagnostics.diskFreeBytes,
-      diskSpace: replica.reserve.level,
-      ...(replica.reserve.shortage && { spaceRemedy: replica.reserve.shortage.remedy }),
-      ...(pinned && { pinnedByBackup: pinned }),
-      lowResources: this.#lowResources,
-      ...requestMemoryShortage(machine, this.memory),
-      ...memoryShortage(this.memory),
-      connectedServers: this.#directory.servers.flatMap(({ id }) =>
-        this.#transport.connected(id) ? id : [],
-      ),
-      refusesNewData: machine.isNearlyFull,
-      alarms: machine.alarms.active,
-      failedLogins: this.#refusals.logins.repeated,
-      clones: this.#transport.refusedClones,
-      recentRefusals: this.#refusals.recent,
-      integrity: this.#integrity.status(),
-      health: replica.health.status(),
-      nearlyUsedQuotas: nearlyUsedQuotas(machine),
-      importedDatabases: machine.importedDatabases,
-      closed: this.#whyClosed(),
-      ...(record && { isFirstStart: isFirstStart(record, tls, nodeClock.wallMs()) }),
-      ...(record && this.#keys.rotations.length > 0 && { rotations: this.#keys.rotations }),
-      ...(this.#awaitsRestore && { awaitsRestore: true }),
-      uptimeMs: Math.round(nodeClock.monotonicMs() - this.#startedMs),
-      refusal: status.refusal,
-      waiting: this.waiting || status.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
-      program: programVersion,
-      release: status.release,
-      upgrade: status.upgrade,
-      migrating: machine.isMigrating,
-      clockSkewMs: this.#clockCheck.skewMs,
-      lastBackupAt: machine.lastBackupMs,
-      backupLagMs: backupLagMs(machine, replica.logTime.nowMs()),
-      backupRestorableAt: machine.archived?.timeMs || null,
-      backupSchedule: machine.backupSchedule,
-      ...(machine.backupReport && { backupReport: machine.backupReport }),
-      ...(machine.restoredFrom && { restoredFrom: machine.restoredFrom }),
-      places: this.#directory.addresses,
-      arePlacesReplicated: this.#directory.isReplicated,
-      differences: this.#directory.differences,
-      configuredSettings: configuredSettings(this.#setup.config, machine.chosenSettings),
-      ...(tls && { tls: { mode: tls.mode, certificates: tls.validities, ...(clients && { clients }) } }),
-      failures: this.#setup.logger.current,
-      ...(this.#setup.isDraining?.() === true && { isDraining: true }),
-    };
+    return statusOf(this.#parts);
   }
 
   get waiting(): string {
@@ -649,7 +490,7 @@ export class Server implements OpenServer {
 
   async stop(): Promise<void> {
     this.#selfChecks.cancel();
-    this.#updateRecord();
+    this.#opening.updateRecord();
     this.#addressProbe?.stop();
     this.#integrity.stop();
     this.#clockCheck.stop();

@@ -15,7 +15,7 @@ import { randomHex } from '../../replication/replica/members/identity.ts';
 import { timeBase } from '../../state/format/records.ts';
 import { askAll } from '../peers/admin-client.ts';
 import type { Directory } from '../peers/directory.ts';
-import type { MeasuredParts } from '../metrics/metrics.ts';
+import type { ServerParts } from '../status/parts.ts';
 import type { AdminCaller } from '../service/admin.ts';
 import type { CommandOutcome, KvService } from '../service/kv-service.ts';
 import type { DiskAnswer, Reclaimed } from './local-space.ts';
@@ -30,8 +30,8 @@ const RECLAIM_MS_MAX = 3_600_000;
 /** With less free space, a log segment or a checkpoint may not fit. */
 const FULL_BELOW_BYTES = 256 * 1024 * 1024;
 
-export interface CompactionHost extends Pick<MeasuredParts, 'machine'> {
-  readonly replica: Pick<MeasuredParts['replica'], 'readBarrier' | 'leaderServer'>;
+export interface CompactionHost extends Pick<ServerParts, 'machine'> {
+  readonly replica: Pick<ServerParts['replica'], 'readBarrier' | 'leaderServer'>;
   readonly clock: Clock;
   readonly service: Pick<KvService, 'submit' | 'logTimeMs'>;
   readonly directory: Pick<Directory, 'servers'>;

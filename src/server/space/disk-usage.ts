@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ServerDisk } from '../../api/http/usage.ts';
 import { freeBytes } from '../../replication/wal/free-space.ts';
-import type { MeasuredParts } from '../metrics/metrics.ts';
+import type { ServerParts } from '../status/parts.ts';
 
-export interface DiskParts extends Pick<MeasuredParts, 'store' | 'machine' | 'wal'> {
+export interface DiskParts extends Pick<ServerParts, 'store' | 'machine' | 'wal'> {
   readonly serverId: number;
   readonly dataDirectory: string;
 }
 
 /** The part of the store's size on disk that holds current data and history that has not been compacted. */
-export const bytesInUse = ({ store, machine }: Pick<MeasuredParts, 'store' | 'machine'>): number =>
+export const bytesInUse = ({ store, machine }: Pick<ServerParts, 'store' | 'machine'>): number =>
   Math.min(store.bytesOnDisk, store.entryBytesOnDisk + machine.space.bytesInUse);
 
 /** Divides the size of the files in the data directory by what they hold. */
@@ -51,10 +51,7 @@ async function bytesOfFiles(directory: string): Promise<number> {
 }
 
 /** Returns unused disk space to the file system while the server keeps serving. */
-export async function defragment({
-  store,
-  machine,
-}: Pick<MeasuredParts, 'store' | 'machine'>): Promise<void> {
+export async function defragment({ store, machine }: Pick<ServerParts, 'store' | 'machine'>): Promise<void> {
   machine.space.defragment();
   do await promisify(store.whenDurable.bind(store))();
   while (machine.space.isDefragmenting);

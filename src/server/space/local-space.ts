@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../common/errors.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
-import type { MeasuredParts } from '../metrics/metrics.ts';
+import type { ServerParts } from '../status/parts.ts';
 import type { KvService } from '../service/kv-service.ts';
 import { defragment, measureDisk, type DiskParts } from './disk-usage.ts';
 
@@ -21,7 +21,7 @@ const NOTED_BYTES_MIN = 8 * 1024 * 1024;
 const NOTED_SHARE_MIN = 1 / 4;
 const RUNS_MAX = 16;
 
-export interface SpaceParts extends DiskParts, Pick<MeasuredParts, 'replica'> {
+export interface SpaceParts extends DiskParts, Pick<ServerParts, 'replica'> {
   readonly clock: Clock;
   readonly service: Pick<KvService, 'oldestHeldVersion'>;
 }

@@ -1,10 +1,13 @@
-import type { ServerStatus } from './status.ts';
+import type { ReplicationFields } from './member-status.ts';
+import type { HealthFields } from './subsystems/health.ts';
+
+type Status = ReplicationFields & HealthFields;
 
 /** A leader before version 0.5.0 measures no times. With it, a lag of this many entries is still normal under load. */
 const UNTIMED_ENTRIES_MAX = 10_000;
 
 /** The time by which a server is behind in storing or applying the log, or null if the leader does not measure it. */
-export function lagMsOf({ id, health }: ServerStatus, leader: ServerStatus | undefined): number | null {
+export function lagMsOf({ id, health }: Status, leader: Status | undefined): number | null {
   const storeLagMs = id === leader?.id ? 0 : leader?.health?.followers.find((each) => each.id === id)?.lagMs;
   return storeLagMs === undefined ? null : Math.max(storeLagMs, health?.applyLagMs ?? 0);
 }
@@ -13,18 +16,14 @@ export function lagMsOf({ id, health }: ServerStatus, leader: ServerStatus | und
  * The number of committed entries that a server has yet to apply. The leader is not compared with the others, because they
  * respond at other moments. The entries that it is about to apply count only once they are late.
  */
-export function lagEntriesOf(
-  server: ServerStatus,
-  all: readonly ServerStatus[],
-  leaderId: number | null,
-): number {
+export function lagEntriesOf(server: Status, all: readonly Status[], leaderId: number | null): number {
   if (server.id === leaderId && server.health?.applyLagMs === 0) return 0;
   const sources = server.id === leaderId ? [server] : all;
   return Math.max(0, ...sources.map(({ commitIndex }) => commitIndex - server.lastApplied));
 }
 
 /** Says how far a server is behind in storing or applying the log, such as `9.0 s behind`. Returns null if it keeps up. */
-export function describeLag(server: ServerStatus, leader: ServerStatus | undefined): string | null {
+export function describeLag(server: Status, leader: Status | undefined): string | null {
   const entries = (leader?.commitIndex ?? 0) - server.lastApplied;
   if (entries <= 0) return null;
   if (leader?.health === undefined)

@@ -1,7 +1,8 @@
-import { excludes } from '../../replication/replica/integrity/verdicts.ts';
-import type { ServerStatus, StatusRow } from './status.ts';
+import { isEmptied, newestFirst, type MemberRow, type ReplicationFields } from './member-status.ts';
+import { hasStalledDisk, type HealthFields } from './subsystems/health.ts';
+import { isExcluded, type IntegrityFields } from './subsystems/integrity.ts';
 
-type Up = Extract<StatusRow, { readonly up: true }>;
+type Status = ReplicationFields & HealthFields & IntegrityFields;
 
 /** The quorum size for this number of voters. */
 export const majorityOf = (voters: number): number => Math.floor(voters / 2) + 1;
@@ -15,26 +16,8 @@ export function describeTolerance(voters: number): string {
 const mayFail = (count: number): string =>
   count === 0 ? 'tolerates no failure' : count === 1 ? 'tolerates 1 failure' : `tolerates ${count} failures`;
 
-/** The servers that are up, most up-to-date first. */
-export const newestFirst = (servers: readonly StatusRow[]): readonly Up[] =>
-  servers.filter((server) => server.up).toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex);
-
-/**
- * Whether a server runs without the data that it had in this cluster, because its data directory was lost or
- * replaced. The other servers reject it, and it cannot vote until it is rebuilt.
- */
-export function isEmptied(server: StatusRow, servers: readonly StatusRow[]): boolean {
-  const [newest] = newestFirst(servers);
-  const isOfNone = server.up && server.clusterId === '' && server.voters.includes(server.id);
-  return isOfNone && newest !== undefined && newest.clusterId !== '';
-}
-
-/** Whether a server takes no part in replication, because it distrusts its log. */
-export const isExcluded = ({ integrity }: Pick<ServerStatus, 'integrity'>): boolean =>
-  excludes(integrity?.verdict);
-
 /** The voters that are up and have their data. */
-export function votersNow(servers: readonly StatusRow[]): readonly number[] {
+export function votersNow(servers: readonly MemberRow<Status>[]): readonly number[] {
   const [newest] = newestFirst(servers);
   const able = servers
     .filter((server) => server.up && !isEmptied(server, servers) && !isExcluded(server))
@@ -51,10 +34,7 @@ export function describeToleranceWith(running: number, voters: number): string {
   return `${answering}, but a quorum needs ${majorityOf(voters)}: writes fail, and only stale reads work`;
 }
 
-export const hasStalledDisk = ({ health }: Pick<Up, 'health'>): boolean =>
-  health?.slowdown === 'disk-stalled' || health?.slowdown === 'disk-hung';
-
-const isUnfit = (server: Up): boolean =>
+const isUnfit = (server: Status): boolean =>
   hasStalledDisk(server) ||
   server.refusal !== '' ||
   server.integrity?.isQuarantined === true ||
@@ -62,7 +42,7 @@ const isUnfit = (server: Up): boolean =>
   (server.health?.applyLagMs ?? 0) > 0;
 
 /** The voters that are up, but cannot store or apply new entries in time, so that they could not replace a server that fails. */
-function unfitVoters(servers: readonly StatusRow[]): number[] {
+function unfitVoters(servers: readonly MemberRow<Status>[]): number[] {
   const running = newestFirst(servers);
   const followers = running.find(({ id, leaderId }) => id === leaderId)?.health?.followers ?? [];
   return votersNow(servers).filter(
@@ -74,7 +54,7 @@ function unfitVoters(servers: readonly StatusRow[]): number[] {
 
 /** Describes the current fault tolerance of the cluster. */
 export function describeCurrentTolerance(
-  servers: readonly StatusRow[],
+  servers: readonly MemberRow<Status>[],
   engine: 'raft' | 'primary-backup',
 ): string {
   const [newest] = newestFirst(servers);

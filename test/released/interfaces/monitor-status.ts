@@ -13,7 +13,8 @@ export const monitorStatus: Interface<string> = {
   open: ({ build }) => ({
     answer(name) {
       const file = join(build, 'dist', 'server', 'status', 'status.d.ts');
-      return setOf(new DeclarationFiles().fieldsOf({ file, name }));
+      const files = new DeclarationFiles();
+      return setOf(files.fieldsOf(files.resolve(file, name) ?? { file, name }));
     },
   }),
 };

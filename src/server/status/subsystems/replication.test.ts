@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { memberId } from '../../replication/raft/types.ts';
-import { lagsOf } from './metrics.ts';
+import { memberId } from '../../../replication/raft/types.ts';
+import { lagsOf } from './replication.ts';
 
 test('the lag of a server that is being rebuilt is reported once, for its newest incarnation', () => {
   const members = [

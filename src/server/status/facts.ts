@@ -1,20 +1,11 @@
-/** What the rules of `problems.ts` work from, and the words that they share. */
-import type { Problem } from '../../api/http/problems.ts';
-import { newestFirst } from '../status/resilience.ts';
-import {
-  isOfSecureCluster,
-  type MonitorStatus,
-  type ServerStatus,
-  type StatusRow,
-} from '../status/status.ts';
-
-/** `refused` marks a member that is running, but refused the caller's certificate or secret. */
-export type MemberRow<Status> = StatusRow<Status> & { readonly refused?: true };
+/** What the rules for problems work from, and the words that they share. `Status` has the fields that a rule reads. */
+import type { Problem, Severity } from '../../api/http/problems.ts';
+import { newestFirst, type MemberRow, type MonitorStatus, type ReplicationFields } from './member-status.ts';
 
 /** The responses of a cluster's members at one moment. */
-export interface Observation {
+export interface Responses<Status> {
   readonly engine: 'raft' | 'primary-backup';
-  readonly servers: readonly MemberRow<ServerStatus>[];
+  readonly servers: readonly MemberRow<Status>[];
   /** Empty under Raft, and if the monitors were not asked. */
   readonly monitors: readonly MemberRow<MonitorStatus>[];
   /** The wall-clock time. */
@@ -23,43 +14,39 @@ export interface Observation {
   readonly optionsText: string;
 }
 
-export interface Facts extends Observation {
+export interface Facts<Status = ReplicationFields> extends Responses<Status> {
   /** The servers that responded. */
-  readonly running: readonly ServerStatus[];
+  readonly running: readonly Status[];
   /** The server that reports itself as the leader. Followers may still name a leader that has failed. */
-  readonly leader: ServerStatus | undefined;
+  readonly leader: Status | undefined;
   /** The server that knows the replicated state best: the leader, or else the most up-to-date one. */
-  readonly newest: ServerStatus | undefined;
+  readonly newest: Status | undefined;
   /** Formats a kvraft command that connects to this cluster. */
   readonly command: (words: string) => string;
 }
 
-export type Finding = Omit<Problem, 'code'>;
+export type Finding = Omit<Problem, 'code' | 'severity'> & { readonly severity?: Severity };
 
 /** Returns the occurrences of one kind of problem. A field that an older server omits never causes one. */
-export type Rule = (facts: Facts) => readonly Finding[];
+export type Rule<Status> = (facts: Facts<Status>) => readonly Finding[];
 
-export function factsOf(observation: Observation): Facts {
-  const sorted = newestFirst(observation.servers);
+export function factsOf<Status extends ReplicationFields>(responses: Responses<Status>): Facts<Status> {
+  const sorted = newestFirst(responses.servers);
   const leader = sorted.find(({ id, leaderId }) => id === leaderId);
   return {
-    ...observation,
-    running: observation.servers.filter((row) => row.up),
+    ...responses,
+    running: responses.servers.filter((row) => row.up),
     leader,
     newest: leader ?? sorted[0],
-    command: (words) => `\`kvraft ${words}${observation.optionsText}\``,
+    command: (words) => `\`kvraft ${words}${responses.optionsText}\``,
   };
 }
 
-export const isSecure = ({ running }: Pick<Facts, 'running'>): boolean => running.some(isOfSecureCluster);
-
-/** Whether no write succeeds, because no server knows a leader or the leader commits nothing. */
-export const isOutage = ({ running, leader }: Facts): boolean =>
-  running.every(({ leaderId }) => leaderId === null) || leader?.health?.isCommitStalled === true;
+type Find<Status> = (server: Status, facts: Facts<Status>) => Omit<Finding, 'servers'> | null;
 
 /** A rule that looks at each running server by itself. The summary completes a sentence that starts with the server's name. */
 export const perServer =
-  (find: (server: ServerStatus, facts: Facts) => Omit<Finding, 'servers'> | null): Rule =>
+  <Status extends ReplicationFields>(find: Find<Status>): Rule<Status> =>
   (facts) =>
     facts.running.flatMap((server) => {
       const found = find(server, facts);
@@ -69,7 +56,7 @@ export const perServer =
 
 /** A rule about the whole cluster. It finds nothing if no server responds. */
 export const perCluster =
-  (find: (newest: ServerStatus, facts: Facts) => Omit<Finding, 'servers'> | null): Rule =>
+  <Status>(find: Find<Status>): Rule<Status> =>
   (facts) => {
     const found = facts.newest === undefined ? null : find(facts.newest, facts);
     return found === null ? [] : [{ ...found, servers: [] }];
@@ -95,10 +82,12 @@ export const listed = (noun: string, ids: readonly number[]): string =>
   `${noun}${ids.length === 1 ? '' : 's'} ${ids.join(', ')}`;
 
 /** All servers and monitors, each with its name and with the value for `Problem.servers`. */
-export const membersOf = ({
+export const membersOf = <Status extends ReplicationFields>({
   servers,
   monitors,
-}: Observation): { name: string; servers: number[]; row: MemberRow<ServerStatus | MonitorStatus> }[] => [
+}: Responses<Status>): { name: string; servers: number[]; row: MemberRow<Status | MonitorStatus> }[] => [
   ...servers.map((row) => ({ name: `server ${row.id}`, servers: [row.id], row })),
   ...monitors.map((row) => ({ name: `monitor ${row.id}`, servers: [], row })),
 ];
+export const namesOf = (members: readonly { readonly name: string }[]): string =>
+  members.map(({ name }) => name).join(', ');

@@ -1,9 +1,26 @@
-/** The rule for the failures that listeners and background tasks report to `common/failure-log.ts`. */
-import type { Failure, Task } from '../../common/failure-log.ts';
-import { monitorNode } from '../config/monitors.ts';
-import type { ServerStatus } from '../status/status.ts';
-import { hasLostData } from './data.ts';
-import { membersOf, type Facts, type Rule } from './facts.ts';
+/** The failures that listeners and background tasks report to `common/failure-log.ts`. */
+import type { Failure, Task } from '../../../common/failure-log.ts';
+import { monitorNode } from '../../config/monitors.ts';
+import { membersOf, type Facts } from '../facts.ts';
+import type { ReplicationFields } from '../member-status.ts';
+import { only, type Fields, type Problems } from '../subsystem.ts';
+import { hasLostData, type IntegrityFields } from './integrity.ts';
+import type { ProcessFields } from './process.ts';
+
+export interface TaskFields {
+  /** The listeners and background tasks that keep failing. Absent before version 0.5.0. */
+  readonly failures?: readonly Failure[];
+}
+
+/** The cause of a failure can name files, users and the addresses of clients. */
+export const withoutCauses = (failures: readonly Failure[]): Failure[] =>
+  failures.map((failure) => ({ ...only(failure, 'task', 'peer', 'count'), cause: '' }));
+
+export const fields: Fields<TaskFields> = {
+  failures: { read: ({ logger }) => logger.current, othersSee: withoutCauses },
+};
+
+type Status = ReplicationFields & TaskFields & IntegrityFields & ProcessFields;
 
 /** The summary completes a sentence that starts with the member's name. */
 type Advice = readonly [summary: string, nextStep: string];
@@ -101,12 +118,12 @@ const adviceFor = (task: string): Advice =>
 const RECONNECT_MS = 10_000;
 
 /** Whether one of these servers does not belong to the cluster of the other. */
-const areStrangers = (ends: readonly ServerStatus[], facts: Facts): boolean =>
+const areStrangers = (ends: readonly Status[], facts: Facts<Status>): boolean =>
   ends.some((server) => hasLostData(server, facts) || server.waiting.startsWith('to be stopped')) ||
   new Set(ends.flatMap(({ clusterId }) => clusterId || [])).size > 1;
 
 /** Whether another problem names the cause, with a better next step. `own` is the member that has the failure. */
-function isExplained({ task, peer }: Failure, own: Pick<ServerStatus, 'failures'>, facts: Facts): boolean {
+function isExplained({ task, peer }: Failure, own: TaskFields, facts: Facts<Status>): boolean {
   const ends = facts.running.filter((server) => server === own || server.id === peer);
   const other =
     facts.servers.find(({ id }) => id === peer) ?? facts.monitors.find(({ id }) => monitorNode(id) === peer);
@@ -136,20 +153,26 @@ function isExplained({ task, peer }: Failure, own: Pick<ServerStatus, 'failures'
   }
 }
 
-export const taskFailing: Rule = (facts) =>
-  membersOf(facts)
-    .flatMap(({ name, servers, row }) =>
-      (row.up ? (row.failures ?? []).filter((failure) => !isExplained(failure, row, facts)) : []).map(
-        (failure) => ({ name, servers, failure }),
-      ),
-    )
-    .toSorted((a, b) => TASKS.indexOf(a.failure.task) - TASKS.indexOf(b.failure.task))
-    .map(({ name, servers, failure: { task, cause } }) => {
-      const [summary, nextStep] = adviceFor(task);
-      return {
-        severity: 'warning',
-        servers,
-        summary: `${name} ${summary}${cause && `: ${cause}`}`,
-        nextStep,
-      };
-    });
+export const problems = {
+  'task-failing': {
+    severity: 'warning',
+    rank: 150,
+    meaning: 'A listener or [background task](#failing-tasks) of a server or monitor is failing.',
+    find: (facts) =>
+      membersOf(facts)
+        .flatMap(({ name, servers, row }) =>
+          (row.up ? (row.failures ?? []).filter((failure) => !isExplained(failure, row, facts)) : []).map(
+            (failure) => ({ name, servers, failure }),
+          ),
+        )
+        .toSorted((a, b) => TASKS.indexOf(a.failure.task) - TASKS.indexOf(b.failure.task))
+        .map(({ name, servers, failure: { task, cause } }) => {
+          const [summary, nextStep] = adviceFor(task);
+          return {
+            servers,
+            summary: `${name} ${summary}${cause && `: ${cause}`}`,
+            nextStep,
+          };
+        }),
+  },
+} satisfies Problems<Status>;

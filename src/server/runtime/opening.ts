@@ -1,0 +1,86 @@
+import { nodeClock } from '../../base/node-clock.ts';
+import { messageOf } from '../../common/errors.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
+import type { Tls } from '../../common/tls/tls.ts';
+import { COMMIT_STALLED } from '../../replication/replica/fitness/health.ts';
+import { AWAITING_RESTORE } from '../../state/access/access.ts';
+import type { ClusterConfig } from '../config/config.ts';
+import {
+  administratorsIn,
+  isFirstStart,
+  RECORD_FILE,
+  type ClusterRecord,
+} from '../members/cluster-record.ts';
+import type { ServerParts } from '../status/parts.ts';
+
+interface OpeningSetup {
+  readonly config: ClusterConfig;
+  readonly logger: FailureLog;
+  readonly tls: Tls | null;
+  readonly record: ClusterRecord | null;
+  readonly whyClosed?: (isAuthenticationOn: boolean) => string;
+}
+
+type OpeningParts = Pick<ServerParts, 'replica' | 'machine' | 'directory'>;
+
+/** Decides whether a server is open to applications, and keeps the record of a secure cluster once it is. */
+export class Opening {
+  readonly #setup: OpeningSetup;
+  readonly #parts: OpeningParts;
+
+  constructor(setup: OpeningSetup, parts: OpeningParts) {
+    this.#setup = setup;
+    this.#parts = parts;
+  }
+
+  get whyClosed(): string {
+    const { isOn } = this.#parts.machine.access;
+    return this.#setup.config.initialUsersFile !== null && !isOn
+      ? 'waiting for the leader to create the initial users: if this lasts, see its log'
+      : (this.#setup.whyClosed?.(isOn) ?? '');
+  }
+
+  get whyNotReady(): string {
+    if (this.#parts.replica.health.isCommitStalled) return COMMIT_STALLED;
+    return this.whyClosed || (this.awaitsRestore ? 'waiting for a restore' : '');
+  }
+
+  get awaitsRestore(): boolean {
+    return (
+      this.#setup.config.initialUsersFile !== null && this.#parts.machine.access.roles.has(AWAITING_RESTORE)
+    );
+  }
+
+  get isInUse(): boolean {
+    return this.#parts.machine.access.isOn && !this.awaitsRestore;
+  }
+
+  get isUnused(): boolean {
+    const { machine, replica } = this.#parts;
+    return !this.isInUse && machine.version === 0 && replica.node.appliedIndex === replica.node.lastIndex;
+  }
+
+  get isSecureCluster(): boolean {
+    return this.#setup.record !== null;
+  }
+
+  get isFirstStart(): boolean {
+    const { record, tls } = this.#setup;
+    return record !== null && isFirstStart(record, tls, nodeClock.wallMs());
+  }
+
+  /** A server that is replaying its log, or has been cut off, may know less than the record. */
+  updateRecord(): void {
+    const { record, logger } = this.#setup;
+    const { replica, machine, directory } = this.#parts;
+    if (record === null || !this.isInUse || (record.exists && replica.leaderServer() === null)) return;
+    if (replica.damage.isQuarantined) return;
+    try {
+      const administrators = administratorsIn(machine.access);
+      record.update(directory.addresses, { administrators, changedAtMs: nodeClock.wallMs() });
+      logger.succeeded('record-file');
+    } catch (error) {
+      logger.failed('record-file', `cannot write ${RECORD_FILE}`, { error: messageOf(error) });
+    }
+  }
+}

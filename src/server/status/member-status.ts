@@ -1,0 +1,140 @@
+/** The status fields that all subsystems can rely on, and the responses of a cluster's members. */
+import type { Failure } from '../../common/failure-log.ts';
+import type { Validity } from '../../common/tls/key-files.ts';
+import type { TlsMode } from '../../common/tls/tls-mode.ts';
+import type { RefusedClone } from '../../replication/net/clone-check.ts';
+import type { Verdict } from '../../replication/replica/integrity/verdicts.ts';
+import type { ServerEntry } from '../../replication/replica/log/envelope.ts';
+import type { ConnectionUsage } from '../listeners/tls-usage.ts';
+
+/** A server's place in replication. Indexes refer to log entries, and ids are those in the configuration. */
+export interface ReplicationFields {
+  readonly id: number;
+  readonly role: string;
+  readonly term: number;
+  /** Null while no leader is known. */
+  readonly leaderId: number | null;
+  readonly commitIndex: number;
+  readonly lastApplied: number;
+  readonly clusterId: string;
+  /** The clusters that this one has replaced through `kvraft recover`, oldest first. Absent if there are none. */
+  readonly formerClusterIds?: readonly string[];
+  readonly voters: readonly number[];
+  readonly learners: readonly number[];
+  /** The ids of all members, including earlier incarnations of rebuilt servers: 65536 × generation + server id. */
+  readonly members: readonly number[];
+  /** The other servers to which this one has a connection. Absent before version 0.5.0. */
+  readonly connectedServers?: readonly number[];
+  /**
+   * Why the disk is not accepting writes, or empty if it is. While this server is the leader, such writes are rejected.
+   */
+  readonly refusal: string;
+  /** What must happen before this server can serve, or before the next view can start. Empty if nothing is blocking. */
+  readonly waiting: string;
+}
+
+/** A server's current address and the target of its pending addition or move. */
+export interface KnownAddress extends ServerEntry {
+  readonly id: number;
+}
+
+export interface TlsStatus {
+  readonly mode: TlsMode;
+  /** Absent before version 0.4.0. */
+  readonly certificates?: readonly Validity[];
+  /** Present while the client ports accept both TLS and plaintext. */
+  readonly clients?: Readonly<Record<'tls' | 'plaintext', ConnectionUsage>>;
+}
+
+/** The status that a monitor reports. Ids are those in the configuration. */
+export interface MonitorStatus {
+  readonly id: number;
+  /** The monitor's role in the Raft group of the monitors. */
+  readonly role: string;
+  readonly term: number;
+  readonly leaderId: number | null;
+  readonly commitIndex: number;
+  readonly clusterId: string;
+  /**
+   * The ids of all members, including earlier incarnations of rebuilt monitors: 65536 × generation + 64000 +
+   * monitor id.
+   */
+  readonly members: readonly number[];
+  /** The number of the current view, 0 before the first. */
+  readonly view: number;
+  readonly primary: number | null;
+  readonly backup: number | null;
+  readonly acknowledged: boolean;
+  readonly inSync: boolean;
+  /** Why this monitor does not vote. Absent if it does. */
+  readonly verdict?: Verdict;
+  /** As in `ServerStatus`. */
+  readonly clones?: readonly RefusedClone[];
+  /** Why the next view cannot start, as known to the leading monitor. Empty if nothing is blocking. */
+  readonly waiting: string;
+  readonly pid: number;
+  readonly uptimeMs: number;
+  /** As in `ServerStatus`. The monitors upgrade their group independently of the servers. */
+  readonly program?: string;
+  readonly release?: number;
+  readonly upgrade?: string;
+  readonly failures?: readonly Failure[];
+  readonly tls?: TlsStatus;
+}
+
+/**
+ * A server, or a monitor, as `kvraft status --json` prints it. `reason` says why one that accepts connections is down.
+ * `refused` marks one that is running, but refused the caller's certificate or secret.
+ */
+export type MemberRow<Status> = { readonly refused?: true } & (
+  | { readonly id: number; readonly up: false; readonly reason?: string }
+  | ({ readonly up: true } & Status)
+);
+
+/** Describes why a member returned no status. `what` is `server` or `monitor`. */
+export function absenceOf(
+  what: string,
+  row: { readonly id: number; readonly reason?: string; readonly refused?: true },
+): string {
+  const state = row.refused ? 'refused the connection' : 'is not responding';
+  return `${what} ${row.id} ${state}${row.reason === undefined ? '' : `: ${row.reason}`}`;
+}
+
+/** The servers that are up, most up-to-date first. */
+export const newestFirst = <Status extends ReplicationFields>(
+  servers: readonly MemberRow<Status>[],
+): readonly Status[] =>
+  servers.filter((server) => server.up).toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex);
+
+type Row = MemberRow<ReplicationFields>;
+
+/**
+ * Whether a server runs without the data that it had in this cluster, because its data directory was lost or
+ * replaced. The other servers reject it, and it cannot vote until it is rebuilt.
+ */
+export function isEmptied(server: ReplicationFields, servers: readonly Row[]): boolean {
+  const [newest] = newestFirst(servers);
+  const isOfNone = server.clusterId === '' && server.voters.includes(server.id);
+  return isOfNone && newest !== undefined && newest.clusterId !== '';
+}
+
+/** Returns the leader that the servers report if it is missing from the configuration, and null otherwise. */
+export function unlistedLeader(rows: readonly Row[]): number | null {
+  const leaders = rows.flatMap((row) =>
+    row.up && row.leaderId !== null && row.leaderId >= 0 ? [row.leaderId] : [],
+  );
+  return leaders.find((leader) => !rows.some(({ id }) => id === leader)) ?? null;
+}
+
+/** Returns the leader that a server follows although the caller cannot reach it, or null. A leader without a quorum steps down. */
+export function unreachableLeader(servers: readonly Row[]): number | null {
+  const running = newestFirst(servers);
+  const current = running.filter(({ term }) => term === running[0]?.term);
+  // A follower still names a leader whose process has just exited. For an older follower, only a row without a reason shows that.
+  const isFollowed = (id: number, reason: string | undefined): boolean =>
+    current.some(
+      ({ leaderId, connectedServers }) =>
+        leaderId === id && (connectedServers?.includes(id) ?? reason !== undefined),
+    );
+  return servers.find((row) => !row.up && isFollowed(row.id, row.reason))?.id ?? null;
+}

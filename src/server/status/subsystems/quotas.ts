@@ -1,0 +1,96 @@
+/** Storage quotas. A user sees only those that `kvraft quota list` shows to the same user. */
+import { redisKeyOf } from '../../../api/collections/commands.ts';
+import { decodeUtf8 } from '../../../base/byte-strings.ts';
+import { bytesText } from '../../../common/input/parse-bytes.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
+import type { PrometheusText } from '../../metrics/prometheus-text.ts';
+import type { Principal } from '../../service/access/principal.ts';
+import type { ReplicationFields } from '../member-status.ts';
+import type { ServerParts } from '../parts.ts';
+import type { Fields, Problems } from '../subsystem.ts';
+
+export interface QuotaFields {
+  /** Absent before version 0.4.0. */
+  readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
+}
+
+/** A limit of a storage quota that is more than 90% used by keys that it cannot evict. The prefix has one character per byte. */
+interface NearlyUsedQuota {
+  readonly prefix: string;
+  readonly unit: 'keys' | 'bytes';
+  readonly used: number;
+  readonly limit: number;
+}
+
+/** The threshold of the alert in deploy/alerts.yaml. */
+const QUOTA_SHARE_MAX = 0.9;
+
+const nearlyUsedQuotas = ({ quotas }: Pick<KvStateMachine, 'quotas'>): NearlyUsedQuota[] =>
+  [...quotas].flatMap(({ prefix, limits, used, eviction }) =>
+    (['keys', 'bytes'] as const).flatMap((unit) => {
+      const limit = limits[unit] ?? Infinity;
+      const kept = used[unit] - (eviction?.evictable[unit] ?? 0);
+      return kept > QUOTA_SHARE_MAX * limit ? { prefix, unit, used: kept, limit } : [];
+    }),
+  );
+
+export const fields: Fields<QuotaFields> = {
+  nearlyUsedQuotas: {
+    read: ({ machine }) => nearlyUsedQuotas(machine),
+    othersSee: (quotas, permissions) => quotas.filter(({ prefix }) => permissions.mayReadSome(prefix)),
+  },
+};
+
+export function metrics(to: PrometheusText, { machine }: ServerParts, principal: Principal | null): void {
+  const quotas = [...machine.quotas]
+    .filter(
+      ({ prefix }) => principal !== null && (principal.enforcedPermissions?.mayReadSome(prefix) ?? true),
+    )
+    .map((quota) => ({ ...quota, of: decodeUtf8(quota.prefix) }));
+  const limits = (what: 'keys' | 'bytes'): [string, number][] =>
+    quotas.flatMap(({ of, limits }) => (limits[what] === undefined ? [] : [[of, limits[what]]]));
+  const used = (what: 'keys' | 'bytes'): [string, number][] => quotas.map(({ of, used }) => [of, used[what]]);
+  to.gauges('kvraft_quota_keys', 'Number of keys counted against a quota.', 'prefix', used('keys'));
+  to.gauges('kvraft_quota_keys_max', 'Key limit of a quota.', 'prefix', limits('keys'));
+  to.gauges('kvraft_quota_bytes', 'Bytes counted against a quota.', 'prefix', used('bytes'));
+  to.gauges('kvraft_quota_bytes_max', 'Byte limit of a quota.', 'prefix', limits('bytes'));
+  const evicting = quotas.flatMap(({ of, eviction }) =>
+    eviction === undefined ? [] : [{ of, ...eviction }],
+  );
+  for (const what of ['keys', 'bytes'] as const)
+    to.gauges(
+      `kvraft_quota_evictable_${what}`,
+      `The ${what} that a quota is allowed to evict.`,
+      'prefix',
+      evicting.map(({ of, evictable }) => [of, evictable[what]]),
+    );
+  to.counters(
+    'kvraft_quota_evictions_total',
+    'Keys that a quota has evicted.',
+    evicting.map(({ of, evicted }) => [{ prefix: of }, evicted]),
+  );
+}
+
+export const problems = {
+  'quota-nearly-used': {
+    severity: 'warning',
+    rank: 380,
+    meaning: 'Keys that cannot be evicted use more than 90% of a [storage quota](quotas.md).',
+    find: (facts) =>
+      (facts.newest?.nearlyUsedQuotas ?? []).map(({ prefix, unit, used, limit }) => {
+        const { database, name = prefix } = redisKeyOf(prefix) ?? {};
+        const keys = name === '' ? 'all keys' : `the prefix ${JSON.stringify(decodeUtf8(name))}`;
+        const [scope, db] =
+          database === undefined
+            ? [keys, '']
+            : [`${keys} in Redis database ${database}`, ` --db ${database}`];
+        const usage =
+          unit === 'keys' ? `${used} of ${limit} keys` : `${bytesText(used)} of ${bytesText(limit)}`;
+        return {
+          servers: [],
+          summary: `the storage quota for ${scope} is ${used < limit ? 'nearly ' : ''}used up: ${usage}`,
+          nextStep: `${facts.command(`du${db}`)} shows what uses it: delete keys, or raise it with ${facts.command(`quota set${db} <prefix> --${unit} <limit>`)}, repeating its other limits`,
+        };
+      }),
+  },
+} satisfies Problems<ReplicationFields & QuotaFields>;

@@ -1,0 +1,306 @@
+/** Leadership, and the servers and monitors that are down or do not follow the leader. */
+import { serverOf, type MemberId } from '../../../replication/raft/types.ts';
+import { halfRestored } from '../../../state/backup/restore.ts';
+import type { PrometheusText } from '../../metrics/prometheus-text.ts';
+import { idsOf, listed, perCluster, perServer, secondsText, type Facts, type Rule } from '../facts.ts';
+import { describeLag } from '../lag.ts';
+import { absenceOf, unlistedLeader, unreachableLeader, type ReplicationFields } from '../member-status.ts';
+import type { ServerParts } from '../parts.ts';
+import { describeCurrentTolerance, majorityOf, votersNow } from '../resilience.ts';
+import { all, type Fields, type Problems } from '../subsystem.ts';
+import { isOfSecureCluster, type SecureFields } from './access.ts';
+import { isRestoring } from './backup.ts';
+import { isOutsider } from './configuration.ts';
+import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
+import { hasLostData, type IntegrityFields } from './integrity.ts';
+import { hasExpiredCertificate } from './tls.ts';
+
+export const fields: Fields<ReplicationFields> = {
+  id: { read: (_, current) => current.serverId, othersSee: all },
+  role: { read: (_, current) => current.role, othersSee: all },
+  term: { read: (_, current) => current.term, othersSee: all },
+  leaderId: { read: (_, { leaderId }) => (leaderId === -1 ? null : leaderId), othersSee: all },
+  commitIndex: { read: (_, current) => current.commitIndex, othersSee: all },
+  lastApplied: { read: (_, current) => current.lastApplied, othersSee: all },
+  clusterId: { read: (_, current) => current.clusterId, othersSee: all },
+  formerClusterIds: {
+    read: ({ replica: { formerClusterIds: ids } }) => (ids.length > 0 ? ids : undefined),
+    othersSee: all,
+  },
+  voters: { read: (_, current) => current.voters, othersSee: all },
+  learners: { read: (_, current) => current.learners, othersSee: all },
+  members: { read: (_, current) => current.members, othersSee: all },
+  connectedServers: {
+    read: ({ directory, transport }) => idsOf(directory.servers).filter((id) => transport.connected(id)),
+    othersSee: all,
+  },
+  refusal: { read: (_, current) => current.refusal, othersSee: all },
+  waiting: {
+    read: ({ server, machine }, current) =>
+      server.waiting || current.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
+    othersSee: all,
+  },
+};
+
+export function metrics(to: PrometheusText, { replica, store }: ServerParts): void {
+  const { node } = replica;
+  const hasLeader = replica.leaderServer() !== null;
+  to.gauge('kvraft_is_leader', 'Whether this server is the leader.', Number(replica.isLeader));
+  to.gauge('kvraft_has_leader', 'Whether this server is in contact with a leader.', Number(hasLeader));
+  to.gauge('kvraft_term', 'Current term or view number, which increases with each new leader.', node.term);
+  to.gauge('kvraft_commit_index', 'Index of the last log entry known to be committed.', node.commitIndex);
+  to.gauge(
+    'kvraft_applied_index',
+    'Index of the last log entry applied on this server.',
+    store.position.index,
+  );
+  to.gauges(
+    'kvraft_follower_lag_entries',
+    'Number of log entries that each follower lacks, as seen by the leader.',
+    'server',
+    [...lagsOf(node)],
+  );
+}
+
+/** The leader's view of the replication progress of all members. */
+interface FollowedLog {
+  readonly id: MemberId;
+  readonly lastIndex: number;
+  progress(): readonly { readonly member: MemberId; readonly matchIndex: number }[];
+}
+
+/**
+ * The lag of each follower in log entries, by server id. A server that is being rebuilt has two incarnations;
+ * the newer one counts.
+ */
+export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
+  const others = node.progress().filter(({ member }) => serverOf(member) !== serverOf(node.id));
+  const byGeneration = others.toSorted((a, b) => a.member - b.member);
+  return new Map(
+    byGeneration.map(({ member, matchIndex }) => [serverOf(member), node.lastIndex - matchIndex]),
+  );
+}
+
+type Status = ReplicationFields & HealthFields & IntegrityFields & SecureFields;
+
+const hasLeader = ({ leader, servers }: Facts<Status>): boolean =>
+  leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader(servers) !== null;
+
+/** Says how the other servers show that a server runs although the caller cannot reach it. Returns null if they do not. */
+function evidenceOfRunning(server: number, { servers, leader }: Facts<Status>): string | null {
+  if (server === unreachableLeader(servers)) return 'the other servers still follow it as their leader';
+  const isHeard = leader?.health?.followers.some(({ id, condition }) => id === server && condition === 'ok');
+  return isHeard === true && leader?.connectedServers?.includes(server) === true
+    ? 'the leader has heard from it in the last seconds'
+    : null;
+}
+
+const lacksQuorum = ({ engine, servers, newest }: Facts<Status>): boolean =>
+  engine === 'raft' && votersNow(servers).length < majorityOf(newest?.voters.length ?? 0);
+
+const noQuorum: Rule<Status> = (facts) => {
+  const { running, servers, engine } = facts;
+  // Servers that refuse the caller may well have a quorum.
+  if (hasLeader(facts) || servers.some(({ refused }) => refused)) return [];
+  if (running.length > 0 && !lacksQuorum(facts)) return [];
+  // A row without a reason means that the process is gone. The others may be beyond a partition.
+  const silent = servers.filter((row) => !row.up && row.reason !== undefined);
+  const mayHaveLeader = silent.length >= majorityOf(facts.newest?.voters.length ?? servers.length);
+  const check = mayHaveLeader
+    ? `check the network to ${listed('server', idsOf(silent))}, where a leader may still be serving; `
+    : '';
+  return [
+    {
+      servers: [],
+      summary: `no leader${mayHaveLeader ? ' is reachable' : ''}: ${describeCurrentTolerance(servers, engine)}`,
+      nextStep: `${check}start the servers that are down; if a majority is lost for good, see \`kvraft recover --help\``,
+    },
+  ];
+};
+
+/** The lag of a follower that still responds to its leader. A backlog that fills its link can keep others from reaching it. */
+function lagOfResponsive(server: number, { leader }: Facts<Status>): number | undefined {
+  if (leader?.connectedServers?.includes(server) !== true) return undefined;
+  return leader.health?.followers.find(({ id, condition }) => id === server && condition === 'lagging')
+    ?.lagMs;
+}
+
+const LAG_STEP =
+  'stop no other server until it has caught up; if the lag grows, check its disk, and the bandwidth and MTU of its network';
+
+const WAITS_FOR_DATA = /^for the leader to send/;
+
+/** The next step for each reason to wait, by the start of its text. */
+const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
+  [/^for servers? \d/, 'start the other servers, and check their Hostname and LogPort'],
+  [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
+  [/^to be stopped/, 'stop its process, and update the configuration'],
+];
+
+/** Whether a server should follow the leader, and no other rule explains why it does not. */
+function shouldFollow(server: Status, { leader, engine }: Facts<Status>): boolean {
+  if (leader === undefined || server.waiting !== '') return false;
+  if (server.clusterId !== leader.clusterId || server.integrity?.isQuarantined === true) return false;
+  // An idle server of the primary-backup engine receives no log.
+  return engine === 'raft' || leader.voters.includes(server.id);
+}
+
+/** Whether a server's own status explains a lack of progress. */
+const hasOwnObstacle = (server: Status): boolean =>
+  server.leaderId === null || server.refusal !== '' || hasStalledDisk(server);
+
+const isUnheard = (server: Status, { leader }: Facts<Status>): boolean =>
+  leader?.health?.followers.some(({ id, condition }) => id === server.id && condition === 'silent') === true;
+
+export const problems = {
+  'no-quorum': {
+    severity: 'critical',
+    rank: 40,
+    meaning: 'There is no leader, and too few voters are up to elect one.',
+    find: noQuorum,
+  },
+  'no-leader': {
+    severity: 'critical',
+    rank: 70,
+    meaning: 'Enough servers are up, but none is the leader.',
+    find: perCluster((_, facts) => {
+      if (hasLeader(facts) || noQuorum(facts).length > 0) return null;
+      const reason = facts.monitors.flatMap((row) => (row.up && row.waiting !== '' ? row.waiting : []))[0];
+      const summary = 'no leader: reads and writes are unavailable';
+      return {
+        summary: reason === undefined ? summary : `${summary}; the view service is waiting: ${reason}`,
+        nextStep:
+          diskStep(facts) ??
+          (facts.engine === 'raft'
+            ? "an election takes a few seconds; if this lasts, check that the servers can reach each other's peer ports (LogPort)"
+            : 'start a majority of the monitors, and the last primary or backup with its data'),
+      };
+    }),
+  },
+  'server-down': {
+    severity: 'warning',
+    rank: 190,
+    meaning: 'A server does not respond.',
+    find: (facts) =>
+      facts.servers.flatMap((row) => {
+        if (row.up || row.refused || hasExpiredCertificate(row) || isOutsider(row.id, facts)) return [];
+        const lagMs = lagOfResponsive(row.id, facts);
+        if (lagMs !== undefined)
+          return {
+            servers: [row.id],
+            summary: `${absenceOf('server', row)}; the leader still hears from it, and it is ${secondsText(lagMs)} behind`,
+            nextStep: LAG_STEP,
+          };
+        const evidence = evidenceOfRunning(row.id, facts);
+        if (evidence !== null)
+          return {
+            servers: [row.id],
+            summary: `${absenceOf('server', row)}; ${evidence}`,
+            nextStep:
+              'check the network between this machine and it, and look in its log for an exhausted open-file limit or a certificate error',
+          };
+        const hasQuorum = facts.leader !== undefined && !lacksQuorum(facts);
+        const tolerance = hasQuorum ? `; ${describeCurrentTolerance(facts.servers, facts.engine)}` : '';
+        const replacement =
+          hasQuorum && facts.engine === 'raft'
+            ? `; if its machine is gone, replace it with ${facts.running.some(isOfSecureCluster) ? facts.command(`member replace ${row.id} <host>`) : `\`kvraft member move ${row.id} <host>\``}`
+            : '';
+        return {
+          servers: [row.id],
+          summary: absenceOf('server', row) + tolerance,
+          nextStep: `${row.reason === undefined ? '' : 'check the network, and whether its machine or process is frozen; otherwise '}read the end of its log, and start it${replacement}`,
+        };
+      }),
+  },
+  'monitor-down': {
+    severity: 'warning',
+    rank: 200,
+    meaning: 'A monitor does not respond.',
+    find: ({ monitors }) => {
+      const isMajorityUp = monitors.filter(({ up }) => up).length >= majorityOf(monitors.length);
+      return monitors.flatMap((row) => {
+        if (row.up || row.refused) return [];
+        return {
+          servers: [],
+          summary:
+            absenceOf('monitor', row) + (isMajorityUp ? '' : '; without a majority, there is no failover'),
+          nextStep: 'read the end of its log, and start it',
+        };
+      });
+    },
+  },
+  'single-copy': {
+    severity: 'warning',
+    rank: 270,
+    meaning: 'With the primary/backup engine, only the primary has all acknowledged writes.',
+    find: perCluster(({ voters }, { engine, leader, servers, monitors }) => {
+      if (engine !== 'primary-backup' || leader === undefined || servers.length < 2) return null;
+      const viewService = monitors.find((row) => row.up && row.leaderId === row.id);
+      if (voters.length > 1 && (viewService?.up !== true || viewService.inSync)) return null;
+      return {
+        summary: 'no backup server is in sync, so only the primary has all acknowledged writes',
+        nextStep:
+          'start another server if none is running, and keep the primary running until it has caught up',
+      };
+    }),
+  },
+  'server-waiting': {
+    severity: 'warning',
+    rank: 280,
+    meaning: "A server cannot serve yet, for example until it has the cluster's state.",
+    find: perServer((server, facts) => {
+      const { waiting } = server;
+      if (waiting === '' || isRestoring(server) || hasLostData(server, facts)) return null;
+      // `catch-up-blocked` reports this server, and says whether waiting helps.
+      if (WAITS_FOR_DATA.test(waiting) && server.integrity?.lacksSpaceToCatchUp === true) return null;
+      // Under the primary-backup engine, the servers repeat what the monitors are waiting for.
+      if (facts.monitors.some((row) => row.up && row.waiting === waiting)) return null;
+      return {
+        summary: `is waiting: ${waiting}`,
+        nextStep:
+          WAITING_STEPS.find(([start]) => start.test(waiting))?.[1] ??
+          'start the servers that are down; if this lasts, read its log',
+      };
+    }),
+  },
+  'server-isolated': {
+    severity: 'warning',
+    rank: 290,
+    meaning: 'A server has no contact with the leader.',
+    find: perServer((server, facts) =>
+      shouldFollow(server, facts) && server.leaderId === null
+        ? {
+            summary: 'has no contact with the leader',
+            nextStep: "check that it and the other servers can reach each other's peer ports (LogPort)",
+          }
+        : null,
+    ),
+  },
+  'server-unheard': {
+    severity: 'warning',
+    rank: 300,
+    meaning: 'A server hears the leader, but its responses do not arrive.',
+    find: perServer((server, facts) =>
+      shouldFollow(server, facts) && !hasOwnObstacle(server) && isUnheard(server, facts)
+        ? {
+            summary: 'hears the leader, but its responses do not arrive',
+            nextStep: "check the firewall rules and routes from it to the leader's peer port (LogPort)",
+          }
+        : null,
+    ),
+  },
+  'server-lagging': {
+    severity: 'warning',
+    rank: 310,
+    meaning: 'A server is behind in storing or applying the log.',
+    find: perServer((server, facts) => {
+      const lag = describeLag(server, facts.leader);
+      const isExplained = hasOwnObstacle(server) || isUnheard(server, facts);
+      if (lag === null || isExplained || !shouldFollow(server, facts)) return null;
+      return {
+        summary: `is ${lag}`,
+        nextStep: LAG_STEP,
+      };
+    }),
+  },
+} satisfies Problems<Status>;
