@@ -32,10 +32,10 @@ import { Policy, type PolicySetup } from './access/policy.ts';
 import type { Principal } from './access/principal.ts';
 import { RequestRates } from './access/request-rates.ts';
 import { TokenUses } from './access/token-uses.ts';
-import { archivePage, archiveSnapshot, type ArchiveSnapshot } from './archive-source.ts';
-import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
+import { archivePage, archiveSnapshot, type ArchiveSnapshot } from './backup-source.ts';
+import { callOf, fail, withSpaceErrors, type Call } from './writes/calls.ts';
 import { EffectiveSettings } from './effective-settings.ts';
-import { PendingRenewals } from './pending-renewals.ts';
+import { PendingRenewals } from './writes/pending-renewals.ts';
 import { UsageScans } from './usage-scans.ts';
 import { RangeCounts } from './range-counts.ts';
 import { ReadView, type ReadOutcome, type ReadSource } from './read-view.ts';
@@ -48,9 +48,9 @@ import {
   type WriteResult,
   type WriteTerms,
 } from './requests.ts';
-import { onlyRemovalsError, onlyRemoves } from './removals.ts';
-import { ReplyWaiters } from './reply-waiters.ts';
-import { ServerSession } from './server-session.ts';
+import { onlyRemovalsError, onlyRemoves } from './writes/removals.ts';
+import { ReplyWaiters } from './writes/reply-waiters.ts';
+import { ServerSession } from './writes/server-session.ts';
 import { WatchHub } from './watch/hub.ts';
 import { Watches } from './watch/watches.ts';
 

@@ -9,7 +9,7 @@ import { needsLog } from '../../../state/redis/command.ts';
 import { isReadOnlyScript } from '../../../state/redis/commands/scripts.ts';
 import type { StoredScript } from '../../../state/redis/state.ts';
 import { rowOf } from '../../../state/redis/table.ts';
-import { opBytes } from '../calls.ts';
+import { opBytes } from '../writes/calls.ts';
 import { CommandFeed } from './command-feed.ts';
 import { argumentsOf, asOp, endpoint, identityOf, keptKey, type Caller, type Executed } from './executed.ts';
 import { LoadTotals, type LoadOrder, type LoadReport, type Sample } from './load.ts';

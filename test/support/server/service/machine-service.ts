@@ -6,7 +6,7 @@ import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { Clock } from '#dist/base/clock.js';
 import { nodeClock } from '#dist/base/node-clock.js';
 import type { ReadOutcome } from '#dist/replication/replica/replicator.js';
-import type { Call } from '#dist/server/service/calls.js';
+import type { Call } from '#dist/server/service/writes/calls.js';
 import type { ReadRecord } from '#dist/server/service/requests.js';
 import { TestService } from './service.ts';
 

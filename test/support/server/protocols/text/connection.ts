@@ -11,7 +11,7 @@ import { TextConnection, type TextConnectionSetup } from '#dist/server/protocols
 import { KvStateMachine } from '#dist/state/machine/machine.js';
 import { MemoryStorage } from '#dist/state/values/memory-storage.js';
 import type { ReadOutcome } from '#dist/replication/replica/replicator.js';
-import type { Call } from '#dist/server/service/calls.js';
+import type { Call } from '#dist/server/service/writes/calls.js';
 import { requestSettings } from '#dist/server/service/effective-settings.js';
 import { TestService } from '../../service/service.ts';
 

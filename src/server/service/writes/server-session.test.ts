@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
-import { RELEASE } from '../../common/releases.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { append, remove } from '#test/support/state/kv.js';
-import type { BatchCommand, Op } from '../../api/ops.ts';
-import type { WriteOutcome } from './kv-service.ts';
+import type { BatchCommand, Op } from '../../../api/ops.ts';
+import type { WriteOutcome } from '../kv-service.ts';
 import { Bench, opened, set } from '#test/support/server/service/server-session.js';
 
 test('an operation that the cluster version does not support is refused, but not because a server lags', () => {

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../../base/clock.ts';
-import { Pace, WAIT_MS_MIN } from '../../base/pace.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
+import { Pace, WAIT_MS_MIN } from '../../../base/pace.ts';
 import { GroupDelay } from './group-delay.ts';
 
 /** When one batch carries nearly all clients, the few late ones wait up to this long for it to complete. */

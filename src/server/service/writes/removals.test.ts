@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Op } from '../../api/ops.ts';
+import type { Op } from '../../../api/ops.ts';
 import { remove, set } from '#test/support/state/kv.js';
 import { onlyRemovalsError, onlyRemoves } from './removals.ts';
 

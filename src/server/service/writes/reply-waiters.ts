@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '../../../base/clock.ts';
 
 /** The interval at which one waiter is checked. Releasing them one at a time keeps them from all resending for the same space. */
 const CHECK_MS = 5;

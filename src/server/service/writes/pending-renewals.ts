@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../../base/clock.ts';
 import type { Call } from './calls.ts';
 
 /** Clients renew about this often, so the repeats add no more load than their holders would. */

@@ -1,11 +1,11 @@
-import { KvraftError } from '../../common/errors.ts';
-import { encodeAccessChange } from '../../api/access-change.ts';
-import { leavesNothing, readsBack } from '../../api/operations.ts';
-import { requestBytes } from '../../api/redis/request.ts';
-import type { KeyRange, TransactionRequest } from '../../api/transaction.ts';
-import { nearlyFull } from '../../api/wire/op-failures.ts';
-import type { Principal } from './access/principal.ts';
-import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from './requests.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { encodeAccessChange } from '../../../api/access-change.ts';
+import { leavesNothing, readsBack } from '../../../api/operations.ts';
+import { requestBytes } from '../../../api/redis/request.ts';
+import type { KeyRange, TransactionRequest } from '../../../api/transaction.ts';
+import { nearlyFull } from '../../../api/wire/op-failures.ts';
+import type { Principal } from '../access/principal.ts';
+import type { WriteOp, WriteOutcome, WriteResult, WriteTerms } from '../requests.ts';
 
 /** A group of write operations with one callback. */
 export interface Call {

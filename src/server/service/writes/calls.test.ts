@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KvraftError } from '../../common/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { append, set } from '#test/support/state/kv.js';
-import type { Op } from '../../api/ops.ts';
-import { oneKey, type TransactionRequest } from '../../api/transaction.ts';
+import type { Op } from '../../../api/ops.ts';
+import { oneKey, type TransactionRequest } from '../../../api/transaction.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
-import type { WriteOutcome } from './requests.ts';
+import type { WriteOutcome } from '../requests.ts';
 
 const KIB = 1_024;
 const value = Buffer.alloc(100 * KIB);

@@ -1,7 +1,7 @@
-import type { Op } from '../../api/ops.ts';
-import { putsOf } from '../../api/transaction.ts';
-import { KvraftError } from '../../common/errors.ts';
-import { rowOf } from '../../state/redis/table.ts';
+import type { Op } from '../../../api/ops.ts';
+import { putsOf } from '../../../api/transaction.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { rowOf } from '../../../state/redis/table.ts';
 
 /** Whether an operation is known to add no data without running it. A lease renewal counts, because its keys would expire otherwise. */
 export function onlyRemoves(op: Op): boolean {

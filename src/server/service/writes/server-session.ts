@@ -1,18 +1,18 @@
-import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
-import type { MemoryAccount } from '../../common/memory-account.ts';
-import { supports } from '../../common/releases.ts';
-import { RingQueue } from '../../base/ring-queue.ts';
-import { SERVER, type Command } from '../../state/commands.ts';
-import type { KvStateMachine } from '../../state/machine/machine.ts';
-import { isKeyOp, type BatchCommand } from '../../api/ops.ts';
-import type { OpResult, Reply } from '../../api/replies.ts';
-import { resultsLost } from '../../api/wire/op-failures.ts';
-import type { ProposeOutcome } from '../../replication/replica/replicator.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { KvraftError } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
+import type { MemoryAccount } from '../../../common/memory-account.ts';
+import { supports } from '../../../common/releases.ts';
+import { RingQueue } from '../../../base/ring-queue.ts';
+import { SERVER, type Command } from '../../../state/commands.ts';
+import type { KvStateMachine } from '../../../state/machine/machine.ts';
+import { isKeyOp, type BatchCommand } from '../../../api/ops.ts';
+import type { OpResult, Reply } from '../../../api/replies.ts';
+import { resultsLost } from '../../../api/wire/op-failures.ts';
+import type { ProposeOutcome } from '../../../replication/replica/replicator.ts';
 import { BatchPace } from './batch-pace.ts';
 import { answer, fail, opsOf, type Call } from './calls.ts';
-import type { WriteOp } from './requests.ts';
+import type { WriteOp } from '../requests.ts';
 
 /** The limits on batches and operations in flight, well below the number of replies that a session can record. */
 const BATCHES_IN_FLIGHT_MAX = 256;
