@@ -1,20 +1,10 @@
-import type { Timer } from '../../../base/clock.ts';
-import { databasePrefix, type RedisRequest } from '../../../api/redis/request.ts';
-import type { Blocking, Command } from '../../../state/redis/command.ts';
-import type { TrackedRequest } from '../../service/redis/tracker.ts';
-import type { Waiter } from '../../service/redis/waiters.ts';
+import type { RedisRequest } from '../../../api/redis/request.ts';
+import type { Command } from '../../../state/redis/command.ts';
+import type { TrackedRequest, Tracker } from '../../service/redis/tracker.ts';
+import type { KvService } from '../../service/kv-service.ts';
 import type { ResultOrTask } from './redis-client.ts';
 
-/** A blocking command that has found nothing yet. It is the first step of its connection. */
-export interface Wait extends Waiter {
-  /** When the command arrived, on the monotonic clock. */
-  readonly arrivedMs: number;
-  readonly timer: Timer | null;
-  /** True while the command is being executed again. */
-  isRetrying: boolean;
-  /** True if the last attempt was an early one (see `Waiter.retry`). */
-  isEarly: boolean;
-}
+type Tracking = KvService['redis']['tracking'];
 
 /** A command or MULTI block that the state machine executes. */
 export class DataRequest {
@@ -31,12 +21,12 @@ export class DataRequest {
   unblockedBy: 'timeout' | 'error' | null = null;
   /** True if the client may cache what the request reads. */
   isCached = false;
-  /** Present while a request of a tracking client is in flight. */
-  tracked: TrackedRequest | null = null;
   /** Work that must complete before the request is submitted. It calls back later, through the connection's guard. */
   prepare: ((done: () => void) => void) | null = null;
   /** Turns the state machine's encoded reply into the client's, if they differ. */
   finish: ((reply: string) => ResultOrTask) | null = null;
+  /** Present while a request of a tracking client is in flight. */
+  #tracked: TrackedRequest | null = null;
 
   constructor(request: RedisRequest, bytes: number, isRead: boolean) {
     this.request = request;
@@ -57,7 +47,7 @@ export class DataRequest {
   get wouldWait(): boolean {
     if (!this.mayBlock) return false;
     return (
-      this.waitsFor.type !== 'stream' ||
+      this.blocker?.blocking?.type !== 'stream' ||
       this.request.commands[0]?.some((arg) => /^block$/i.test(arg)) === true
     );
   }
@@ -70,16 +60,16 @@ export class DataRequest {
     return !this.isRead || (this.wouldWait && this.request.commands[0]?.includes('$') === true);
   }
 
-  /** What a blocking command waits for. */
-  get waitsFor(): Pick<Waiter, 'type' | 'needsKey' | 'group' | 'destination'> {
-    const {
-      database,
-      commands: [args = []],
-    } = this.request;
-    const command = this.blocker as Command;
-    const { type, groupOf } = command.blocking as Blocking;
-    if (groupOf !== undefined) return { type, needsKey: true, group: { database, name: groupOf(args) } };
-    if (command.keys.othersUse !== 'RW insert') return { type, needsKey: false };
-    return { type, needsKey: false, destination: databasePrefix(database) + (args[2] as string) };
+  /** Tags the request of a tracking client, so that the invalidations that follow its execution also follow its reply. */
+  track(tracking: Tracking, tracker: Tracker): void {
+    this.untrack(tracking);
+    this.#tracked = tracking.submitting(tracker, this.isCached);
+    this.request = { ...this.request, tag: this.#tracked.tag };
+  }
+
+  untrack(tracking: Tracking): void {
+    if (this.#tracked === null) return;
+    tracking.answered(this.#tracked);
+    this.#tracked = null;
   }
 }

@@ -1,7 +1,6 @@
 /** What a Redis port needs for its replies besides their encoder (`api/redis/reply.ts`). Encoded replies are latin1 strings. */
 import { matchesCheaply } from '../../../../state/redis/pubsub.ts';
 import { RedisError, type Reply } from '../../../../api/redis/reply.ts';
-import { ReplyBuffer } from '../../../../api/wire/reply-buffer.ts';
 
 const PATTERNS_BYTES_MAX = 2_048;
 
@@ -47,17 +46,4 @@ export function replyEnd(text: string, start: number): number {
     else if ('*~>%'.includes(type) && count > 0) missing += type === '%' ? 2 * count : count;
   }
   return at <= text.length ? at : -1;
-}
-
-/** A native copy is faster than a loop from about this length. */
-const LOOP_CHARS_MAX = 64;
-
-/** The replies that one connection has not yet written to its stream. */
-export class RespOutput extends ReplyBuffer {
-  add(reply: string | Uint8Array): void {
-    this.reserve(reply.length);
-    if (typeof reply !== 'string') this.put(reply);
-    else if (reply.length <= LOOP_CHARS_MAX) this.text(reply);
-    else this.longText(reply);
-  }
 }

@@ -1,0 +1,72 @@
+import { ReplyBuffer } from '../../../api/wire/reply-buffer.ts';
+import { longAnswerBytes } from '../../listeners/admission.ts';
+import type { ConnectionStream } from '../../listeners/client-connection.ts';
+import type { FlowControl } from '../../listeners/flow-control.ts';
+import type { RedisSetup } from './redis-client.ts';
+
+/** A native copy is faster than a loop from about this length. */
+const LOOP_CHARS_MAX = 64;
+
+/** Collects the replies and messages of one connection, and writes them to its stream. */
+export class Output extends ReplyBuffer {
+  /** Set by each write to the stream. */
+  hasSent = false;
+  readonly #setup: RedisSetup;
+  readonly #stream: ConnectionStream;
+  readonly #flow: FlowControl;
+
+  constructor(setup: RedisSetup, stream: ConnectionStream, flow: FlowControl) {
+    super();
+    this.#setup = setup;
+    this.#stream = stream;
+    this.#flow = flow;
+  }
+
+  /** The bytes that the stream has taken, but the client has not. */
+  get unsentBytes(): number {
+    return this.#stream.unsentBytes;
+  }
+
+  /** True if the client has too much output to read for a message of this size. */
+  isBehind(messageBytes: number): boolean {
+    return this.unsentBytes > 0 && !this.#flow.hasCapacity(this.length, messageBytes);
+  }
+
+  add(reply: string | Uint8Array): void {
+    this.reserve(reply.length);
+    if (typeof reply !== 'string') this.put(reply);
+    else if (reply.length <= LOOP_CHARS_MAX) this.text(reply);
+    else this.longText(reply);
+  }
+
+  /** Like `add`. A large buffer is sent as it is, because a copy would double its memory. */
+  addReply(reply: string | Uint8Array): void {
+    if (typeof reply === 'string' || reply.length < longAnswerBytes) return this.add(reply);
+    this.send();
+    this.#setup.admission.longAnswers.spent();
+    if (!this.#flow.isGone) this.#transmit(reply);
+  }
+
+  /** Like `add`, for a message that other connections share. Returns true if it was sent at once, to avoid a copy. */
+  addShared(message: Uint8Array): boolean {
+    const isLong = this.length + message.length >= longAnswerBytes;
+    if (isLong) {
+      this.send();
+      this.#transmit(message);
+    } else this.add(message);
+    return isLong;
+  }
+
+  send(): void {
+    if (this.length === 0) return;
+    const bytes = this.take();
+    if (bytes.length >= longAnswerBytes) this.#setup.admission.longAnswers.spent();
+    if (!this.#flow.isGone) this.#transmit(bytes);
+  }
+
+  #transmit(bytes: Uint8Array): void {
+    this.hasSent = true;
+    this.#setup.service.redis.statistics.countOutput(bytes.length);
+    this.#stream.write(bytes);
+  }
+}

@@ -1,0 +1,309 @@
+import { asText } from '../../../base/byte-strings.ts';
+import { limits } from '../../../common/limits.ts';
+import { longAnswerBytes } from '../../listeners/admission.ts';
+import type { FlowControl } from '../../listeners/flow-control.ts';
+import { describeRedisStart, type CommandStatistics } from '../../service/kv-service.ts';
+import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
+import { DataRequest } from './data-request.ts';
+import { logIfDenied } from './denials.ts';
+import { plan, type Step } from './dispatch.ts';
+import { EagerStep } from './eager-step.ts';
+import type { Output } from './output.ts';
+import type { RedisClient, Result, ResultOrTask } from './redis-client.ts';
+import { RespParser } from './wire/resp-parser.ts';
+import { Confirmations } from './wire/resp-replies.ts';
+
+const KIB = 1_024;
+/** The input and the output that a connection can buffer before it has authenticated. */
+const ANONYMOUS_BYTES_MAX = 128 * KIB;
+/** The limits of a group of pipelined commands. A single command always fits. */
+const GROUP_STEPS_MAX = 1_024;
+const GROUP_BYTES_MAX = 1_024 * KIB;
+/** A connection that has executed commands for this long lets the other clients go first. */
+export const TURN_MS_MAX = 2;
+
+/** The loop that advances a pipeline. A step that completes later restarts it. */
+export interface Driver {
+  readonly isRunning: boolean;
+  /** With `sharesTurn`, the replies to other clients are being built in the same loop. */
+  run(sharesTurn?: boolean): void;
+  /** Drops all remaining commands, and closes the connection after the replies so far. */
+  end(): void;
+}
+
+/**
+ * The commands of one connection, from its input to its output. Commands become steps, which complete strictly in order, and each step
+ * gives exactly one reply. Consecutive data commands form a group. A port command or a blocking command waits for the group before it,
+ * and nothing after it is parsed until it has completed. Changes of subscriptions are the exception: the group stays open while they
+ * are in flight.
+ */
+export class Pipeline {
+  /** True while waiting for a callback that will continue with the next step. */
+  isBusy = false;
+  hasInputEnded = false;
+  /** When the steps were planned, or the blocked one was last woken. */
+  startMs = 0;
+  readonly #client: RedisClient;
+  readonly #flow: FlowControl;
+  readonly #output: Output;
+  readonly #driver: Driver;
+  readonly #parser: RespParser;
+  /** The planned steps, of which those before `#next` have been answered. */
+  readonly #steps: Step[] = [];
+  #next = 0;
+  /** The statistics of each step's command. */
+  readonly #commands: (CommandStatistics | null)[] = [];
+  #stepsBytes = 0;
+  /** True if the group has only finished replies and started `EagerStep`s, so that later commands can join it. */
+  #isGroupOpen = true;
+  /** True if all complete commands have been parsed. */
+  #needsInput = true;
+  #hasEnded = false;
+
+  constructor(client: RedisClient, flow: FlowControl, output: Output, driver: Driver) {
+    const { setup, principal } = client;
+    this.#client = client;
+    this.#flow = flow;
+    this.#output = output;
+    this.#driver = driver;
+    this.#parser = new RespParser({
+      argumentBytesMax: () => Math.max(setup.settings.redisValueBytesMax, limits.keyBytesCeiling),
+      commandBytesMax: () => commandBytesMax(setup),
+      commandLimitName: () => commandLimitName(setup),
+      onExceeded: (limit, args) =>
+        principal.refused(
+          limit === 'valueBytesMax' ? limit : commandLimit(setup),
+          describeRedisStart(client.db, args),
+        ),
+    });
+  }
+
+  /** The number of planned steps that have not been answered. */
+  get length(): number {
+    return this.#steps.length - this.#next;
+  }
+
+  /** True once no more steps run and no more output is sent. */
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
+  /** True if every complete command of the input has been answered. */
+  get isIdle(): boolean {
+    return !this.isBusy && this.#needsInput && this.length === 0;
+  }
+
+  /** The bytes of the input that has not been parsed, and of the planned commands. */
+  get memory(): { readonly input: number; readonly commands: number } {
+    return { input: this.#parser.bufferedBytes, commands: this.#stepsBytes };
+  }
+
+  /** The step at this offset from the next one, if it is a data command. */
+  requestAt(offset: number): DataRequest | null {
+    const step = this.#steps[this.#next + offset];
+    return step instanceof DataRequest ? step : null;
+  }
+
+  /** The last step of the group, if it is a data command. No other step can block, or need preparation. */
+  get lastRequest(): DataRequest | null {
+    return this.requestAt(this.length - 1);
+  }
+
+  push(chunk: Buffer): void {
+    this.#parser.push(chunk);
+    this.#needsInput = false;
+  }
+
+  /** Drops the step at this offset from the next one, and all commands after it. */
+  dropFrom(offset: number): void {
+    this.#parser.close();
+    this.#steps.length = this.#next + offset;
+  }
+
+  /** Executes steps until one has to wait. Returns true if that is a data command, which the caller must submit. */
+  advance(): boolean {
+    const { clock } = this.#client.setup;
+    let endMs = Infinity;
+    while (!this.isBusy && !this.#hasEnded) {
+      if (this.#next === this.#steps.length && !this.#planGroup()) return false;
+      const step = this.#steps[this.#next] as Step;
+      if (step instanceof EagerStep && step.isStarted) {
+        if (step.result !== undefined) this.#answerEager();
+        else if (!this.#isGroupOpen || !this.#planGroup()) return false;
+        continue;
+      }
+      if (!this.hasCapacity(0)) return false;
+      if (step instanceof DataRequest) return true;
+      if (step instanceof EagerStep) {
+        this.#isGroupOpen = true;
+        step.start(this.#onEagerResult);
+      } else if (typeof step === 'function') {
+        const nowMs = clock.monotonicMs();
+        if (nowMs >= endMs) {
+          this.yield(this.resume);
+          break;
+        }
+        endMs = Math.min(endMs, nowMs + TURN_MS_MAX);
+        this.complete(step());
+      } else this.answer(step);
+    }
+    return false;
+  }
+
+  readonly #onEagerResult = (): void => {
+    if (this.#driver.isRunning) return;
+    this.#answerEager();
+    this.#driver.run();
+  };
+
+  /** Sends the replies that are ready, whatever the capacity, because messages can follow a confirmation at once. */
+  #answerEager(): void {
+    for (;;) {
+      const step = this.#steps[this.#next];
+      if (typeof step === 'string') this.answer(step);
+      else if (step instanceof EagerStep && step.result !== undefined) this.complete(step.result);
+      else return;
+    }
+  }
+
+  readonly resume = (): void => {
+    this.isBusy = false;
+    this.#driver.run();
+  };
+
+  /** Continues after the long-running work of other clients. */
+  yield(next: () => void): void {
+    const { longAnswers } = this.#client.setup.admission;
+    this.isBusy = true;
+    longAnswers.spent();
+    longAnswers.add(() => {
+      this.#client.principal.guard.run(next);
+      return false;
+    });
+  }
+
+  /** True if a reply of this size can be built. Otherwise the connection's `drained` or `onCapacity` will follow. */
+  hasCapacity(replyBytes: number): boolean {
+    if (this.#output.length >= longAnswerBytes) this.flush();
+    const isBehind = this.#output.unsentBytes > ANONYMOUS_BYTES_MAX;
+    if (isBehind && !this.#client.principal.isAuthenticated && !this.#flow.isGone) return false;
+    return this.#flow.hasCapacity(0, replyBytes);
+  }
+
+  /** Parses the next group of commands, or more commands of an open group. Returns false if there are none. */
+  #planGroup(): boolean {
+    const client = this.#client;
+    const steps = this.#steps;
+    this.#dropAnswered();
+    const known = steps.length;
+    this.#isGroupOpen = true;
+    while (!this.#needsInput && steps.length < GROUP_STEPS_MAX && this.#stepsBytes < GROUP_BYTES_MAX) {
+      if (client.isAuthorizing) break;
+      const command = this.#parser.next(client.principal.isAuthenticated);
+      this.#needsInput = command === null;
+      if (command === null) break;
+      const step = plan(client, command);
+      this.#commands[steps.length] = client.planned;
+      steps.push(step);
+      this.#stepsBytes += bytesOf(step);
+      if (typeof step === 'string') continue;
+      if (step instanceof EagerStep && this.#isGroupOpen) step.start(this.#onEagerResult);
+      else {
+        this.#isGroupOpen = false;
+        if (!(step instanceof DataRequest) || step.endsGroup) break;
+      }
+    }
+    if (steps.length === known) return false;
+    client.activeMs = this.startMs = client.setup.clock.monotonicMs();
+    this.#flow.clientActed();
+    return true;
+  }
+
+  #dropAnswered(): void {
+    if (this.#next === this.#steps.length) this.#steps.length = this.#stepsBytes = 0;
+    else {
+      for (const step of this.#steps.splice(0, this.#next)) this.#stepsBytes -= bytesOf(step);
+      this.#commands.splice(0, this.#next);
+    }
+    this.#next = 0;
+  }
+
+  /** Completes the next step, now or later. */
+  complete(answer: ResultOrTask): void {
+    if (typeof answer !== 'function')
+      return this.answer(this.#client.encode(answer), answer instanceof Confirmations);
+    this.isBusy = true;
+    answer((result) => {
+      this.answer(this.#client.encode(result), result instanceof Confirmations);
+      this.resume();
+    });
+  }
+
+  /** Sends the encoded reply of the next step, or closes the connection if it is null. */
+  answer(reply: string | Uint8Array | null, isPushed = false): void {
+    const client = this.#client;
+    const { service, clock } = client.setup;
+    const step = this.#steps[this.#next];
+    const command = this.#commands[this.#next++] ?? null;
+    if (this.#hasEnded) return;
+    if (
+      reply !== null &&
+      service.redis.statistics.countReply(command, reply, clock.monotonicMs() - this.startMs)
+    )
+      logIfDenied(client, step instanceof DataRequest ? step.request : null, asText(reply));
+    client.tracker?.deliver();
+    if (reply !== null && (client.mutedCommands === 0 || isPushed)) this.#output.addReply(reply);
+    if (step instanceof DataRequest) step.untrack(service.redis.tracking);
+    if (client.mutedCommands > 0) client.mutedCommands--;
+    if (reply === null || client.isQuitting) this.#driver.end();
+  }
+
+  /** Completes the next step as one that was not executed. */
+  reject(failure: Result): void {
+    const command = this.#commands[this.#next];
+    if (command) command.rejected++;
+    this.#commands[this.#next] = null;
+    this.complete(failure);
+  }
+
+  /** Sends the finished replies before the group's next data command, and returns that command. Null if there is none. */
+  skipToRequest(): DataRequest | null {
+    while (!this.#hasEnded && !this.isBusy) {
+      const step = this.#steps[this.#next];
+      if (typeof step !== 'string') return step instanceof DataRequest ? step : null;
+      this.answer(step);
+    }
+    return null;
+  }
+
+  /** Sends the output, and reports the connection's memory. */
+  flush(): void {
+    this.#output.send();
+    const parser = this.#parser;
+    const client = this.#client;
+    const isPartial = this.#needsInput && !this.hasInputEnded;
+    const held =
+      this.#hasEnded || this.#flow.isGone ? 0 : (client.transaction?.bytes ?? 0) + client.watchedBytes;
+    const started = parser.startedBytes + (isPartial ? parser.bufferedBytes : 0) + held;
+    this.#flow.count(started, this.#stepsBytes + (isPartial ? 0 : parser.bufferedBytes), 0);
+    const isFlooding = parser.bufferedBytes > ANONYMOUS_BYTES_MAX && !client.principal.isAuthenticated;
+    const awaitsServer = this.#stepsBytes > 0 && !client.isBlocked;
+    this.#flow.regulate(!this.hasInputEnded && !isFlooding, isPartial && parser.isInBulk, awaitsServer);
+  }
+
+  /** Stops holding back invalidations for the requests in flight. */
+  untrackAll(): void {
+    const { tracking } = this.#client.setup.service.redis;
+    for (const step of this.#steps) if (step instanceof DataRequest) step.untrack(tracking);
+  }
+
+  /** Drops all remaining commands. */
+  end(): void {
+    this.#hasEnded = this.hasInputEnded = true;
+    this.#parser.close();
+    this.#stepsBytes = 0;
+  }
+}
+
+const bytesOf = (step: Step): number =>
+  typeof step === 'string' ? step.length : typeof step === 'function' ? 0 : step.bytes;
