@@ -1,15 +1,99 @@
-/** What a continuous backup reads from a server: snapshots of the whole state, and the committed log. */
 import type { RpcLogPage, RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { needFor, releaseDraftOf, releaseOf, supports } from '../../common/releases.ts';
-import { StateExport, type LogPage } from '../../replication/replica/log/log-export.ts';
-import type { HoldOutcome } from '../../replication/replica/replicator.ts';
+import { StateExport, type EntryId, type LogPage } from '../../replication/replica/log/log-export.ts';
+import type { HoldOutcome, ReadOutcome, StateHolder } from '../../replication/replica/replicator.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
+import type { Authorizer } from './access/authorizer.ts';
+import type { Principal } from './access/principal.ts';
 
 export interface ArchiveSnapshot {
   readonly facts: Omit<RpcSnapshot, 'backup'>;
   readonly state: StateExport;
+}
+
+export interface BackupParts {
+  readonly machine: KvStateMachine;
+  readonly replica: StateHolder & { readLog(after: EntryId | null): LogPage | KvraftError };
+  readonly authorizer: Authorizer;
+  readonly readBarrier: (deadlineMs: number, done: (outcome: ReadOutcome) => void, sender: Principal) => void;
+  /** Postpones a deadline while the disk is slow. */
+  readonly extended: (deadlineMs: number) => number;
+}
+
+/** What a backup reads from a server: one consistent state and, for a continuous backup, the committed log. */
+export class BackupSource {
+  readonly #parts: BackupParts;
+
+  constructor(parts: BackupParts) {
+    this.#parts = parts;
+  }
+
+  /** Opens a backup, which the caller has to close. */
+  open(
+    principal: Principal,
+    isStale: boolean,
+    deadlineMs: number,
+    done: (backup: StateBackup | KvraftError) => void,
+  ): void {
+    this.#hold(principal, isStale, deadlineMs, ({ state, stampMs }) => new StateBackup(state, stampMs), done);
+  }
+
+  /** Like `open`, for the snapshot of a continuous backup. */
+  openSnapshot(
+    principal: Principal,
+    deadlineMs: number,
+    done: (snapshot: ArchiveSnapshot | KvraftError) => void,
+  ): void {
+    this.#hold(principal, false, deadlineMs, (held) => archiveSnapshot(this.#parts.machine, held), done);
+  }
+
+  /** Reads committed log entries for a continuous backup. With `isStep`, the client continues to read, which is not audited again. */
+  readLog(
+    principal: Principal,
+    { after, isStep }: { readonly after: EntryId | null; readonly isStep: boolean },
+    deadlineMs: number,
+    done: (page: RpcLogPage | KvraftError) => void,
+  ): void {
+    const read = (outcome: ReadOutcome): void => {
+      if (!outcome.ok) return done(outcome.error);
+      const refusal = this.#parts.authorizer.check(principal, { type: 'admin', action: 'backup', isStep });
+      const page = refusal ?? this.#parts.replica.readLog(after);
+      done(page instanceof KvraftError ? page : archivePage(this.#parts.machine, page, outcome.stampMs));
+    };
+    this.#parts.readBarrier(deadlineMs, (outcome) => principal.guard.run(read, outcome), principal);
+  }
+
+  #hold<T>(
+    principal: Principal,
+    isStale: boolean,
+    deadlineMs: number,
+    open: (held: Extract<HoldOutcome, { ok: true }>) => T,
+    done: (backup: T | KvraftError) => void,
+  ): void {
+    this.#parts.authorizer.authorize(
+      principal,
+      { type: 'admin', action: 'backup' },
+      deadlineMs,
+      (refusal) => {
+        if (refusal !== null) return done(refusal);
+        this.#parts.replica.holdState(isStale, this.#parts.extended(deadlineMs), (outcome) => {
+          if (!outcome.ok) return principal.guard.run(done, outcome.error);
+          let backup: T | KvraftError;
+          try {
+            backup = open(outcome);
+          } catch (error) {
+            if (!(error instanceof KvraftError)) throw error;
+            outcome.state.close();
+            // Not retryable: a restore can take arbitrarily long.
+            backup = new KvraftError(error.code, error.message, { cause: error });
+          }
+          principal.guard.run(done, backup);
+        });
+      },
+    );
+  }
 }
 
 /** A restore to a clock time needs the cluster's wall clock. */
@@ -22,7 +106,7 @@ const withoutClock = ({ release }: KvStateMachine): KvraftError =>
       );
 
 /** Throws if the state cannot be backed up. */
-export function archiveSnapshot(
+function archiveSnapshot(
   machine: KvStateMachine,
   { state, stampMs }: Extract<HoldOutcome, { ok: true }>,
 ): ArchiveSnapshot {
@@ -33,7 +117,7 @@ export function archiveSnapshot(
 }
 
 /** Describes a page that was just read, behind a read barrier with the log time `barrierMs`. */
-export function archivePage(
+function archivePage(
   machine: KvStateMachine,
   { entries, last: { index, term, stampMs }, isLast }: LogPage,
   barrierMs: number,

@@ -15,7 +15,7 @@ export type { DeniedRequest, LoggedDenial } from './redis/acl-log.ts';
 export type { CommandStatistics } from './redis/statistics.ts';
 export type { RequestSettings } from './effective-settings.ts';
 export * from './requests.ts';
-export type { ClientCommand, CommandOutcome } from './service.ts';
+export type { ClientCommand, CommandOutcome } from './writes/client-commands.ts';
 export { describeRedis } from '../../state/machine/describe.ts';
 export { endpoint } from './activity/executed.ts';
 export type { Monitor } from './activity/monitors.ts';

@@ -12,7 +12,7 @@ import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { GuardedStore, passwordHash } from '#test/support/server/service/access/guarded-store.js';
 import type { Principal } from './access/principal.ts';
 import { ReadView, type ReadOutcome } from './read-view.ts';
-import type { ClientCommand } from './service.ts';
+import type { ClientCommand } from './writes/client-commands.ts';
 
 const ALL = { start: '', end: null };
 const PAGE = { limit: 100, bytesMax: Infinity };

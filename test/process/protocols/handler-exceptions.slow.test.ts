@@ -22,7 +22,7 @@ import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '#dist/api/rpc/rpc-handsh
 import { encodeRequest, type RpcRequest } from '#dist/api/rpc/rpc-requests.js';
 import { parseConfig } from '#dist/server/config/config.js';
 import type { RunningServer } from '#dist/server/runtime/server.js';
-import { Service } from '#dist/server/service/service.js';
+import { BackupSource } from '#dist/server/service/backup-source.js';
 import { startServer } from '#dist/server/runtime/start-server.js';
 import { readMetric } from '../../support/metrics.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -92,10 +92,10 @@ const openBackups = new Set<object>();
 
 function trackBackups(): void {
   // oxlint-disable-next-line typescript/unbound-method -- It is called with its object.
-  const { backup } = Service.prototype;
-  Service.prototype.backup = function (principal, isStale, deadlineMs, done) {
+  const { open } = BackupSource.prototype;
+  BackupSource.prototype.open = function (principal, isStale, deadlineMs, done) {
     openBackups.add(done);
-    backup.call(this, principal, isStale, deadlineMs, (opened) => {
+    open.call(this, principal, isStale, deadlineMs, (opened) => {
       if (opened instanceof KvraftError) openBackups.delete(done);
       else {
         const close = opened.close.bind(opened);

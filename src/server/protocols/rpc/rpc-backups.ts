@@ -42,7 +42,7 @@ export class RpcBackups {
 
   start(call: RpcCall, stale: boolean): void {
     if (!this.#reserve(call)) return;
-    this.#service.backup(this.#principal, stale, call.deadlineMs, (backup) => {
+    this.#service.backups.open(this.#principal, stale, call.deadlineMs, (backup) => {
       if (backup instanceof KvraftError) return this.#refused(call, backup);
       const { wallTimeMs: _wallTimeMs, ...olderFacts } = backup.facts;
       const facts = this.#host.canRead(clientFeature.backupTime) ? backup.facts : olderFacts;
@@ -52,7 +52,7 @@ export class RpcBackups {
 
   startSnapshot(call: RpcCall): void {
     if (!this.#reserve(call)) return;
-    this.#service.backupSnapshot(this.#principal, call.deadlineMs, (snapshot) => {
+    this.#service.backups.openSnapshot(this.#principal, call.deadlineMs, (snapshot) => {
       if (snapshot instanceof KvraftError) return this.#refused(call, snapshot);
       this.#opened(
         call,
@@ -71,7 +71,7 @@ export class RpcBackups {
     this.#isReadingLog = true;
     const { userId } = this.#principal;
     const request = { after, isStep: this.#auditedUserId === userId };
-    this.#service.backupLog(this.#principal, request, call.deadlineMs, (page) => {
+    this.#service.backups.readLog(this.#principal, request, call.deadlineMs, (page) => {
       this.#isReadingLog = false;
       if (page instanceof KvraftError) return call.fail(page);
       this.#auditedUserId = userId;

@@ -29,7 +29,7 @@ export class MachineService extends TestService {
 
   constructor(clock: Clock = nodeClock) {
     const machine = new KvStateMachine(new MemoryStorage());
-    super(clock, machine);
+    super(clock, machine, {}, { enqueue: (call) => this.#enqueue(call) });
     this.machine = machine;
     this.machine.load();
     const reply = this.machine.apply(encodeCommand({ command: 'register' }), this.stampMs);
@@ -54,7 +54,7 @@ export class MachineService extends TestService {
     return this.stampMs;
   }
 
-  protected override enqueue(call: Call): void {
+  #enqueue(call: Call): void {
     this.#writes.push(call);
     this.onRequest();
   }

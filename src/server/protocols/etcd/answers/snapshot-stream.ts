@@ -39,7 +39,7 @@ export class SnapshotStream implements Receiver<unknown> {
     // Allow time for the in-memory state to be written to disk first.
     const deadlineMs = clock.monotonicMs() + limits.pinMsMax;
     const { principal } = this.#stream;
-    service.backup(
+    service.backups.open(
       principal,
       false,
       deadlineMs,

@@ -92,11 +92,11 @@ export class FakeService extends TestService {
       const record = records.get(key);
       return record && { ...record, lease: 0 };
     };
-    super(clock, machine);
+    super(clock, machine, {}, { enqueue: (call) => this.#enqueue(call) });
     this.records = records;
   }
 
-  protected override enqueue({ ops, deadlineMs, done }: Call): void {
+  #enqueue({ ops, deadlineMs, done }: Call): void {
     this.writes.push({ ops, deadlineMs, done });
     this.onWrite();
   }
