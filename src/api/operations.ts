@@ -30,7 +30,7 @@ import {
 import type { Op } from './ops.ts';
 import { decodeRequest, encodeRequest } from './redis/request.ts';
 import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
-import { releaseOfChanges } from './settings.ts';
+import { releaseOfChanges, SETTINGS } from './settings.ts';
 
 export type OpName = Op['op'];
 
@@ -356,7 +356,10 @@ export function leavesNothing(op: Op): boolean {
   return fields.some(({ kind, name }) => kind === 'ttl' && values[name] === EXPIRED);
 }
 
-const newestRelease = Math.max(releaseOf('requestMemory'), ...table.map(({ release }) => release));
+const newestRelease = Math.max(
+  releaseOf('requestMemory'),
+  ...[...table, ...Object.values(SETTINGS)].map(({ release }) => release),
+);
 
 function needOf(op: Op): { readonly name: string; readonly release: number } {
   if (op.op === 'access' && op.change?.action === 'set-settings')

@@ -1,11 +1,11 @@
 /**
  * The replicated settings: numbers that are part of the replicated state, and that an administrator can change while the cluster runs.
- * To add one, add a row here and to the table in docs/configuration.md. Defaults and bounds are replicated behavior.
+ * To add one, add a row here and run `npm run reference`, which updates the manual. Defaults and bounds are replicated behavior.
  */
 import { parseBytes } from '../common/input/parse-bytes.ts';
 import { parseDuration } from '../common/input/parse-duration.ts';
 import { limits } from '../common/limits.ts';
-import { releaseOf, type Feature } from '../common/releases.ts';
+import { releaseOf } from '../common/releases.ts';
 
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
@@ -15,11 +15,23 @@ export interface SettingDefinition {
   readonly default: number;
   readonly min: number;
   readonly max: number;
+  /** Plain text, for `kvraft settings list` and the manual. */
   readonly description: string;
+  /** Markdown that only the manual adds. */
+  readonly note?: string;
   /** False if no request is refused because of this setting. */
   readonly isLimit?: false;
-  /** Absent if the setting is as old as replicated settings. */
-  readonly feature?: Feature;
+  /** The cluster version that can store the setting. */
+  readonly release: number;
+}
+
+export interface FileSettingDefinition extends SettingDefinition {
+  /** The first release that accepts the setting in a configuration file. */
+  readonly fileRelease: number;
+  /** The minimum in a file, if it is lower than `min`. */
+  readonly fileMin?: number;
+  /** Set if the default can differ from `default`. With `memory`, the configuration scales it. */
+  readonly defaultDependsOn?: 'memory' | 'disk' | 'protocol';
 }
 
 /** The default of a setting that the cluster derives by itself. Until it has done so, the setting limits nothing. */
@@ -32,6 +44,8 @@ const STATE_SETTINGS = {
     min: 10,
     max: 3_600_000,
     description: 'the work that a Redis request can do beyond what its size and its data allow',
+    note: 'See [Work budget](limits.md#work-budget).',
+    release: 4,
   },
   redisWorkMsMax: {
     unit: 'ms',
@@ -39,6 +53,7 @@ const STATE_SETTINGS = {
     min: 500,
     max: 3_600_000,
     description: 'the work of one Redis request, however much data it uses',
+    release: 4,
   },
   redisRequestMemoryBytesMax: {
     unit: 'bytes',
@@ -46,7 +61,8 @@ const STATE_SETTINGS = {
     min: 16 * MIB,
     max: 262_144 * MIB,
     description: 'all memory of one Redis request; by default, what the smallest member has for it',
-    feature: 'requestMemory',
+    note: 'See [Memory](#memory).',
+    release: 5,
   },
   redisScriptBytesMax: {
     unit: 'bytes',
@@ -54,6 +70,7 @@ const STATE_SETTINGS = {
     min: MIB,
     max: 1_024 * MIB,
     description: 'the memory of a Lua script',
+    release: 4,
   },
   redisChangesBytesMax: {
     unit: 'bytes',
@@ -61,6 +78,7 @@ const STATE_SETTINGS = {
     min: 32 * MIB,
     max: 65_536 * MIB,
     description: 'the memory for the keys and elements that one Redis request uses or writes',
+    release: 4,
   },
   redisCommandBytesMax: {
     unit: 'bytes',
@@ -69,6 +87,7 @@ const STATE_SETTINGS = {
     // Unanswered requests share a third of `limits.clientBytesMax`.
     max: 192 * MIB,
     description: 'a Redis command or MULTI block, counting 32 bytes more for each argument',
+    release: 4,
   },
   redisReplyBytesMax: {
     unit: 'bytes',
@@ -77,6 +96,7 @@ const STATE_SETTINGS = {
     // A reply is built as one string, and V8 limits those to just under 512 MiB.
     max: 384 * MIB,
     description: 'the reply to one Redis request',
+    release: 4,
   },
   redisTrackedKeysMax: {
     unit: 'keys',
@@ -84,7 +104,9 @@ const STATE_SETTINGS = {
     min: 0,
     max: 1_000_000_000,
     description: 'the keys that a server tracks for client-side caching; 0 for as many as fit',
+    note: 'See [Client-side caching](redis.md#client-side-caching).',
     isLimit: false,
+    release: 4,
   },
   redisIdleMsMax: {
     unit: 'ms',
@@ -92,8 +114,9 @@ const STATE_SETTINGS = {
     min: 0,
     max: 365 * 24 * HOUR_MS,
     description: 'the time after which an idle Redis connection is closed; 0 for never',
+    note: 'Redis calls it `timeout`.',
     isLimit: false,
-    feature: 'idleTimeout',
+    release: 5,
   },
   etcdRequestBytesMax: {
     unit: 'bytes',
@@ -101,6 +124,8 @@ const STATE_SETTINGS = {
     min: 256,
     max: limits.valueBytesCeiling,
     description: 'an etcd request',
+    note: 'Reads and watch fragments can have 512 KiB more.',
+    release: 4,
   },
   etcdTransactionOpsMax: {
     unit: 'count',
@@ -110,6 +135,7 @@ const STATE_SETTINGS = {
     // A transaction with two full branches stays within `limits.decodedValuesMax`.
     max: 8_192,
     description: 'the comparisons, or the operations of one branch, in an etcd transaction',
+    release: 4,
   },
   etcdWatchBatchBytes: {
     unit: 'bytes',
@@ -117,7 +143,9 @@ const STATE_SETTINGS = {
     min: MIB,
     max: 32 * MIB,
     description: 'the changes that an etcd watch gets at once while it is behind',
+    note: 'A change affects only new watches.',
     isLimit: false,
+    release: 4,
   },
   etcdProgressIntervalMs: {
     unit: 'ms',
@@ -126,6 +154,7 @@ const STATE_SETTINGS = {
     max: 3_600_000,
     description: 'the time between the progress notifications of an idle etcd watch',
     isLimit: false,
+    release: 4,
   },
   etcdQuotaAlarm: {
     unit: 'count',
@@ -133,13 +162,15 @@ const STATE_SETTINGS = {
     min: 0,
     max: 1,
     description: 'if 1, an etcd write that exceeds the byte quota on all keys activates the NOSPACE alarm',
+    note: 'See [Alarms](etcd.md#alarms).',
     isLimit: false,
+    release: 4,
   },
 } as const satisfies Readonly<Record<string, SettingDefinition>>;
 
 /**
  * The settings that each server takes from its configuration until the cluster has a value. They can differ between servers, so no
- * result of the state machine may depend on them.
+ * result of the state machine may depend on them. Each also needs a field in `server/config/input.ts`.
  */
 export const FILE_SETTINGS = {
   historyMsMax: {
@@ -148,8 +179,10 @@ export const FILE_SETTINGS = {
     min: 1_000,
     max: 365 * 24 * HOUR_MS,
     description: 'the age of the key history',
+    note: 'See [Retention](history.md#retention).',
     isLimit: false,
-    feature: 'fileSettings',
+    release: 5,
+    fileRelease: 2,
   },
   historyBytesMax: {
     unit: 'bytes',
@@ -158,7 +191,9 @@ export const FILE_SETTINGS = {
     max: 1_048_576 * MIB,
     description: 'the disk space of the key history; a small disk lowers the default',
     isLimit: false,
-    feature: 'fileSettings',
+    release: 5,
+    fileRelease: 2,
+    defaultDependsOn: 'disk',
   },
   logBytesMax: {
     unit: 'bytes',
@@ -166,8 +201,11 @@ export const FILE_SETTINGS = {
     min: MIB,
     max: 16_384 * MIB,
     description: 'the log kept for a follower that is down; a small disk or memory lowers the default',
+    note: 'A follower that is catching up gets more.',
     isLimit: false,
-    feature: 'fileSettings',
+    release: 5,
+    fileRelease: 1,
+    defaultDependsOn: 'memory',
   },
   keyBytesMax: {
     unit: 'bytes',
@@ -175,7 +213,9 @@ export const FILE_SETTINGS = {
     min: 1,
     max: limits.keyBytesConfigurableMax,
     description: 'a key in a request, except through Redis and etcd',
-    feature: 'fileSettings',
+    note: 'See [Libraries](libraries.md) before you change it.',
+    release: 5,
+    fileRelease: 1,
   },
   valueBytesMax: {
     unit: 'bytes',
@@ -183,7 +223,9 @@ export const FILE_SETTINGS = {
     min: 1,
     max: limits.valueBytesCeiling,
     description: 'a value in a request; for Redis, the default is 16 MiB',
-    feature: 'fileSettings',
+    release: 5,
+    fileRelease: 1,
+    defaultDependsOn: 'protocol',
   },
   requestTimeoutMs: {
     unit: 'ms',
@@ -192,8 +234,11 @@ export const FILE_SETTINGS = {
     min: 1_000,
     max: HOUR_MS,
     description: 'the time that a request waits for a majority',
+    note: 'It is longer on [slow disks](operations.md#slow-servers).',
     isLimit: false,
-    feature: 'fileSettings',
+    release: 5,
+    fileRelease: 1,
+    fileMin: 1,
   },
   etcdCompacts: {
     unit: 'count',
@@ -202,9 +247,10 @@ export const FILE_SETTINGS = {
     max: 1,
     description: 'if 1, etcd clients can compact the key history',
     isLimit: false,
-    feature: 'fileSettings',
+    release: 5,
+    fileRelease: 2,
   },
-} as const satisfies Readonly<Record<string, SettingDefinition>>;
+} as const satisfies Readonly<Record<string, FileSettingDefinition>>;
 
 export const SETTINGS = /* @__PURE__ */ (() => ({ ...STATE_SETTINGS, ...FILE_SETTINGS }))();
 
@@ -254,10 +300,7 @@ export function settingFault(name: string, value: unknown): string | null {
 export const releaseOfChanges = (changes: SettingChanges): number =>
   Math.max(
     releaseOf('replicatedSettings'),
-    ...Object.keys(changes).map((name) => {
-      const { feature = 'replicatedSettings' }: SettingDefinition = SETTINGS[name as SettingName];
-      return releaseOf(feature);
-    }),
+    ...Object.keys(changes).map((name) => SETTINGS[name as SettingName].release),
   );
 
 export const isSettingChanges = (value: unknown): value is SettingChanges =>

@@ -4,7 +4,7 @@ import { parseAddress } from '../../client/address.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { AdminClient } from '../../operations/admin/admin-client.ts';
 import { ClientPorts } from '../../operations/admin/client-ports.ts';
-import { secretOfEnvironment } from '../../server/config/security.ts';
+import { secretOfEnvironment } from '../../server/config/secret.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
 import { environmentFor, findConfig } from './contexts.ts';

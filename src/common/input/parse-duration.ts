@@ -4,7 +4,7 @@ const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
 /** The accepted spellings of each unit, and its length in milliseconds. */
-const units: readonly (readonly [RegExp, number])[] = [
+export const DURATION_UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(ms|msecs?|milliseconds?)$/, 1],
   [/^(s|secs?|seconds?)$/, SECOND],
   [/^(m|mins?|minutes?)$/, MINUTE],
@@ -30,7 +30,7 @@ export function parseDuration(text: string, unitMs = SECOND): number | null {
   let end = 0;
   for (const [part, number, unit = ''] of words.matchAll(PART)) {
     const isAlone = part.length === words.length;
-    const ms = unit === '' && isAlone ? unitMs : units.find(([names]) => names.test(unit))?.[1];
+    const ms = unit === '' && isAlone ? unitMs : DURATION_UNITS.find(([names]) => names.test(unit))?.[1];
     if (ms === undefined) return null;
     sumMs += Number(number) * ms;
     end += part.length;

@@ -1,7 +1,7 @@
 /** What the commands that write directories print as the next steps. It names the files with tokens, and shows none. */
 import { counted } from '../../base/counted.ts';
 import { addressText } from '../../client/address.ts';
-import { REDIS_MASTER_NAME } from '../../server/config/config.ts';
+import { REDIS_MASTER_NAME } from '../../server/config/settings.ts';
 import type { NamedServer } from '../../server/config/configured-address.ts';
 import type { Protocol } from '../../server/config/listeners.ts';
 import { shellWord } from '../config/printed-commands.ts';

@@ -1,26 +1,27 @@
 /** The settings that give the addresses at which Redis clients reach the servers, if those differ from the servers' own. */
-import type { TopFields } from './fields.ts';
+import type { ConfigFields } from './fields.ts';
 import { PORT_MAX } from './listeners.ts';
 
-const ENTRIES_MAX = 100;
-const ENTRY = /^(?:(\d{1,5})=)?(?:((?:[\w.-]|\{id\}){1,255})|\[([\da-fA-F:.]+)\])(?::(\d{1,5}))?$/;
+export const ANNOUNCEMENT =
+  /^(?:(\d{1,5})=)?(?:((?:[\w.-]|\{id\}){1,255})|\[([\da-fA-F:.]+)\])(?::(\d{1,5}))?$/;
 
 /** An entry of the form `[id=]host[:port]`. */
 export interface Announcement {
-  readonly text: string;
   /** Null for the entry that applies to all other servers. */
   readonly id: number | null;
   readonly host: string;
   readonly port: number | null;
 }
 
+/** Parses the entries of the setting `name`. */
 export function parseAnnouncements(
-  top: TopFields,
-  name: 'redisAnnounce' | 'sentinelAnnounce',
+  top: ConfigFields,
+  name: string,
+  texts: readonly string[],
 ): Announcement[] {
   const entries: Announcement[] = [];
-  for (const text of top.words(name, ENTRIES_MAX)) {
-    const [, idText, hostName, ipv6, portText] = ENTRY.exec(text) ?? [];
+  for (const text of texts) {
+    const [, idText, hostName, ipv6, portText] = ANNOUNCEMENT.exec(text) ?? [];
     const [id = null, port = null] = [idText, portText].map((digits) =>
       digits === undefined ? null : Number(digits),
     );
@@ -34,7 +35,7 @@ export function parseAnnouncements(
         name,
         id === null ? 'only one entry can omit the server id' : `server ${id} has two entries`,
       );
-    entries.push({ text, id, host, port });
+    entries.push({ id, host, port });
   }
   return entries;
 }

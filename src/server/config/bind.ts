@@ -18,8 +18,8 @@ export interface HostConfig {
 /** `bind` is the cluster-wide default, and `name` is the name of the host setting. */
 export function parseHost(fields: ConfigFields, bind: string, name = 'Hostname'): HostEntry {
   return {
-    hostname: fields.host(name, ''),
-    bind: fields.host('bind', bind),
+    hostname: fields.host(name) ?? '',
+    bind: fields.host('bind') ?? bind,
   };
 }
 

@@ -3,29 +3,22 @@ import { dirname, resolve } from 'node:path';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import { limits } from '../../common/limits.ts';
-import { REDIS_VERSION } from '../../api/redis/request.ts';
-import { FILE_SETTINGS, type ChosenSettings, type FileSettingName } from '../../api/settings.ts';
+import { FILE_SETTINGS, type ChosenSettings } from '../../api/settings.ts';
 import type { HistoryLimits } from '../../state/history/history.ts';
-import { VOTE_HOLD_MS } from '../../replication/raft/read-lease.ts';
+import type { PrimaryBackupTimings } from '../../replication/replica/open/open-primary-backup.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
-import type { TextDialectName } from '../protocols/text/wire/text-dialects.ts';
+import { textDialectNames, type TextDialectName } from '../protocols/text/wire/text-dialects.ts';
 import { parseAnnouncements, type Announcement } from './announce.ts';
 import { parseHost, resolveHost, type HostEntry, type HostConfig } from './bind.ts';
-import { ConfigFields, Variables, type TopFields, type Environment } from './fields.ts';
+import { ConfigFields, Variables, type Environment } from './fields.ts';
 import { parseConfigJson } from './json.ts';
-import { parseEngine, type EngineConfig } from './monitors.ts';
+import { parseMonitors, type MonitorConfig } from './monitors.ts';
 import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/members/view-server-ids.ts';
-import { parseDialect, parseListeners, PORT_MAX, type ListenerConfig } from './listeners.ts';
-import {
-  parseTls,
-  parseSecret,
-  parseAudit,
-  parseInitialUsers,
-  type TlsConfig,
-  type SecretConfig,
-  type AuditConfig,
-} from './security.ts';
-import { memoryBudget, scaled, type MemoryBudget } from '../host/memory-budget.ts';
+import { parseListeners, PORT_MAX, type ListenerConfig } from './listeners.ts';
+import { parseSecret, type SecretConfig } from './secret.ts';
+import { auditConfig, type AuditConfig } from './security.ts';
+import { completeSettings, readSettings, type ConfigSettings, type ExplicitSettings } from './settings.ts';
+import { memoryBudget, type MemoryBudget } from '../host/memory-budget.ts';
 import { memoryLimitBytes } from '../../common/process-limits.ts';
 
 /** One server of the cluster. */
@@ -43,53 +36,32 @@ export interface ServerConfig extends HostConfig {
   readonly logPort: number;
 }
 
-/** A whole configuration, with all defaults filled in. A running server reads `FILE_SETTINGS` from its `EffectiveSettings` instead. */
-export interface ClusterConfig extends EngineConfig {
+/**
+ * A whole configuration: every setting of `settings.ts` with its default filled in, and what follows from them. A running server reads
+ * `FILE_SETTINGS` from its `EffectiveSettings` instead.
+ */
+export interface ClusterConfig extends Omit<ConfigSettings, 'redisAnnounce' | 'sentinelAnnounce'> {
   /** The absolute path of the configuration file. It need not exist if the text came from elsewhere. */
   readonly file: string;
   /** The absolute path of the data directory. Each server uses its own subdirectory. */
   readonly path: string;
   readonly servers: readonly ServerConfig[];
-  readonly requestTimeoutMs: number;
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  /** The limit for an argument of a Redis command. The setting `valueBytesMax` sets it too, but its default is higher. */
-  readonly redisValueBytesMax: number;
-  readonly connectionsMax: number;
-  /** The number of threads that handle client sockets. With 0, the serving thread handles them. */
-  readonly clientThreads: number;
-  /** Host names accepted at an HttpPort in addition to the servers' own. `*` accepts any name. */
-  readonly httpHosts: readonly string[];
-  /** Whether metrics are served without authentication, even if authentication is enabled. */
-  readonly publicMetrics: boolean;
+  /** The monitors of the view service. Empty for the Raft engine. */
+  readonly monitors: readonly MonitorConfig[];
+  readonly timings: PrimaryBackupTimings;
   readonly segmentBytes: number;
-  /** The longest pause between two scrubs. 0 disables scrubs and the comparison of state hashes. */
-  readonly scrubIntervalMs: number;
   /** The age and size limits for earlier values of keys. The leader's limits apply to all servers. */
   readonly history: HistoryLimits;
-  /** Whether a compaction request from an etcd client discards history, which affects all clients. */
-  readonly etcdCompacts: boolean;
-  /** etcd clients see each server under this name, followed by its id. */
-  readonly etcdMemberPrefix: string;
-  /** The master name under which Redis Sentinel clients find the cluster. */
-  readonly redisMasterName: string;
-  /** Whether Sentinel clients can find the servers without a login. */
-  readonly publicSentinel: boolean;
-  /** The version that Redis clients see in HELLO and INFO. */
-  readonly redisVersion: string;
   readonly redisAnnounce: readonly Announcement[];
   readonly sentinelAnnounce: readonly Announcement[];
   readonly memory: MemoryBudget;
   readonly replica: ReplicaOptions;
-  /** Null if TLS is disabled. */
-  readonly tls: TlsConfig | null;
   /** Null if there is no cluster secret. Without TLS, any process that reaches a LogPort can then act as a server. */
   readonly secret: SecretConfig | null;
-  /** The absolute path of the file with the users of a new cluster, or null if authentication is optional. */
-  readonly initialUsersFile: string | null;
   /** Null if the audit log is disabled. */
   readonly audit: AuditConfig | null;
-  /** The settings above that the cluster can override, if the file or a variable sets them. */
+  readonly explicit: ExplicitSettings;
+  /** The explicit settings that the cluster can override, as numbers. */
   readonly fileSettings: ChosenSettings;
   /** The names of the environment variables that override settings in the file. */
   readonly variables: readonly string[];
@@ -98,17 +70,6 @@ export interface ClusterConfig extends EngineConfig {
 }
 
 export const SERVER_ID_MAX = 65_535;
-export const ETCD_MEMBER_PREFIX = 'server-';
-export const REDIS_MASTER_NAME = 'kvraft';
-export const SCRUB_INTERVAL_MS = 6 * 3_600_000;
-const DEFAULT_PATH = './data';
-const HTTP_HOSTS_MAX = 100;
-const CLIENT_THREADS_MAX = 64;
-const MIB = 1024 * 1024;
-const YEAR_MS = 365 * 24 * 3_600_000;
-/** The choices for which servers must be in contact to bootstrap a new cluster. */
-const FOUNDINGS = ['majority', 'all'] as const;
-const FINISHES = ['automatic', 'manual'] as const;
 
 /** Inputs to the configuration other than the file. */
 export interface ConfigContext {
@@ -150,22 +111,24 @@ export function readConfig(file: string, context: ConfigContext = {}): ClusterCo
 export function parseConfig(text: string, file: string, context: ConfigContext = {}): ClusterConfig {
   const { value, notes } = parseConfigJson(text, file);
   const variables = new Variables(context.environment ?? {});
-  const top: TopFields = new ConfigFields(file, '', value, variables, notes);
-  const path = top.path('path', DEFAULT_PATH);
-  const dialect = parseDialect(top, context.dialect ?? 'kvraft');
-  const bind = top.host('bind', '');
+  const top = new ConfigFields(file, '', value, variables, notes);
+  const explicit = readSettings(top);
+  const memory = memoryBudget(explicit.memoryBytesMax ?? memoryLimitBytes());
+  const settings = completeSettings(top, explicit, memory);
+  const dialect = explicit.dialect ?? context.dialect ?? settings.dialect;
+  const bind = settings.bind ?? '';
   const serverPorts: ServerAddresses[] = [];
   const servers = top
     .list('servers', 1, limits.serversMax)
     .map((fields) => parseServer(fields, dialect, bind, serverPorts));
-  const { monitors, ...engine } = parseEngine(top, bind);
+  const monitors = parseMonitors(top, settings.engine, bind);
   const entries = [...servers, ...monitors];
-  const memory = memoryBudget(
-    top.bytes('memoryBytesMax', 64 * MIB, Number.MAX_SAFE_INTEGER, memoryLimitBytes()),
-  );
-  const config: Omit<ClusterConfig, 'fileSettings'> = {
+  const replicable = Object.entries(explicit).filter(([name]) => name in FILE_SETTINGS);
+  const config: ClusterConfig = {
+    ...settings,
     file: resolve(file),
-    path: resolve(dirname(file), path === '...' || path === '' ? DEFAULT_PATH : path),
+    path: resolve(dirname(file), settings.path),
+    dialect,
     servers: servers.map((server) => ({
       ...server,
       ...resolveHost(server, entries),
@@ -173,60 +136,27 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
       ...(server.hostname === '' && { isUnnamed: true }),
     })),
     monitors: monitors.map((monitor) => ({ ...monitor, ...resolveHost(monitor, entries) })),
-    requestTimeoutMs: top.milliseconds(
-      'requestTimeoutMs',
-      1,
-      3_600_000,
-      FILE_SETTINGS.requestTimeoutMs.default,
-    ),
-    keyBytesMax: top.integer('keyBytesMax', 1, limits.keyBytesConfigurableMax, limits.keyBytesMax),
-    valueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesMax),
-    redisValueBytesMax: top.integer('valueBytesMax', 1, limits.valueBytesCeiling, limits.valueBytesCeiling),
-    connectionsMax: top.integer('connectionsMax', 1, 1_000_000, memory.connectionsMax),
-    clientThreads: top.integer('clientThreads', 0, CLIENT_THREADS_MAX, 0),
-    httpHosts: top.words('httpHosts', HTTP_HOSTS_MAX),
-    publicMetrics: top.flag('publicMetrics', false),
+    timings: { pingIntervalMs: settings.pingIntervalMs, deadPings: settings.deadPings },
     segmentBytes: limits.segmentBytes,
-    scrubIntervalMs: top.milliseconds('scrubIntervalMs', 0, YEAR_MS, SCRUB_INTERVAL_MS),
     history: {
-      msMax: top.milliseconds('historyMsMax', 1_000, YEAR_MS, limits.historyMsMax),
-      bytesMax: top.integer('historyBytesMax', 16 * MIB, 1_048_576 * MIB, limits.historyBytesMax),
-      fitsDisk: !top.isSet('historyBytesMax'),
+      msMax: settings.historyMsMax,
+      bytesMax: settings.historyBytesMax,
+      fitsDisk: explicit.historyBytesMax === undefined,
     },
-    etcdCompacts: top.flag('etcdCompacts', true),
-    etcdMemberPrefix: parseName(top, 'etcdMemberPrefix', ETCD_MEMBER_PREFIX),
-    redisMasterName: parseName(top, 'redisMasterName', REDIS_MASTER_NAME),
-    publicSentinel: top.flag('publicSentinel', false),
-    redisVersion: parseRedisVersion(top),
-    redisAnnounce: parseAnnouncements(top, 'redisAnnounce'),
-    sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce'),
+    redisAnnounce: parseAnnouncements(top, 'redisAnnounce', settings.redisAnnounce),
+    sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce', settings.sentinelAnnounce),
     memory,
-    replica: parseReplicaOptions(top, memory),
-    tls: parseTls(top, dirname(file)),
-    secret: parseSecret(top, dirname(file)),
-    initialUsersFile: parseInitialUsers(top, dirname(file)),
-    audit: parseAudit(top, dirname(file)),
-    ...engine,
+    replica: replicaOptions(settings, explicit),
+    secret: parseSecret(top, explicit),
+    audit: settings.auditLog && auditConfig(settings.auditLog, dirname(file)),
+    explicit,
+    fileSettings: Object.fromEntries(replicable.map(([name, value]) => [name, Number(value)])),
     variables: [...variables.found],
     warnings: notes.warnings,
   };
   top.done();
   checkServers(top, config, serverPorts);
-  return { ...config, fileSettings: fileSettingsOf(top, config) };
-}
-
-function fileSettingsOf(top: TopFields, config: Omit<ClusterConfig, 'fileSettings'>): ChosenSettings {
-  const { history, replica, keyBytesMax, valueBytesMax, requestTimeoutMs } = config;
-  const values: Record<FileSettingName, number> = {
-    historyMsMax: history.msMax,
-    historyBytesMax: history.bytesMax,
-    logBytesMax: replica.logBytesMax,
-    keyBytesMax,
-    valueBytesMax,
-    requestTimeoutMs,
-    etcdCompacts: Number(config.etcdCompacts),
-  };
-  return Object.fromEntries(Object.entries(values).filter(([name]) => top.isSet(name as FileSettingName)));
+  return config;
 }
 
 /** The ports of one server, each with the name of the setting that defines it. */
@@ -240,87 +170,38 @@ function parseServer(
   bind: string,
   serverPorts: ServerAddresses[],
 ): ServerEntry {
-  const id = fields.integer('Id', 0, SERVER_ID_MAX);
+  const id = fields.requiredInteger('Id', 0, SERVER_ID_MAX);
   const host = parseHost(fields, bind);
-  const clientPort = fields.integer('ClientPort', 1, PORT_MAX);
-  const logPort = fields.integer('LogPort', 1, PORT_MAX);
-  const listeners = parseListeners(fields, clientPort, parseDialect(fields, dialect));
+  const clientPort = fields.requiredInteger('ClientPort', 1, PORT_MAX);
+  const logPort = fields.requiredInteger('LogPort', 1, PORT_MAX);
+  const listeners = parseListeners(fields, clientPort, fields.choice('dialect', textDialectNames) ?? dialect);
   fields.done();
   const ports = listeners.map(({ location, listener }) => ({ location, port: listener.port }));
   serverPorts.push(ports.toSpliced(1, 0, { location: 'LogPort', port: logPort }));
   return { id, ...host, clientPort, logPort, listeners: listeners.map(({ listener }) => listener) };
 }
 
-function parseName(
-  top: TopFields,
-  setting: 'etcdMemberPrefix' | 'redisMasterName',
-  byDefault: string,
-): string {
-  const name = top.word(setting, byDefault);
-  if (/^[\w.-]{1,128}$/.test(name)) return name;
-  const allowed = 'letters, digits, dots, hyphens and underscores';
-  throw top.fault(setting, `must consist of 1 to 128 ${allowed}, got ${JSON.stringify(name)}`);
-}
-
-function parseRedisVersion(top: TopFields): string {
-  const version = top.word('redisVersion', REDIS_VERSION);
-  if (/^\d{1,3}(\.\d{1,3}){2}$/.test(version)) return version;
-  throw top.fault('redisVersion', `expected a version such as "7.4.0", got ${JSON.stringify(version)}`);
-}
-
-function parseReplicaOptions(top: TopFields, memory: MemoryBudget): ReplicaOptions {
+function replicaOptions(settings: ConfigSettings, explicit: ExplicitSettings): ReplicaOptions {
   const defaults = defaultReplicaOptions;
-  const heartbeatIntervalMs = top.milliseconds(
-    'heartbeatIntervalMs',
-    10,
-    60_000,
-    defaults.heartbeatIntervalMs,
-  );
-  const electionTimeoutMs = top.milliseconds('electionTimeoutMs', 50, 600_000, defaults.electionTimeoutMs);
-  if (electionTimeoutMs < 4 * heartbeatIntervalMs) {
-    throw top.fault(
-      'electionTimeoutMs',
-      `must be at least four times heartbeatIntervalMs, got ${electionTimeoutMs}`,
-    );
-  }
-  const leaseReads = top.flag('leaseReads', false);
-  // A leadership transfer has one election timeout, and must outlast a lease.
-  if (leaseReads && electionTimeoutMs < 2 * VOTE_HOLD_MS)
-    throw top.fault(
-      'electionTimeoutMs',
-      `must be at least ${2 * VOTE_HOLD_MS} with leaseReads, got ${electionTimeoutMs}`,
-    );
   return {
     ...defaults,
-    tickMs: Math.min(defaults.tickMs, heartbeatIntervalMs),
-    heartbeatIntervalMs,
-    electionTimeoutMs,
-    diskStallMsMax: top.milliseconds('diskStallMsMax', 100, 600_000, defaults.diskStallMsMax),
-    leaseReads,
-    logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, scaled(memory, limits.logBytesMax)),
-    logFitsDisk: !top.isSet('logBytesMax'),
-    dirtyBytesMax: top.integer(
-      'unflushedBytesMax',
-      MIB,
-      1_024 * MIB,
-      scaled(memory, limits.unflushedBytesMax),
-    ),
-    uncommittedBytesMax: top.integer(
-      'uncommittedBytesMax',
-      MIB,
-      16_384 * MIB,
-      scaled(memory, limits.uncommittedBytesMax),
-    ),
-    foundingWaitMs:
-      top.choice('founding', FOUNDINGS, 'majority') === 'all' ? Infinity : defaults.foundingWaitMs,
-    finishUpgradeMs:
-      top.choice('finishUpgrade', FINISHES, 'automatic') === 'manual' ? Infinity : defaults.finishUpgradeMs,
+    tickMs: Math.min(defaults.tickMs, settings.heartbeatIntervalMs),
+    heartbeatIntervalMs: settings.heartbeatIntervalMs,
+    electionTimeoutMs: settings.electionTimeoutMs,
+    diskStallMsMax: settings.diskStallMsMax,
+    leaseReads: settings.leaseReads,
+    logBytesMax: settings.logBytesMax,
+    logFitsDisk: explicit.logBytesMax === undefined,
+    dirtyBytesMax: settings.unflushedBytesMax,
+    uncommittedBytesMax: settings.uncommittedBytesMax,
+    foundingWaitMs: settings.founding === 'all' ? Infinity : defaults.foundingWaitMs,
+    finishUpgradeMs: settings.finishUpgrade === 'manual' ? Infinity : defaults.finishUpgradeMs,
   };
 }
 
 /** Checks that server ids are unique, and that no two listeners of servers or monitors share an address. */
 function checkServers(
-  top: TopFields,
+  top: ConfigFields,
   { engine, servers, monitors }: Pick<ClusterConfig, 'engine' | 'servers' | 'monitors'>,
   serverPorts: readonly ServerAddresses[],
 ): void {

@@ -7,7 +7,6 @@ import { BYTES_RULE, parseBytes } from '../../common/input/parse-bytes.ts';
 import { parseDuration } from '../../common/input/parse-duration.ts';
 import { isGarbled, NOT_UTF_8 } from '../../common/input/text.ts';
 import { warningAboutPath, isQuoted, splitList, trimWord } from '../../common/input/words.ts';
-import type { ConfigInput } from './input.ts';
 
 /** Characters that no host name contains. They catch mistakes such as `http://a`, `a:8000` and `a,b`. */
 const NO_HOST = /[\s:/,;@[\]]/;
@@ -22,13 +21,12 @@ export interface ConfigNotes {
 
 /**
  * The fields of one object in a configuration file. Names are case-insensitive. Each accessor consumes a
- * field, and `done` rejects the fields that are left. Every error is one line with the file, the setting's
- * path and the problem.
+ * field, and returns undefined if it is absent. `done` rejects the fields that are left. Every error is one
+ * line with the file, the setting's path and the problem.
  *
- * Environment `variables` can override any field except a list of objects. `Field` is the union of valid
- * names.
+ * Environment `variables` can override any field except a list of objects.
  */
-export class ConfigFields<Field extends string = string> {
+export class ConfigFields {
   readonly #file: string;
   readonly #location: string;
   readonly #variables: Variables;
@@ -75,27 +73,24 @@ export class ConfigFields<Field extends string = string> {
     this.#notes.warnings.push(this.fault(name, message).message);
   }
 
-  /** Whether the file or a variable sets a field that has been read. */
-  isSet(name: Field): boolean {
-    return this.#replaced.has(name) || this.#values.has(name.toLowerCase());
-  }
-
   /** Reads a string and trims it. */
-  word(name: Field, fallback: string): string {
-    return trimWord(this.text(name, fallback));
+  word(name: string): string | undefined {
+    const text = this.text(name);
+    return text && trimWord(text);
   }
 
-  text(name: Field, fallback: string): string {
-    return this.#text(name, fallback, this.#take(name));
+  text(name: string): string | undefined {
+    return this.#text(name, this.#take(name));
   }
 
   /**
    * Reads a file or directory path. A relative path is relative to the configuration file, or to the working
    * directory if it comes from an environment variable.
    */
-  path(name: Field, fallback: string): string {
+  path(name: string): string | undefined {
     // A release may have put data in a directory whose name is only whitespace.
-    const written = this.#text(name, fallback, this.#take(name, String, trimPath));
+    const written = this.#text(name, this.#take(name, String, trimPath));
+    if (written === undefined) return undefined;
     const isVariable = this.#replaced.has(name);
     const path = trimPath(written, isVariable ? '' : dirname(this.#file));
     if (path === '' && written !== '') throw this.fault(name, `expected a path, got ${describe(written)}`);
@@ -104,33 +99,37 @@ export class ConfigFields<Field extends string = string> {
     return isVariable ? resolve(path) : path;
   }
 
-  #text(name: string, fallback: string, value: unknown): string {
-    if (value === undefined) return fallback;
-    if (typeof value !== 'string') throw this.fault(name, `expected a string, got ${describe(value)}`);
-    return value;
+  /** Like `path`, but resolves it. An empty path counts as absent. */
+  absolutePath(name: string): string | undefined {
+    const path = this.path(name) ?? '';
+    return path === '' ? undefined : resolve(dirname(this.#file), path);
+  }
+
+  #text(name: string, value: unknown): string | undefined {
+    if (value === undefined || typeof value === 'string') return value;
+    throw this.fault(name, `expected a string, got ${describe(value)}`);
   }
 
   /** Reads a host name or IP address, stripping surrounding whitespace and brackets. */
-  host(name: Field, fallback: string): string {
+  host(name: string): string | undefined {
     const value = this.#take(name);
-    if (value === undefined) return fallback;
+    if (value === undefined) return undefined;
     const host = typeof value === 'string' ? trimWord(value).replace(/^\[(.*)\]$/s, '$1') : '';
     if (host !== '' && (!NO_HOST.test(host) || isIPv6(host))) return host;
     throw this.fault(name, `expected a host name or IP address, got ${describe(value)}`);
   }
 
-  flag(name: Field, fallback: boolean): boolean {
+  flag(name: string): boolean | undefined {
     const value = this.#take(name, readFlag);
-    if (value === undefined) return fallback;
-    if (typeof value !== 'boolean') throw this.fault(name, `expected true or false, got ${describe(value)}`);
-    return value;
+    if (value === undefined || typeof value === 'boolean') return value;
+    throw this.fault(name, `expected true or false, got ${describe(value)}`);
   }
 
   /**
    * Reads a nested object. Returns null if it is absent and no environment variable sets one of its `names`. Variables for its `others`
    * then have no effect.
    */
-  object(name: Field, names: readonly string[] = [], others: readonly string[] = []): ConfigFields | null {
+  object(name: string, names: readonly string[] = [], others: readonly string[] = []): ConfigFields | null {
     const value = this.#takeWritten(name);
     const location = this.#location === '' ? name : `${this.#location}.${name}`;
     if (value !== undefined || names.some((each) => this.#variables.find(location, each) !== undefined))
@@ -152,38 +151,39 @@ export class ConfigFields<Field extends string = string> {
   }
 
   /** Reads a string that must be one of `names`. */
-  choice<Name extends string>(name: Field, names: readonly Name[], fallback: Name): Name {
-    const text = this.word(name, fallback);
+  choice<Name extends string>(name: string, names: readonly Name[]): Name | undefined {
+    const text = this.word(name);
     const choice = names.find((each) => each === text);
-    if (choice === undefined)
-      throw this.fault(name, `expected one of ${names.join(', ')}, got ${JSON.stringify(text)}`);
-    return choice;
+    if (choice === text) return choice;
+    throw this.fault(name, `expected one of ${names.join(', ')}, got ${JSON.stringify(text)}`);
   }
 
-  /** Reads an integer. Without a `fallback`, the field is required. */
-  integer(name: Field, min: number, max: number, fallback?: number): number {
+  requiredInteger(name: string, min: number, max: number): number {
+    const value = this.integer(name, min, max);
+    if (value === undefined) throw this.#missing(name);
+    return value;
+  }
+
+  integer(name: string, min: number, max: number): number | undefined {
     const value = this.#take(name, readInteger);
-    if (value === undefined) {
-      if (fallback !== undefined) return fallback;
-      throw this.#missing(name);
-    }
+    if (value === undefined) return undefined;
     if (!Number.isInteger(value)) throw this.fault(name, `expected an integer, got ${describe(value)}`);
     return this.#within(name, value as number, min, max);
   }
 
   /** Reads a duration: a number of milliseconds, or a string with a unit. */
-  milliseconds(name: Field, min: number, max: number, fallback: number): number {
+  milliseconds(name: string, min: number, max: number): number | undefined {
     const value = this.#take(name);
-    if (value === undefined) return fallback;
+    if (value === undefined) return undefined;
     const duration = typeof value === 'string' ? parseDuration(trimWord(value), 1) : value;
     if (Number.isInteger(duration)) return this.#within(name, duration as number, min, max);
     throw this.fault(name, `expected a duration such as 500 (milliseconds) or "30s", got ${describe(value)}`);
   }
 
   /** Reads a size: a number of bytes, or a string with a unit. */
-  bytes(name: Field, min: number, max: number, fallback: number): number {
+  bytes(name: string, min: number, max: number): number | undefined {
     const value = this.#take(name);
-    if (value === undefined) return fallback;
+    if (value === undefined) return undefined;
     const bytes = typeof value === 'string' ? parseBytes(trimWord(value)) : value;
     if (Number.isInteger(bytes)) return this.#within(name, bytes as number, min, max);
     throw this.fault(name, `${BYTES_RULE}, got ${describe(value)}`);
@@ -194,10 +194,10 @@ export class ConfigFields<Field extends string = string> {
     throw this.fault(name, `must be between ${min} and ${max}, got ${number}`);
   }
 
-  /** Reads a list of at most `max` strings. An absent field gives an empty list. */
-  texts(name: Field, max: number): string[] {
+  /** Reads a list of at most `max` strings. */
+  texts(name: string, max: number): string[] | undefined {
     const value = this.#take(name, splitList);
-    if (value === undefined) return [];
+    if (value === undefined) return undefined;
     if (!Array.isArray(value)) throw this.fault(name, `expected a list [ … ], got ${describe(value)}`);
     if (value.length > max) throw this.fault(name, `has ${value.length} items; the maximum is ${max}`);
     return value.map((item: unknown, at) => {
@@ -207,12 +207,12 @@ export class ConfigFields<Field extends string = string> {
   }
 
   /** Like `texts`, but trims each string. */
-  words(name: Field, max: number): string[] {
-    return this.texts(name, max).map(trimWord);
+  words(name: string, max: number): string[] | undefined {
+    return this.texts(name, max)?.map(trimWord);
   }
 
   /** Reads a list of `min` to `max` objects. If `min` is 0, the field is optional. */
-  list(name: Field, min: number, max: number): ConfigFields[] {
+  list(name: string, min: number, max: number): ConfigFields[] {
     const value = this.#takeWritten(name);
     if (value === undefined && min === 0) return [];
     if (value === undefined) throw this.#missing(name);
@@ -269,9 +269,6 @@ export class ConfigFields<Field extends string = string> {
     return this.#values.get(name.toLowerCase())?.value;
   }
 }
-
-/** The top-level fields of a configuration. Only names declared in `ConfigInput` can be read. */
-export type TopFields = ConfigFields<keyof ConfigInput>;
 
 const FLAGS = new Map([
   ['true', true],

@@ -41,10 +41,6 @@ export const isRedirectTarget = (listener: ListenerConfig): boolean =>
 /** The names that `listen` accepts. */
 const listenerNames: readonly string[] = [...textDialectNames, ...Object.values(portFields)];
 
-/** Reads the `dialect` setting of a configuration object. */
-export const parseDialect = (fields: ConfigFields, fallback: TextDialectName): TextDialectName =>
-  fields.choice('dialect', textDialectNames, fallback);
-
 /**
  * Reads the listeners of a server's entry, each with the name of the setting that defines it. The first is
  * the ClientPort, in the server's own dialect.
@@ -58,10 +54,10 @@ export function parseListeners(
     { location: 'ClientPort', listener: { protocol: 'text', dialect, port: clientPort } },
   ];
   for (const [location, protocol] of Object.entries(portFields)) {
-    const port = fields.integer(location, 1, PORT_MAX, 0);
-    if (port !== 0) listeners.push({ location, listener: { protocol, port } });
+    const port = fields.integer(location, 1, PORT_MAX);
+    if (port !== undefined) listeners.push({ location, listener: { protocol, port } });
   }
-  for (const [at, text] of fields.words('listen', LISTENERS_MAX).entries()) {
+  for (const [at, text] of (fields.words('listen', LISTENERS_MAX) ?? []).entries()) {
     const listener = parseListen(text);
     if (typeof listener === 'string') throw fields.fault(`listen[${at}]`, listener);
     listeners.push({ location: `listen[${at}]`, listener });

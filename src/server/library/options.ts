@@ -7,7 +7,8 @@ import type { Address } from '../../replication/net/tcp-sockets.ts';
 import { parseHost, resolveHost } from '../config/bind.ts';
 import { ConfigFields } from '../config/fields.ts';
 import { PORT_MAX } from '../config/listeners.ts';
-import { parseTlsFiles, parseSecret, type SecretConfig } from '../config/security.ts';
+import { parseSecret, type SecretConfig } from '../config/secret.ts';
+import { parseTlsFiles } from '../config/security.ts';
 import { SERVER_ID_MAX } from '../config/config.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import type { TlsMode, TlsSettings } from '../../common/tls/tls-mode.ts';
@@ -100,12 +101,12 @@ const LOG_BYTES_MAX = 64 * MIB;
 /** Throws an `INVALID_CONFIG` error that names the option and the problem. */
 export function parseOptions(options: object): ReplicaConfig {
   const top = new ConfigFields('openReplica', '', options);
-  const id = top.integer('id', 0, SERVER_ID_MAX);
+  const id = top.requiredInteger('id', 0, SERVER_ID_MAX);
   const entries = top.list('servers', 1, limits.serversMax).map((fields) => {
     const server = {
-      id: fields.integer('id', 0, SERVER_ID_MAX),
+      id: fields.requiredInteger('id', 0, SERVER_ID_MAX),
       ...parseHost(fields, '', 'host'),
-      port: fields.integer('port', 1, PORT_MAX),
+      port: fields.requiredInteger('port', 1, PORT_MAX),
     };
     fields.done();
     return server;
@@ -114,22 +115,23 @@ export function parseOptions(options: object): ReplicaConfig {
     const { hostname: host, bind } = resolveHost(entry, entries);
     return { id: entry.id, host, port: entry.port, bind };
   });
-  const dataDir = top.text('dataDir', '');
+  const dataDir = top.text('dataDir') ?? '';
   if (dataDir === '') throw top.fault('dataDir', 'must be a directory path');
-  const rebuild = top.flag('rebuild', false);
-  const requestTimeoutMs = top.integer('requestTimeoutMs', 1, 3_600_000, REQUEST_TIMEOUT_MS);
+  const rebuild = top.flag('rebuild') ?? false;
+  const requestTimeoutMs = top.integer('requestTimeoutMs', 1, 3_600_000) ?? REQUEST_TIMEOUT_MS;
   const { electionTimeoutMs, heartbeatIntervalMs } = defaultReplicaOptions;
   const replica = {
     ...defaultReplicaOptions,
-    electionTimeoutMs: top.integer('electionTimeoutMs', 4 * heartbeatIntervalMs, 600_000, electionTimeoutMs),
-    logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB, LOG_BYTES_MAX),
+    electionTimeoutMs:
+      top.integer('electionTimeoutMs', 4 * heartbeatIntervalMs, 600_000) ?? electionTimeoutMs,
+    logBytesMax: top.integer('logBytesMax', MIB, 16_384 * MIB) ?? LOG_BYTES_MAX,
     // The snapshot is written all at once, so its size must not count as a write backlog.
     dirtyBytesMax: Infinity,
   };
   const tlsFields = top.object('tls');
-  const tls = tlsFields && parseTlsFiles(tlsFields, '');
+  const tls = tlsFields && parseTlsFiles(tlsFields);
   tlsFields?.done();
-  const secret = parseSecret(top, '');
+  const secret = parseSecret(top);
   top.done();
   if (!servers.some((server) => server.id === id)) throw top.fault('servers', `no server has id ${id}`);
   const names = servers.flatMap((server) => [

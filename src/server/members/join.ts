@@ -57,10 +57,15 @@ export async function answerJoin(
   }
   const others = [...addressBook.servers].filter(([id]) => id !== server);
   const servers = [...others, [server, endpoints] as const].map(([id, where]) => entryAt(id, where));
-  const { clusterId, members } = replica.status();
+  const { clusterId, members, release } = replica.status();
   const generations = members.filter((member) => serverOf(member) === server).map(generationOf);
   const generation = Math.max(0, ...generations) + 1;
-  return { state: 'expected', clusterId, generation, config: { ...sharedSettings(config), servers } };
+  return {
+    state: 'expected',
+    clusterId,
+    generation,
+    config: { ...sharedSettings(config, release), servers },
+  };
 }
 
 /** The configuration entry for a server with these endpoints. */

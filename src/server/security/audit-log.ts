@@ -20,7 +20,7 @@ const UNAUTHENTICATED_MAX = 100;
  * waits for them. The file is reopened after it has been renamed, for example by logrotate.
  */
 export class AuditLog implements Audit {
-  readonly #config: Omit<AuditConfig, 'fileAsNamed'>;
+  readonly #config: AuditConfig;
   readonly #clock: Clock;
   readonly #logger: FailureLog;
   #waiting: string[] = [];
@@ -36,7 +36,7 @@ export class AuditLog implements Audit {
   /** Ends the wait after a failed write. */
   #retryNow: (() => void) | null = null;
 
-  constructor(config: Omit<AuditConfig, 'fileAsNamed'>, clock: Clock, logger: Logger) {
+  constructor(config: AuditConfig, clock: Clock, logger: Logger) {
     this.#config = config;
     this.#clock = clock;
     this.#logger = FailureLog.of(logger, clock);

@@ -8,7 +8,7 @@ import type { Logger } from '../../base/logger.ts';
 import { secretKey } from '../../replication/net/cluster-secret.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
 import { openSecret } from './cluster-secret.ts';
-import type { SecretConfig } from '../config/security.ts';
+import type { SecretConfig } from '../config/secret.ts';
 import { parseConfig } from '../config/config.ts';
 
 const OLD = 'an old secret that has thirty-two characters'.replaceAll(' ', '-');

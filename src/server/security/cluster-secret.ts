@@ -9,7 +9,7 @@ import { secretKey, type ClusterSecret, type SecretKey } from '../../replication
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import type { TlsSettings } from '../../common/tls/tls-mode.ts';
-import type { SecretConfig } from '../config/security.ts';
+import type { SecretConfig } from '../config/secret.ts';
 
 /** An eavesdropper on a handshake could brute-force a shorter secret offline. */
 const SECRET_CHARS_MIN = 32;

@@ -1,7 +1,8 @@
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { listenerName, type ListenerConfig } from '../config/listeners.ts';
-import type { TlsConfig, SecretConfig } from '../config/security.ts';
+import type { SecretConfig } from '../config/secret.ts';
+import type { TlsConfig } from '../config/security.ts';
 
 /** The settings that determine who can connect to a server. */
 export interface Reach {

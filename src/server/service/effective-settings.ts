@@ -52,17 +52,14 @@ export class EffectiveSettings {
 
   get values(): Readonly<Record<SettingName, number>> {
     const { settings, historyBytesMax } = this.#machine;
-    const { keyBytesMax, valueBytesMax, requestTimeoutMs, etcdCompacts } = this.requests;
-    const ofFiles: Record<FileSettingName, number> = {
-      historyMsMax: this.#chosen.historyMsMax ?? FILE_SETTINGS.historyMsMax.default,
+    const defaults = Object.entries(FILE_SETTINGS).map(([name, row]) => [name, row.default]);
+    return {
+      ...settings,
+      ...(Object.fromEntries(defaults) as Record<FileSettingName, number>),
+      ...this.#chosen,
       historyBytesMax: Math.floor(historyBytesMax),
       logBytesMax: Math.floor(this.#log?.bytesMax ?? FILE_SETTINGS.logBytesMax.default),
-      keyBytesMax,
-      valueBytesMax,
-      requestTimeoutMs,
-      etcdCompacts: Number(etcdCompacts),
     };
-    return { ...settings, ...ofFiles };
   }
 
   get sources(): Readonly<Record<string, SettingSource>> {
