@@ -42,7 +42,7 @@ test("the comparison detects planted breaks of the chart's values", async () => 
     [SCHEMA, '"publicMetrics"', '"openMetrics"', /config.publicMetrics.*not in the schema/],
     [SCHEMA, '[1, 3, 5, 7, 9]', '[3, 5, 7, 9]', /values.replicas.* is now \[1\]/],
     [SCHEMA, '"maximum": 1900', '"maximum": 1899', /keyBytesMax.* is now \[1900\]/],
-    [SCHEMA, '[MGT]i?$', '[MGT]i$', /storage.size.* is now \["10G"\]/],
+    [SCHEMA, '[MGTPE]i?', '[MGTPE]i', /storage.size.* is now \["10G"\]/],
     [SCHEMA, '["nodes", "zones"]', '["nodes", "zones", "racks"]', /"path":"values".*refused/],
   ] as const)
     assert.match(await firstBreakAfter(chartValues, [file, from, to]), fault);

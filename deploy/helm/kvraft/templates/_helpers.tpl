@@ -160,24 +160,12 @@ topologySpreadConstraints:
 {{- end }}
 {{- end }}
 
-{{/* A duration in milliseconds, given a number of milliseconds or a string such as 1m30s. */}}
-{{- define "kvraft.milliseconds" -}}
-{{- if kindIs "string" . }}
-{{- $units := dict "ms" 1 "s" 1000 "m" 60000 "h" 3600000 "d" 86400000 "w" 604800000 }}
-{{- $sum := 0 }}
-{{- range regexFindAll "[0-9.]+[a-z]+" . -1 }}
-{{- $sum = addf $sum (mulf (regexFind "[0-9.]+" .) (get $units (regexFind "[a-z]+" .))) }}
-{{- end }}
-{{- round $sum 0 | int64 }}
-{{- else }}
-{{- int64 . }}
-{{- end }}
-{{- end }}
-
-{{/* A size such as 1.5Gi in bytes. */}}
+{{/* A Kubernetes quantity such as 1.5Gi or 5e8 in bytes, for float64. */}}
 {{- define "kvraft.bytes" -}}
-{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
-{{- mulf (regexFind "[0-9.]+" .) (get $units (regexFind "[A-Za-z]+" .)) | int64 }}
+{{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 }}
+{{- $binary := dict "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 }}
+{{- $suffix := regexFind "[A-Za-z]*$" (toString .) }}
+{{- mulf (toString . | trimSuffix $suffix) (get (merge $units $binary) $suffix) }}
 {{- end }}
 
 {{/* A server's resources. Kubernetes rejects a request above its limit, so a lower limit also lowers the default request. */}}
@@ -185,7 +173,7 @@ topologySpreadConstraints:
 {{- $resources := deepCopy . }}
 {{- $limit := (.limits).memory }}
 {{- $request := (.requests).memory }}
-{{- if and $limit $request (gt (include "kvraft.bytes" $request | int64) (include "kvraft.bytes" $limit | int64)) }}
+{{- if and $limit $request (gt (include "kvraft.bytes" $request | float64) (include "kvraft.bytes" $limit | float64)) }}
 {{- $_ := set $resources.requests "memory" $limit }}
 {{- end }}
 {{- toYaml $resources }}

@@ -14,21 +14,8 @@
 {{- end }}
 {{- end }}
 
-{{- $config := .Values.config | default dict }}
-{{- $year := 31536000000 }}
-{{- $ranges := dict "heartbeatIntervalMs" (list 10 60000) "electionTimeoutMs" (list 50 600000) "diskStallMsMax" (list 100 600000) "requestTimeoutMs" (list 1 3600000) "historyMsMax" (list 1000 $year) "scrubIntervalMs" (list 0 $year) }}
-{{- range $name, $range := $ranges }}
-{{- if hasKey $config $name }}
-{{- $ms := include "kvraft.milliseconds" (get $config $name) | int64 }}
-{{- if or (lt $ms (first $range)) (gt $ms (last $range)) }}
-{{- fail (printf "config.%s must be between %d and %d milliseconds, got %d" $name (first $range) (last $range) $ms) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- $heartbeat := include "kvraft.milliseconds" ($config.heartbeatIntervalMs | default 50) | int64 }}
-{{- $election := include "kvraft.milliseconds" ($config.electionTimeoutMs | default 500) | int64 }}
-{{- if lt $election (mul 4 $heartbeat) }}
-{{- fail (printf "config.electionTimeoutMs (%d) must be at least four times config.heartbeatIntervalMs (%d)" $election $heartbeat) }}
+{{- with include "kvraft.configFaults" . | trim }}
+{{- fail . }}
 {{- end }}
 
 {{- range .Values.extraEnv }}

@@ -1,5 +1,4 @@
 {{- $name := include "kvraft.fullname" . }}
-{{- $hosts := list (print $name ".$(POD_NAMESPACE)") (print $name ".$(POD_NAMESPACE).svc") }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -58,7 +57,7 @@ spec:
             - { name: KVRAFT_CONFIG, value: /var/lib/kvraft/config.json }
             - { name: KVRAFT_LOG_LEVEL, value: {{ .Values.logLevel | default "info" }} }
             - name: KVRAFT_HTTP_HOSTS
-              value: {{ concat $hosts (dig "httpHosts" list (.Values.config | default dict)) | join "," | quote }}
+              value: {{ include "kvraft.httpHosts" . | quote }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
