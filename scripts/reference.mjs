@@ -1,4 +1,5 @@
-// `npm run reference`: generates docs/client-reference.md from the client's types, and the tables of docs/redis*.md.
+// `npm run reference`: generates docs/client-reference.md from the client's types, the tables of docs/redis*.md, and what
+// the manual and the Helm chart say about the settings.
 import { writeFileSync } from 'node:fs';
 import { build, install } from './build.mjs';
 
@@ -10,3 +11,7 @@ const { REDIS_PAGE, redisPage } = await import('../dist/test/support/redis-refer
 writeFileSync(REDIS_PAGE, await redisPage());
 const { DIRECTIVES_PAGE, directivesPage } = await import('../dist/test/support/directives-reference.js');
 writeFileSync(DIRECTIVES_PAGE, await directivesPage());
+const { settingsPages } = await import('../dist/test/support/settings-reference.js');
+const { chartSettingsFiles } = await import('../dist/test/support/chart-settings.js');
+for (const [file, text] of [...(await settingsPages()), ...(await chartSettingsFiles())])
+  writeFileSync(file, text);
