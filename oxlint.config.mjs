@@ -112,10 +112,6 @@ export default {
       files: ['src/base/replace-file.ts', 'src/replication/store/lmdb-{directory,file}.ts'],
       rules: { 'one-way/replace-file': 'off' },
     },
-    {
-      files: ['src/{cli,operations}/**', 'src/server/peers/**'],
-      rules: { 'one-way/retry': 'off', 'one-way/replace-file': 'off' },
-    },
     { files: ['src/{state,api}/**'], rules: { 'exact-math/only': 'error' } },
     ...Object.entries(mayUse).map(wrappedImports),
     { files: wrappers.imports, rules: { 'no-restricted-imports': 'off' } },

@@ -20,12 +20,13 @@ export interface FileOwner {
 export interface NewFile {
   readonly path: string;
   readonly text: string | Uint8Array;
-  readonly mode: number;
+  /** By default, the umask decides. */
+  readonly mode?: number | undefined;
   readonly owner?: FileOwner | undefined;
 }
 
 /** Creates or replaces a file durably and in one step, so that a reader gets the old contents or the new ones. It follows no link. */
-export const replaceFile = (path: string, text: NewFile['text'], mode: number, owner?: FileOwner): void =>
+export const replaceFile = (path: string, text: NewFile['text'], mode?: number, owner?: FileOwner): void =>
   replaceFiles([{ path, text, mode, owner }]);
 
 /** Like `replaceFile`, for files that belong together. If one cannot be written, as on a full disk, none is replaced. */
@@ -46,7 +47,7 @@ export function replaceFiles(files: readonly NewFile[]): void {
 }
 
 /** Creates a file durably. Throws `EEXIST` if the name is taken. A failed write leaves no file that would later count as complete. */
-export function createFile(path: string, text: NewFile['text'], mode: number): void {
+export function createFile(path: string, text: NewFile['text'], mode?: number): void {
   write({ path, text, mode });
   syncDirectory(dirname(path));
 }
@@ -65,7 +66,7 @@ function syncDirectory(path: string): void {
 function write({ path, text, mode, owner }: NewFile): void {
   const file = openSync(path, 'wx', mode);
   try {
-    fchmodSync(file, mode);
+    if (mode !== undefined) fchmodSync(file, mode);
     if (owner !== undefined) fchownSync(file, owner.uid, owner.gid);
     writeFileSync(file, text);
     fsyncSync(file);

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { addressText } from '../../client/address.ts';
@@ -9,6 +8,7 @@ import type { ClientSession } from '../connection/session.ts';
 import { counted } from '../../base/counted.ts';
 import { reportNotice } from '../program/errors.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
+import { repeat } from '../../base/retry.ts';
 import { change } from './change.ts';
 
 const POLL_MS = 1_000;
@@ -93,13 +93,13 @@ async function watchAnonymous(
 ): Promise<number> {
   const { servers } = await client.status({ signal });
   const watched = servers.map((server) => new WatchedServer(command, server));
+  const printNew = async (): Promise<void> => {
+    const found = await Promise.all(watched.map((server) => server.poll(signal)));
+    for (const unnamed of found.flat())
+      await session.write(json ? `${JSON.stringify(unnamed)}\n` : lineOf(unnamed));
+  };
   try {
-    while (!signal.aborted) {
-      const found = await Promise.all(watched.map((server) => server.poll(signal)));
-      for (const unnamed of found.flat())
-        await session.write(json ? `${JSON.stringify(unnamed)}\n` : lineOf(unnamed));
-      await sleep(POLL_MS, undefined, { signal });
-    }
+    await repeat(printNew, { delayMs: POLL_MS, signal });
   } catch (error) {
     // Ctrl-C is the normal way to stop watching.
     if (!signal.aborted) throw error;

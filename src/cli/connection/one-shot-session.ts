@@ -1,5 +1,4 @@
-import { fstatSync, writeFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { appendFileSync, fstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { parseAddress } from '../../client/address.ts';
@@ -9,6 +8,7 @@ import { reportError, reportNotice } from '../program/errors.ts';
 import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
 import { addClusterOptions, durationOption } from '../program/options.ts';
 import { explainRefusal, isOfClosedServer } from '../../operations/admin/refusals.ts';
+import { retry } from '../../base/retry.ts';
 import { endBy, onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 import { printable } from '../terminal/terminal.ts';
 import { findCredentials, logIn } from './credentials.ts';
@@ -99,29 +99,21 @@ export async function connectBy(
 }
 
 /** Like `connectBy`, but without a time limit. It still fails if the cluster refuses the client. */
-export async function connectWhenReachable(command: Command, signal: AbortSignal): Promise<Client> {
-  for (;;) {
-    try {
-      return await connectBy(command, signal);
-    } catch (error) {
-      if (exitCodeOf(error) !== exitCodes.unreachable) throw error;
-      reportNotice(command, `waiting for the cluster: ${messageOf(error)}`);
-      await sleep(RECONNECT_MS);
-    }
-  }
-}
+export const connectWhenReachable = (command: Command, signal: AbortSignal): Promise<Client> =>
+  retry(() => connectBy(command, signal), {
+    delayMs: RECONNECT_MS,
+    faultOf: (error) => (exitCodeOf(error) === exitCodes.unreachable ? messageOf(error) : null),
+    onFault: (fault) => fault !== null && reportNotice(command, `waiting for the cluster: ${fault}`),
+  });
 
 /** A new cluster rejects all credentials for a few seconds, until it has created its users. */
-async function onceOpen(command: Command, connect: () => Promise<Client>): Promise<Client> {
+function onceOpen(command: Command, connect: () => Promise<Client>): Promise<Client> {
   const deadlineMs = performance.now() + command.opts<ConnectionOptions>().timeout;
-  for (; ; await sleep(RECONNECT_MS)) {
-    try {
-      return await connect();
-    } catch (error) {
-      const isClosed = error instanceof KvraftError && isOfClosedServer(error);
-      if (!isClosed || performance.now() + RECONNECT_MS > deadlineMs) throw error;
-    }
-  }
+  const faultOf = (error: unknown): string | null =>
+    error instanceof KvraftError && isOfClosedServer(error) && performance.now() + RECONNECT_MS <= deadlineMs
+      ? error.message
+      : null;
+  return retry(connect, { delayMs: RECONNECT_MS, faultOf });
 }
 
 /** Runs the action with a new client and closes the client afterwards. */
@@ -218,7 +210,7 @@ export const oneShotSession: ClientSession = {
     new Promise((resolve, reject) => {
       if (isFile) {
         // Node.js's stdout stream ignores a short write to a full disk.
-        writeFileSync(process.stdout.fd, bytes);
+        appendFileSync(process.stdout.fd, bytes);
         return resolve();
       }
       process.stdout.write(printable(process.stdout, bytes), (error) =>

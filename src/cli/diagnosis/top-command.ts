@@ -1,4 +1,3 @@
-import { setTimeout } from 'node:timers/promises';
 import { Option, type Command } from 'commander';
 import type { Load, NamedKey, Top } from '../../api/http/top.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
@@ -8,6 +7,7 @@ import { durationText } from '../../replication/replica/traces/slow-request.ts';
 import { mapKeys, TOP_ROWS_MAX } from '../../server/cluster/top.ts';
 import { unescapeBytes } from '../../server/listeners/escaped-bytes.ts';
 import type { LoadOrder } from '../../server/service/activity/load.ts';
+import { pause } from '../../base/retry.ts';
 import { databaseOption, type DatabaseOptions } from '../keys/key-naming.ts';
 import { jsonBytes } from '../keys/output.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
@@ -67,7 +67,7 @@ async function top(options: TopOptions): Promise<void> {
   for (let text = screenOf(all); ; text = await read(options).then(screenOf, failureText)) {
     process.stdout.write(CLEAR_SCREEN);
     console.log(text);
-    await setTimeout(REFRESH_EVERY_MS);
+    await pause(REFRESH_EVERY_MS);
   }
 }
 

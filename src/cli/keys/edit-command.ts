@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import type { Command } from 'commander';
@@ -13,6 +13,7 @@ import { textOf, writeVersion } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { wrongType } from '../../client/collections.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 
 const NOTHING = new Uint8Array();
 
@@ -105,7 +106,7 @@ async function editUntilWritten(
       );
       if (!process.stdin.isTTY) throw error;
       seen = await readText(client, key, signal);
-      const theirs = await draft.putBeside(seen?.value ?? NOTHING);
+      const theirs = draft.putBeside(seen?.value ?? NOTHING);
       const answer = await ask(
         `Your text is in ${draft.path}, theirs in ${theirs}.\n[e]dit both files, [w]rite yours over theirs, or [s]top? `,
         signal,
@@ -167,7 +168,7 @@ class Draft {
       await mkdtemp(join(temporaryDirectory(), 'kvraft-edit-')),
       name === '' ? 'value' : name,
     );
-    await writeFile(path, value);
+    replaceFile(path, value);
     return new Draft(path);
   }
 
@@ -181,9 +182,9 @@ class Draft {
   }
 
   /** Writes a conflicting value next to the draft and returns its path. */
-  async putBeside(value: Uint8Array): Promise<string> {
+  putBeside(value: Uint8Array): string {
     const path = join(dirname(this.path), `theirs-${this.path.slice(dirname(this.path).length + 1)}`);
-    await writeFile(path, value);
+    replaceFile(path, value);
     return path;
   }
 

@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, type ParseOptionsResult } from 'commander';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { HeldLock } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
+import { poll } from '../../base/retry.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
 import { durationOption } from '../program/options.ts';
@@ -136,17 +136,13 @@ function withIgnoredSignals(words: readonly string[]): readonly string[] {
 /** Terminates a process and its descendants, any of which may be doing the work, and resolves once they have exited. */
 async function terminateTree(pid: number | undefined): Promise<void> {
   if (pid === undefined) return;
-  const startMs = performance.now();
   let left = withDescendants([pid]);
-  for (const [name, untilMs] of [
+  for (const [name, timeoutMs] of [
     ['SIGTERM', GRACE_MS],
-    ['SIGKILL', GRACE_MS + KILLED_MS_MAX],
+    ['SIGKILL', KILLED_MS_MAX],
   ] as const) {
     for (const each of left) signal(each, name);
-    while (left.size > 0 && performance.now() - startMs < untilMs) {
-      await sleep(POLL_MS);
-      left = withDescendants(left);
-    }
+    await poll(() => (left = withDescendants(left)).size === 0, { delayMs: POLL_MS, timeoutMs });
   }
 }
 

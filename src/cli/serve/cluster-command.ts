@@ -1,6 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { packageRoot } from '../../common/package-root.ts';
 import { listenerName } from '../../server/config/listeners.ts';
@@ -19,6 +18,7 @@ import { configText, variablesText } from '../../operations/config/printed-comma
 import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 import { leaderOf, type StatusRow } from '../../operations/admin/status-rows.ts';
 import { serverPort, statusesAt } from '../../operations/admin/peer-port.ts';
+import { pause, poll } from '../../base/retry.ts';
 
 const POLL_MS = 100;
 /** If there is no leader after this time, print diagnostics and keep waiting. */
@@ -110,7 +110,7 @@ class Cluster {
         return this.#stop();
       }
       console.error(`${end}; restarting it`);
-      await sleep(RESTART_MS, undefined, { signal: this.#stopped.signal }).catch(() => undefined);
+      await pause(RESTART_MS, { signal: this.#stopped.signal }).catch(() => undefined);
       if (this.#isStopping) return;
     }
   }
@@ -179,12 +179,14 @@ class Cluster {
   async #announce(): Promise<void> {
     const began = performance.now();
     let patient = true;
-    while (!this.#isStopping) {
+    const isOver = async (): Promise<boolean> => {
+      if (this.#isStopping) return true;
       const rows = await this.#askOwn();
       const leader = leaderOf(rows);
       if (leader !== undefined && (rows.every(serves) || !patient)) {
         this.#started = true;
-        return console.log(this.#greeting(rows, leader.id));
+        console.log(this.#greeting(rows, leader.id));
+        return true;
       }
       if (patient && performance.now() - began > PATIENCE_MS) {
         patient = false;
@@ -193,8 +195,9 @@ class Cluster {
           for (const line of this.#unlistedVoters(rows)) console.error(line);
         }
       }
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
+      return false;
+    };
+    await poll(isOver, { delayMs: POLL_MS });
   }
 
   #unlistedVoters(servers: readonly StatusRow[]): string[] {

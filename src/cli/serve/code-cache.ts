@@ -76,6 +76,7 @@ function writeCache(file: string, source: Buffer, script: Script): void {
     const descriptor = openSync(cacheFileOf(file), 'w', 0o644);
     try {
       const data = script.createCachedData();
+      // oxlint-disable-next-line one-way/replace-file -- The header shows whether the cache is complete.
       writeFileSync(descriptor, Buffer.concat([headerOf(source, data), data]));
     } finally {
       closeSync(descriptor);

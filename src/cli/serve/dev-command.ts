@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { clientFiles } from '../../server/config/security.ts';
 import type { ClusterConfig } from '../../server/config/config.ts';
@@ -12,6 +11,7 @@ import { preparePassword } from '../../operations/image/password.ts';
 import { prepareSingle } from '../../operations/image/single-server.ts';
 import { logLevelOption } from '../program/options.ts';
 import { variablesText } from '../../operations/config/printed-commands.ts';
+import { poll } from '../../base/retry.ts';
 import { serve, type ServerIncarnation } from './serve.ts';
 
 const POLL_MS = 10;
@@ -57,7 +57,7 @@ async function start(
 
 /** Prints connection instructions once the server is ready. */
 async function greet(config: ClusterConfig, server: RunningServer): Promise<void> {
-  while (server.status().leaderId !== ALONE) await sleep(POLL_MS);
+  await poll(() => server.status().leaderId === ALONE, { delayMs: POLL_MS });
   const address = `localhost:${config.servers[0]?.clientPort}`;
   const { ca, cert, key } = (config.tls && clientFiles(config.tls)) ?? {};
   const variables = variablesText({

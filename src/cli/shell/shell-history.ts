@@ -1,6 +1,7 @@
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, realpathSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { inHome } from '../../common/own-directories.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 
 export const HISTORY_LINES_MAX = 1_000;
 
@@ -23,7 +24,7 @@ export class ShellHistory {
         .filter((line) => line !== '');
       const kept = lines.slice(-HISTORY_LINES_MAX);
       if (lines.length > 2 * HISTORY_LINES_MAX)
-        writeFileSync(this.#file, `${kept.join('\n')}\n`, { mode: MODE });
+        replaceFile(realpathSync(this.#file), `${kept.join('\n')}\n`, MODE);
       return kept.toReversed();
     } catch {
       return [];

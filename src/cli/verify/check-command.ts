@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { Option, type Command } from 'commander';
@@ -19,6 +19,7 @@ import {
 } from '../../verification/linearizability/index.ts';
 import { coloured } from '../terminal/colours.ts';
 import { counted } from '../../base/counted.ts';
+import { writeOutput } from '../../common/output-files.ts';
 import { withExitCodes } from '../program/help.ts';
 import { durationOption } from '../program/options.ts';
 
@@ -94,7 +95,7 @@ function readHistory(file: string): History {
 
 function writeReport(file: string, html: string): void {
   try {
-    writeFileSync(file, html);
+    writeOutput(file, html);
   } catch (error) {
     throw new KvraftError('INVALID_ARGUMENT', `cannot write ${file}: ${messageOf(error)}`);
   }

@@ -1,4 +1,4 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../../common/errors.ts';
@@ -12,6 +12,7 @@ import { runPrimaryBackupWorld } from '../../verification/sim/primary-backup/wor
 import { runWorld } from '../../verification/sim/world.ts';
 import { counted } from '../../base/counted.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
+import { writeOutput } from '../../common/output-files.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { parseCount } from '../program/options.ts';
 import { describeFailure, describeScenarioFailure } from './sim-failure.ts';
@@ -72,7 +73,7 @@ export function registerSim(program: Command): void {
 function writeHistories(directory: string, seed: number, histories: ReadonlyMap<string, string>): void {
   try {
     mkdirSync(directory, { recursive: true });
-    for (const [model, text] of histories) writeFileSync(join(directory, `${seed}-${model}.jsonl`), text);
+    for (const [model, text] of histories) writeOutput(join(directory, `${seed}-${model}.jsonl`), text);
   } catch (error) {
     throw new KvraftError('INVALID_ARGUMENT', `cannot write to ${directory}: ${messageOf(error)}`);
   }

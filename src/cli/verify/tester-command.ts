@@ -1,5 +1,4 @@
 import { randomInt } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { splitList, trimWord } from '../../common/input/words.ts';
@@ -28,6 +27,7 @@ import {
 } from '../../server/protocols/text/wire/text-dialects.ts';
 import { counted } from '../../base/counted.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
+import { writeOutput } from '../../common/output-files.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption } from '../program/options.ts';
 import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
@@ -193,7 +193,7 @@ function report(
   if (junit === undefined) return;
   const text = formatJunit(results, { dialect, seed: String(seed), servers: String(servers.length) });
   try {
-    writeFileSync(junit, text);
+    writeOutput(junit, text);
   } catch (error) {
     throw new KvraftError('INVALID_ARGUMENT', `cannot write ${junit}: ${messageOf(error)}`);
   }

@@ -1,9 +1,9 @@
 /** Decides when `kvraft status --wait` is over. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../common/errors.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import { factsOf } from '../../server/status/facts.ts';
 import type { Observation } from '../../server/status/status.ts';
+import { poll } from '../../base/retry.ts';
 import { isOfClosedServer } from './refusals.ts';
 
 const POLL_MS = 500;
@@ -47,18 +47,20 @@ export async function waitUntilSettled(
   observe: () => Promise<Observation>,
   timeoutMs: number,
 ): Promise<Observation | null> {
-  const deadlineMs = performance.now() + timeoutMs;
-  for (let goal: number | null = null; ; await sleep(POLL_MS)) {
+  let goal: number | null = null;
+  const check = async (): Promise<Observation | false> => {
     const observation = await observe().catch((error: unknown) => {
       if (isTemporary(error)) return null;
       throw error;
     });
-    if (observation !== null && isSettled(observation)) {
-      goal ??= factsOf(observation).newest?.commitIndex ?? 0;
-      if (lowestApplied(observation) >= goal) return observation;
-    } else goal = null;
-    if (performance.now() >= deadlineMs) return null;
-  }
+    if (observation === null || !isSettled(observation)) {
+      goal = null;
+      return false;
+    }
+    goal ??= factsOf(observation).newest?.commitIndex ?? 0;
+    return lowestApplied(observation) >= goal && observation;
+  };
+  return (await poll(check, { delayMs: POLL_MS, timeoutMs })) ?? null;
 }
 
 /** Ignores servers that receive no log, such as the spares of the primary/backup engine. */

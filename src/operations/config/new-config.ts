@@ -1,11 +1,12 @@
 /** The files that `kvraft init` writes. */
 import { randomBytes } from 'node:crypto';
-import { writeFileSync, type WriteFileOptions } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { PlainServer } from '../../server/config/plain-config.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { hasCode, KvraftError } from '../../common/errors.ts';
 import { parseConfig, type ClusterConfig } from '../../server/config/config.ts';
+import { createFile } from '../../base/replace-file.ts';
+import { writeOutput } from '../../common/output-files.ts';
 
 /** File contents by name. */
 export type Files = Readonly<Record<string, string>>;
@@ -43,17 +44,18 @@ export function createConfig(
 ): ClusterConfig {
   const text = configFileText(servers);
   const config = parseConfig(text, file);
-  if (!write(file, text, { flag: overwrites ? 'w' : 'wx' }))
+  if (overwrites) writeOutput(file, text);
+  else if (!create(file, text))
     throw new KvraftError('INVALID_ARGUMENT', `${file} already exists: use --force to overwrite it`);
   // An existing secret is kept, because running servers may be using it.
-  write(join(dirname(file), SECRET_FILE), newSecret(), { flag: 'wx', mode: PRIVATE_FILE });
+  create(join(dirname(file), SECRET_FILE), newSecret(), PRIVATE_FILE);
   return config;
 }
 
-/** Returns false if the file exists, and the options forbid overwriting it. */
-function write(file: string, text: string, options: WriteFileOptions): boolean {
+/** Returns false if the file exists. */
+function create(file: string, text: string, mode?: number): boolean {
   try {
-    writeFileSync(file, text, options);
+    createFile(file, text, mode);
     return true;
   } catch (error) {
     if (hasCode(error, 'EEXIST')) return false;

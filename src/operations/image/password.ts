@@ -1,11 +1,11 @@
 /** Protects the image's single server with the password from its environment. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts';
+import { retry } from '../../base/retry.ts';
 import { applyUsers, declaredAccess } from '../serve/declared-users.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import { imageLogin, type Login } from '../config/layout.ts';
@@ -58,18 +58,17 @@ export async function warnOfUnusedPassword(server: RunningServer, logger: Logger
 }
 
 /** Repeats `requireLogin` until it succeeds. */
-async function secure(server: RunningServer, login: Login | null, logger: Logger): Promise<boolean> {
+function secure(server: RunningServer, login: Login | null, logger: Logger): Promise<boolean> {
   const failures = FailureLog.of(logger, nodeClock);
-  for (;;) {
-    try {
-      const isOn = await requireLogin(server, login);
-      failures.succeeded('users');
-      return isOn;
-    } catch (error) {
-      if (login !== null) failures.failed('users', `cannot set the password: ${messageOf(error)}`);
-      await sleep(RETRY_MS, undefined, { ref: false });
-    }
-  }
+  return retry(() => requireLogin(server, login), {
+    delayMs: RETRY_MS,
+    ref: false,
+    faultOf: messageOf,
+    onFault(fault) {
+      if (fault === null) failures.succeeded('users');
+      else if (login !== null) failures.failed('users', `cannot set the password: ${fault}`);
+    },
+  });
 }
 
 /** Makes the user, if any, an administrator with this password. Returns whether authentication is enabled. */

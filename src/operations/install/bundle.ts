@@ -4,14 +4,13 @@ import {
   closeSync,
   constants,
   lstatSync,
-  openSync,
   mkdirSync,
   mkdtempSync,
+  openSync,
   readdirSync,
   readFileSync,
   rmSync,
   statSync,
-  writeFileSync,
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { KvraftError, messageOf } from '../../common/errors.ts';
@@ -19,6 +18,7 @@ import { decodeLeniently } from '../../common/input/text.ts';
 import { parseVariables } from '../../common/input/variables.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import { parseConfig } from '../../server/config/config.ts';
+import { createFile } from '../../base/replace-file.ts';
 import { ownId } from '../config/own-id.ts';
 import type { Files } from '../config/new-config.ts';
 import { BACKUP_UNIT, idInUnit, installationOf, SERVER_UNIT } from './installation.ts';
@@ -46,7 +46,7 @@ export function readBundle(source: string | Buffer, id: number | undefined): Bun
   const scratch = mkdtempSync(join(temporaryDirectory(), 'kvraft-'));
   try {
     const archive = isPath ? source : join(scratch, 'archive');
-    if (!isPath) writeFileSync(archive, source);
+    if (!isPath) createFile(archive, source);
     let directory = join(scratch, 'bundle');
     mkdirSync(directory);
     const { status, stderr, error } = spawnSync('tar', ['-xf', archive, '--no-same-owner', '-C', directory]);

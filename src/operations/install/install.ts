@@ -11,7 +11,6 @@ import {
 } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../base/logger.ts';
 import { replaceFile, type FileOwner } from '../../base/replace-file.ts';
 import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
@@ -21,6 +20,7 @@ import { isSecure, withCurrentMembers } from '../../server/members/cluster-recor
 import { moveAside } from '../../server/members/rebuild.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import { poll } from '../../base/retry.ts';
 import { modeOf, type Files } from '../config/new-config.ts';
 import { refused } from '../refused.ts';
 import { reachesQuorum, serverPort } from '../admin/peer-port.ts';
@@ -309,16 +309,15 @@ const startStep = (installation: Installation, serverId: number | null, mark: st
       serverId === null
         ? () => Promise.resolve(performance.now() > startMs + BACKUP_START_MS)
         : listensAt(installedConfig(installation, serverId), serverId);
-    for (; ; await sleep(POLL_MS)) {
+    const check = async (): Promise<'started' | 'stopped' | false> => {
       const isStarted = await hasStarted();
-      const isRunning = propertiesOf(name)['SubState'] === 'running';
-      if (isRunning && isStarted) return;
-      if (isRunning && performance.now() < startMs + START_MS_MAX) continue;
-      const log = outputOf('journalctl', '--unit', name, '--lines=5', '--output=cat', '--no-pager') ?? '';
-      throw failure(
-        `${name} is installed, but has not started; correct the cause, and repeat this command. Its log ends with:\n${log}`,
-      );
-    }
+      return propertiesOf(name)['SubState'] === 'running' ? isStarted && 'started' : 'stopped';
+    };
+    if ((await poll(check, { delayMs: POLL_MS, timeoutMs: START_MS_MAX })) === 'started') return;
+    const log = outputOf('journalctl', '--unit', name, '--lines=5', '--output=cat', '--no-pager') ?? '';
+    throw failure(
+      `${name} is installed, but has not started; correct the cause, and repeat this command. Its log ends with:\n${log}`,
+    );
   },
 });
 

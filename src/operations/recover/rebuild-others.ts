@@ -1,9 +1,9 @@
 /** Makes the members of a replaced cluster join the recovered server. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError } from '../../common/errors.ts';
 import type { KnownAddress, MonitorStatus } from '../../server/status/member-status.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import { poll } from '../../base/retry.ts';
 import { monitorPort, reachesQuorum, type PeerPort } from '../admin/peer-port.ts';
 import { serversOf } from './survey.ts';
 import type { Recovery } from './target.ts';
@@ -50,7 +50,7 @@ export async function rebuildOthers(
 }
 
 /** Returns why the member is not rebuilt, or nothing. */
-async function rebuild(
+function rebuild(
   member: Member,
   clusterId: string,
   mayBegin: () => Promise<boolean>,
@@ -59,7 +59,7 @@ async function rebuild(
   let endMs = performance.now() + SILENT_MS_MAX;
   let hasResponded = false;
   let isAnnounced = false;
-  for (; ; await sleep(ASK_EVERY_MS)) {
+  const check = async (): Promise<string[] | false> => {
     const found = await find(member);
     if (found !== null && !hasResponded) endMs = performance.now() + BEGIN_MS_MAX;
     hasResponded ||= found !== null;
@@ -77,8 +77,9 @@ async function rebuild(
       // A copy can take long.
       if (status.leaderId !== null) endMs = performance.now() + BEGIN_MS_MAX;
     }
-    if (performance.now() > endMs) return [`${member.name} is not rebuilt: ${obstacle || 'see its log'}`];
-  }
+    return performance.now() > endMs && [`${member.name} is not rebuilt: ${obstacle || 'see its log'}`];
+  };
+  return poll(check, { delayMs: ASK_EVERY_MS });
 }
 
 type Status = ServerStatus | MonitorStatus;

@@ -1,6 +1,5 @@
 /** Gives access to the server to recover: through its peer port if it is running, and otherwise through its data directory. */
 import { existsSync, statSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isDamage } from '../../common/damage.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { FatalRequest } from '../../common/fatal-request.ts';
@@ -28,6 +27,7 @@ import type { KnownAddress } from '../../server/status/member-status.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import { counted } from '../../base/counted.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import { poll } from '../../base/retry.ts';
 import { serverPort, type PeerPort } from '../admin/peer-port.ts';
 import { refused } from '../refused.ts';
 import { statusAt, type Cluster } from './survey.ts';
@@ -219,14 +219,15 @@ async function runningTarget(peer: PeerPort, status: ServerStatus): Promise<Targ
 }
 
 async function verifyRunning(peer: PeerPort): Promise<void> {
-  for (let restart = true; ; restart = false) {
-    const { state, damage = '' } = (await peer.ask('verify', { restart })) ?? {};
-    if (state === 'passed') return;
+  const hasPassed = async (attempts: number): Promise<boolean> => {
+    const { state, damage = '' } = (await peer.ask('verify', { restart: attempts === 0 })) ?? {};
+    if (state === 'passed') return true;
     if (damage !== '') throw new KvraftError('STORE_DAMAGED', damage);
     if (state !== 'running')
       throw refused(`server ${peer.id} could not verify its data: see its log, and repeat this command`);
-    await sleep(ASK_EVERY_MS);
-  }
+    return false;
+  };
+  await poll(hasPassed, { delayMs: ASK_EVERY_MS });
 }
 
 async function attemptRunning(peer: PeerPort, clusterId: string, mode: RecoveryMode): Promise<Outcome> {
@@ -245,15 +246,16 @@ async function attemptRunning(peer: PeerPort, clusterId: string, mode: RecoveryM
     refusal: 'the server is restarting: repeat the command',
   };
   if (refusal !== '') throw refused(refusal);
-  for (const endMs = performance.now() + RECOVERY_MS_MAX; performance.now() < endMs;) {
-    await sleep(ASK_EVERY_MS);
+  const check = async (): Promise<Outcome | false> => {
     const current = await peer.ask('process', {}).catch(() => null);
-    if (current === null || current === processId) continue;
+    if (current === null || current === processId) return false;
     const [row, survivor] = await Promise.all([peer.status(), peer.survivor()]);
-    if (!row.up || survivor === null) continue;
+    if (!row.up || survivor === null) return false;
     const recovered = row.formerClusterIds?.includes(clusterId) === true ? row : null;
     return { recovered, attempt: survivor.attempt ?? null };
-  }
+  };
+  const outcome = await poll(check, { delayMs: ASK_EVERY_MS, timeoutMs: RECOVERY_MS_MAX });
+  if (outcome !== undefined) return outcome;
   const message = `server ${id} has not finished the recovery: see its log, start it if it has died, and repeat this command`;
   throw new KvraftError('TIMEOUT', message, { outcome: 'unknown' });
 }

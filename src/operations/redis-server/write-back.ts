@@ -77,6 +77,7 @@ async function writeFiles(
   const snapshot = join(staging, names.snapshot);
   const target: FileTarget = {
     canRestart: true,
+    // oxlint-disable-next-line one-way/replace-file -- Only complete files leave the staging directory.
     write: (chunks) => writeFile(snapshot, chunks).then(() => snapshot),
   };
   const noOtherServer = (): Promise<Client> => Promise.reject(invalid('there is only one server'));
@@ -96,6 +97,7 @@ async function writeFiles(
     options,
   });
   if (names.isAppendOnly)
+    // oxlint-disable-next-line one-way/replace-file -- Only complete files leave the staging directory.
     await copyFile(snapshot, join(staging, names.appendFile), constants.COPYFILE_FICLONE);
   for (const name of entriesIn(staging, names)) {
     await using file = await open(join(staging, name), 'r+');

@@ -8,11 +8,11 @@
  * No file names an absolute path, so each subdirectory works wherever it is copied.
  */
 import type { KeyObject } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/config/plain-config.ts';
-import { replaceFile } from '../../base/replace-file.ts';
+import { createFile, replaceFile } from '../../base/replace-file.ts';
 import { addressText } from '../../client/address.ts';
 import type { NamedServer } from '../../server/config/configured-address.ts';
 import { rpcAddress } from '../../server/config/listeners.ts';
@@ -110,8 +110,7 @@ export const clientFiles = (token: string, servers: readonly NamedServer[], ca: 
 /** Creates the directory if needed. Fails instead of overwriting a file. */
 export function writeNew(directory: string, files: Files): void {
   mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
-  for (const [name, text] of Object.entries(files))
-    writeFileSync(join(directory, name), text, { flag: 'wx', mode: modeOf(name), flush: true });
+  for (const [name, text] of Object.entries(files)) createFile(join(directory, name), text, modeOf(name));
 }
 
 /** Creates or replaces a file in one step, because a running server may be reading it. */

@@ -1,5 +1,4 @@
 /** A running cluster together with the directory that `kvraft init --secure` wrote for it. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { X509Certificate } from 'node:crypto';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { serverOf } from '../../replication/raft/types.ts';
@@ -16,6 +15,7 @@ import { serverDirectory } from './cluster-directory.ts';
 import { installStep } from './instructions.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { RpcRequestName } from '../../server/admin/admin.ts';
+import { poll } from '../../base/retry.ts';
 import type { Fields } from '../admin/admin-link.ts';
 import type { ClientPorts } from '../admin/client-ports.ts';
 import { refused } from '../refused.ts';
@@ -200,12 +200,13 @@ export class ManagedCluster {
     const unknown = this.#reports.get(server.id);
     if (typeof unknown === 'string') throw new Error(unknown);
     await this.#ask(server, 'set-server-keys', change);
-    for (const endMs = performance.now() + RELOAD_MS_MAX; ; await sleep(POLL_MS)) {
+    const hasLoaded = async (): Promise<boolean> => {
       await this.#report(server);
       const report = this.reportOf(server.id);
-      if (report !== null && isApplied(change, report)) return;
-      if (performance.now() > endMs) throw new Error('it has not loaded the new files: see its log');
-    }
+      return report !== null && isApplied(change, report);
+    };
+    if (!(await poll(hasLoaded, { delayMs: POLL_MS, timeoutMs: RELOAD_MS_MAX })))
+      throw new Error('it has not loaded the new files: see its log');
   }
 }
 

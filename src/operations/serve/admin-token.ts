@@ -1,4 +1,3 @@
-import { rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
@@ -6,6 +5,7 @@ import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 import { connectAsOwner } from './owner-client.ts';
 
 const USER = 'recovery';
@@ -22,9 +22,7 @@ export async function writeAdminToken(server: RunningServer, file: string, logge
     const client = await connectAsOwner(server, PATIENCE_MS);
     await client.access.setUser(USER, { roles: ['admin'] });
     const { token } = await client.access.createToken(USER, { ttl: TTL_MS });
-    // Remove an existing file first, because overwriting would keep its mode.
-    rmSync(file, { force: true });
-    writeFileSync(file, `${token}\n`, { mode: PRIVATE_FILE, flag: 'wx' });
+    replaceFile(file, `${token}\n`, PRIVATE_FILE);
     await client.close();
     const message = `wrote an admin token for user ${USER} to this file; it is valid for one hour`;
     logger.warn({ file: resolve(file) }, message);

@@ -3,7 +3,6 @@
  * cluster that was founded before gets only its administrators, and waits for a restore (docs/adr/0071-founding-happens-once.md).
  */
 import { readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { decodeText } from '../../common/input/text.ts';
@@ -13,6 +12,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { RECORD_FILE, type Administrator } from '../../server/members/cluster-record.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
+import { poll, retry } from '../../base/retry.ts';
 import { applyUsers, declaredAccess, type DeclaredAccess } from './declared-users.ts';
 import { connectAsOwner } from './owner-client.ts';
 
@@ -41,17 +41,17 @@ async function createInitialUsers(
   logger: Logger,
 ): Promise<void> {
   const failures = FailureLog.of(logger, nodeClock);
-  for (;;) {
-    try {
-      if (await attempt(server, declared, logger)) return failures.succeeded('users');
-      await sleep(CHECK_EVERY_MS, undefined, { ref: false });
-    } catch (error) {
+  await retry(() => poll(() => attempt(server, declared, logger), { delayMs: CHECK_EVERY_MS, ref: false }), {
+    delayMs: RETRY_MS,
+    ref: false,
+    faultOf: messageOf,
+    onFault(fault) {
       // The server itself reports that it has no leader.
-      if (server.status().role === 'leader')
-        failures.failed('users', `cannot create the initial users: ${messageOf(error)}`);
-      await sleep(RETRY_MS, undefined, { ref: false });
-    }
-  }
+      if (fault !== null && server.status().role === 'leader')
+        failures.failed('users', `cannot create the initial users: ${fault}`);
+    },
+  });
+  failures.succeeded('users');
 }
 
 /** The file's tokens may have been revoked, so it is used only if no server has recorded the administrators. */

@@ -1,6 +1,5 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { replaceFile } from '../../base/replace-file.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
@@ -18,6 +17,7 @@ import type { JoinConfig } from '../../server/members/shared-settings.ts';
 import type { NewIncarnation } from '../../server/members/join.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { Credentials } from '../../client/credentials.ts';
+import { poll } from '../../base/retry.ts';
 import { JOINED_FILE } from '../config/layout.ts';
 import { attemptAt, explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
 import { ClientPorts } from '../admin/client-ports.ts';
@@ -145,14 +145,17 @@ async function askToJoin(
   server: number,
   findLogin: FindLogin,
 ): Promise<Expected> {
-  const endMs = performance.now() + JOIN_TIMEOUT_MS;
-  for (;;) {
+  let reason = '';
+  const check = async (): Promise<Expected | false> => {
     const answer = await ask(target, keys, server, findLogin);
     if (answer.state === 'expected') return answer;
     if (answer.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
-    if (performance.now() > endMs) throw new KvraftError('TIMEOUT', answer.reason, { retryable: true });
-    await sleep(ASK_EVERY_MS);
-  }
+    ({ reason } = answer);
+    return false;
+  };
+  const expected = await poll(check, { delayMs: ASK_EVERY_MS, timeoutMs: JOIN_TIMEOUT_MS });
+  if (expected === undefined) throw new KvraftError('TIMEOUT', reason, { retryable: true });
+  return expected;
 }
 
 async function ask(

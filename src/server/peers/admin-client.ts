@@ -1,9 +1,9 @@
 /** Sends the LogPort requests of `requests.ts`, for the command line and for servers. */
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import { nodeClock } from '../../base/node-clock.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import { isRefusedByMachine, type Address } from '../../replication/net/tcp-sockets.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
+import { poll } from '../../base/retry.ts';
 import type { Survivor } from '../recovery/survivor.ts';
 import type { ServerStatus, StatusRow } from '../status/status.ts';
 
@@ -25,8 +25,6 @@ export const askAt =
 
 /** Whether a response has this field. An older server answers an unknown request with its status, which does not. */
 const has = (response: unknown, field: string): boolean => field in Object(response);
-
-const pause = (): Promise<void> => new Promise((resolve) => nodeClock.setTimer(ASK_EVERY_MS, resolve));
 
 /** The status of a server or a monitor. Never rejects. */
 export async function statusRow<Status = ServerStatus>(id: number, ask: Ask): Promise<StatusRow<Status>> {
@@ -66,13 +64,13 @@ export async function surveyUntilQuorum<Member extends { readonly isServing: boo
   others: readonly Address[],
   survey: () => Promise<readonly Member[]>,
 ): Promise<readonly Member[]> {
-  const endMs = nodeClock.monotonicMs() + QUORUM_MS_MAX;
-  for (;;) {
-    const members = await survey();
-    if (members.some(({ isServing }) => isServing)) return members;
-    if (nodeClock.monotonicMs() >= endMs || !(await mayFormQuorum(others))) return members;
-    await pause();
-  }
+  let members: readonly Member[] = [];
+  const isOver = async (): Promise<boolean> => {
+    members = await survey();
+    return members.some(({ isServing }) => isServing) || !(await mayFormQuorum(others));
+  };
+  await poll(isOver, { delayMs: ASK_EVERY_MS, timeoutMs: QUORUM_MS_MAX });
+  return members;
 }
 
 /** Describes the data of each server that responds and runs version 0.4.0 or later. */
@@ -117,13 +115,13 @@ export interface FinishResponse {
 
 /** Repeats `finish-upgrade` until it is finished or the time is up. Returns the leader's last response, or null if there was none. */
 export async function askToFinish(members: readonly Address[]): Promise<FinishResponse | null> {
-  const endMs = nodeClock.monotonicMs() + FINISH_MS_MAX;
   let last: FinishResponse | null = null;
-  while (last?.waiting !== '' && nodeClock.monotonicMs() < endMs) {
+  const isFinished = async (): Promise<boolean> => {
     const responses = (await responsesOf(members, { ask: 'finish-upgrade' })) as (FinishResponse | null)[];
     last = responses.find((response) => response?.leads === true) ?? last;
-    if (last?.waiting !== '') await pause();
-  }
+    return last?.waiting === '';
+  };
+  await poll(isFinished, { delayMs: ASK_EVERY_MS, timeoutMs: FINISH_MS_MAX });
   return last;
 }
 
@@ -147,11 +145,10 @@ export const askServers = (
 export async function askLeader(change: MemberChange, asks: readonly Ask[]): Promise<readonly number[]> {
   const { kind, server } = change;
   const message = kind === 'remove' ? { ask: 'remove', server } : { ask: 'change-members', change };
-  const endMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
   let reason = '';
   let mayHappen = false;
   let silent = 0;
-  for (let turn = 0; nodeClock.monotonicMs() < endMs && silent < asks.length; turn++) {
+  const askNext = async (turn: number): Promise<readonly number[] | 'silent' | false> => {
     const answer = await attempt(asks[turn % asks.length] as Ask, message);
     silent = answer === null ? silent + 1 : 0;
     if (answer?.state === 'removed') return answer.voters;
@@ -162,8 +159,11 @@ export async function askLeader(change: MemberChange, asks: readonly Ask[]): Pro
     if (answer?.state === 'no-leader')
       reason ||= 'the cluster has no leader: a majority of the voters must be running';
     mayHappen ||= answer?.state === 'begun';
-    await pause();
-  }
+    return silent >= asks.length && 'silent';
+  };
+  const voters =
+    asks.length > 0 && (await poll(askNext, { delayMs: ASK_EVERY_MS, timeoutMs: CHANGE_MS_MAX }));
+  if (typeof voters === 'object') return voters;
   if (mayHappen) {
     const message = `the outcome of the change to server ${server} is unknown: repeat the command to find out`;
     throw new KvraftError('TIMEOUT', message, { outcome: 'unknown' });

@@ -23,6 +23,7 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'operations/serve/admin-token.ts': [STEP],
   'operations/serve/initial-users.ts': ['restore-awaited'],
   'cli/serve/process-lifecycle.ts': ['server-down'],
+  'cli/serve/redis-server-command.ts': ['the caller gets the error'],
   'cli/serve/server-command.ts': [ADVICE, STEP],
   'common/tls/key-files.ts': ['certificate-expiring'],
   'common/tls/tls.ts': ['tls-optional'],
