@@ -1,5 +1,4 @@
 import { KvraftError } from '../../common/errors.ts';
-import { askAdmin } from '../../replication/net/admin-client.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
 import type { Audit } from '../service/access/audit.ts';
 import type { AdminCaller } from '../service/admin.ts';
@@ -7,10 +6,11 @@ import { activityPeers } from '../cluster/activity-peers.ts';
 import { Diagnostics, type DiagnosticsParts } from '../cluster/diagnostics.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { LocalSpace, type SpaceParts } from '../space/local-space.ts';
+import { askAt } from '../peers/admin-client.ts';
 import { answerClient, answerPeer, type ClientRow } from './dispatch.ts';
 import { adminRequests, type AdminHost } from './requests.ts';
 
-/** A server that takes longer to respond counts as down, because a request to all servers waits for the slowest. */
+/** By default, a server that takes longer to respond counts as down, because a request to all servers waits for the slowest. */
 const ANSWER_MS_MAX = 800;
 
 export type AdminParts = Omit<DiagnosticsParts, 'ask' | 'monitors'> &
@@ -54,15 +54,15 @@ export class Admin {
 
   constructor(parts: AdminParts) {
     const addressOf: AdminHost['addressOf'] = (server) => parts.directory.addressOf(server);
-    const ask: AdminHost['ask'] = async (server, message) => {
+    const ask: AdminHost['ask'] = async (server, message, timeoutMs = ANSWER_MS_MAX) => {
       if (server === parts.serverId) return answerPeer(adminRequests, this.#host, message);
       const address = addressOf(server);
       if (address === undefined) throw new KvraftError('NOT_FOUND', `the cluster has no server ${server}`);
-      return askAdmin({ ...address, timeoutMs: ANSWER_MS_MAX }, message);
+      return askAt(address, timeoutMs)(message);
     };
     const monitors = parts.directory.monitors.map(({ id, address }) => ({
       id,
-      ask: (message: object) => askAdmin({ ...address, timeoutMs: ANSWER_MS_MAX }, message),
+      ask: askAt(address, ANSWER_MS_MAX),
     }));
     this.diagnostics = new Diagnostics({ ...parts, monitors, ask });
     this.space = new LocalSpace(parts);

@@ -54,7 +54,7 @@ export interface AdminHost extends KeyHost, PresenceParts, JoinParts {
   readonly onRecover: (mode: RecoveryMode) => void;
   readonly integrity: Pick<Integrity, 'report' | 'verify' | 'joinSuccessor'>;
   /** Sends a LogPort request to a server. This server answers its own without a connection. */
-  readonly ask: (server: number, message: object) => Promise<unknown>;
+  readonly ask: (server: number, message: object, timeoutMs?: number) => Promise<unknown>;
 }
 
 /** How long a read barrier may take: long enough for an election, and for confirming a known leader. */

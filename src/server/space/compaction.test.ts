@@ -9,10 +9,12 @@ const ASK_MS = 800;
 /** Removes the garbage of two servers, while the requests to server 1 fail with `code` until `untilMs`. */
 async function compactWithFailures(code: ErrorCode, untilMs: number, isTrial = false) {
   let nowMs = 0;
-  const ask = async (server: number): Promise<object> => {
-    if (server === 0 || nowMs >= untilMs) return { disk: { server }, outcome: { isComplete: true } };
-    nowMs += ASK_MS;
-    throw new KvraftError(code, 'no answer');
+  const ask = async (server: number, _: object, timeoutMs = ASK_MS): Promise<object> => {
+    const response = { disk: { server }, outcome: { isComplete: true } };
+    if (server === 0) return response;
+    nowMs = Math.max(nowMs, Math.min(untilMs, nowMs + (code === 'TIMEOUT' ? timeoutMs : ASK_MS)));
+    if (nowMs < untilMs) throw new KvraftError(code, 'no answer');
+    return response;
   };
   const host = {
     ask,
@@ -27,7 +29,7 @@ async function compactWithFailures(code: ErrorCode, untilMs: number, isTrial = f
 
 test('a compaction waits for a busy server, but not forever', async () => {
   assert.deepEqual(await compactWithFailures('TIMEOUT', 4_000), { done: [0, 1], silent: [], nowMs: 4_000 });
-  assert.deepEqual(await compactWithFailures('TIMEOUT', Infinity), { done: [0], silent: [1], nowMs: 10_400 });
+  assert.deepEqual(await compactWithFailures('TIMEOUT', Infinity), { done: [0], silent: [1], nowMs: 10_000 });
 });
 
 test('a compaction does not wait for a server that is down, and a trial for none', async () => {

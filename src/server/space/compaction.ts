@@ -8,7 +8,7 @@ import type {
   ServerDisk,
 } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
-import { hasCode, KvraftError } from '../../common/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { supports } from '../../common/releases.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
@@ -35,29 +35,21 @@ export interface CompactionHost extends Pick<ServerParts, 'machine'> {
   readonly clock: Clock;
   readonly service: Pick<KvService, 'submit' | 'logTimeMs'>;
   readonly directory: Pick<Directory, 'servers'>;
-  readonly ask: (server: number, message: object) => Promise<unknown>;
+  readonly ask: (server: number, message: object, timeoutMs?: number) => Promise<unknown>;
 }
 
 type Outcomes = Pick<Compaction, 'servers' | 'silent'>;
 type Survey = Awaited<ReturnType<typeof survey>>;
 
-/** A server that is too busy to answer in time is asked again for `waitMs`. */
-function survey({ directory, ask, clock }: CompactionHost, waitMs: number) {
-  const endMs = clock.monotonicMs() + waitMs;
-  const askDisk = (server: number): Promise<unknown> =>
-    ask(server, { ask: 'disk' }).catch((error: unknown) => {
-      if (hasCode(error, 'TIMEOUT') && clock.monotonicMs() < endMs) return askDisk(server);
-      throw error;
-    });
-  return askAll<DiskAnswer>(
+const survey = ({ directory, ask }: CompactionHost, timeoutMs?: number) =>
+  askAll<DiskAnswer>(
     directory.servers.map(({ id }) => id),
-    askDisk,
+    (server) => ask(server, { ask: 'disk' }, timeoutMs),
     'disk',
   );
-}
 
 export async function readDisks(host: CompactionHost): Promise<ClusterDisks> {
-  const { responses, silent } = await survey(host, 0);
+  const { responses, silent } = await survey(host);
   return { servers: responses.map(({ answer }) => answer.disk), silent };
 }
 
@@ -123,8 +115,9 @@ class CompactionRun {
   }
 
   /** A server that is left out keeps its garbage, and its scans do not hold back the compaction. */
+  /** Only a real compaction waits for a busy server. */
   #survey(): Promise<Survey> {
-    return survey(this.#host, this.#request.isTrial === true ? 0 : SILENT_MS_MAX);
+    return survey(this.#host, this.#request.isTrial === true ? undefined : SILENT_MS_MAX);
   }
 
   /** The leader goes last, so that a problem shows on a follower first. */
