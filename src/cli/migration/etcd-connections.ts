@@ -11,9 +11,11 @@ import { findCredentials } from '../connection/credentials.ts';
 import { findConfig } from '../connection/contexts.ts';
 import { refuseItself, type Identity } from '../../migration/etcd/ends.ts';
 import { EtcdClient, type EtcdConnection } from '../../migration/etcd/etcd-client.ts';
+import { splitList } from '../../common/input/words.ts';
 import { askSecret } from '../terminal/secret-input.ts';
-import { endpointsOf } from './etcd-endpoints.ts';
 import type { ConnectionOptions } from './etcd-options.ts';
+
+const ETCD_PORT = 2379;
 
 /** The option that names the EtcdPorts of kvraft, and its value. */
 interface PortsOption {
@@ -119,3 +121,22 @@ const tlsFiles = (files: Readonly<Record<string, string | undefined>>): EtcdConn
   Object.fromEntries(
     Object.entries(files).flatMap(([name, file]) => (file === undefined ? [] : [[name, readPem(file)]])),
   );
+
+/** Parses a list such as `host:2379,https://host` into URLs with a port. */
+export function endpointsOf(text: string, hasTls: boolean): string[] {
+  const endpoints = splitList(text);
+  if (endpoints.length === 0)
+    throw new KvraftError('INVALID_ARGUMENT', 'specify at least one endpoint, such as host:2379');
+  return endpoints.map((each) => {
+    const url = (/^https?:\/\//.test(each) ? each : `${hasTls ? 'https' : 'http'}://${each}`).replace(
+      /\/$/,
+      '',
+    );
+    if (!URL.canParse(url))
+      throw new KvraftError(
+        'INVALID_ARGUMENT',
+        `invalid endpoint ${each}: expected an address such as host:2379`,
+      );
+    return /:\d+$/.test(url) ? url : `${url}:${ETCD_PORT}`;
+  });
+}

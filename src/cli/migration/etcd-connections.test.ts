@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { endpointsOf } from './etcd-endpoints.ts';
+import { endpointsOf } from './etcd-connections.ts';
 
 test('etcd endpoints are accepted with or without a scheme and port', () => {
   for (const [text, hasTls, expected] of [
