@@ -93,6 +93,8 @@ test('the help of every command fits 80 columns and lists its exit codes once', 
   }
   assert.match(helpOf(await commandFor('check')), /^ {2}1 {2}not linearizable$/m);
   assert.match(helpOf(await commandFor('put')), /^ {2}5 {2}a write was sent/m);
+  for (const name of ['server', 'monitor'])
+    assert.match(helpOf(await commandFor(name)), /^ {2}4 {2}the other members/m);
 });
 
 test('both spellings of a command have the same arguments and options', async () => {

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { kvraft } from '../../support/command.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { Workload } from '../../support/workload.ts';
 
@@ -64,6 +63,4 @@ test('a rebuild fails with an explanation when no other server is running', asyn
   cluster.startRebuild(0);
   assert.equal(await cluster.exitOf(0), 4);
   assert.match(cluster.logs.get(0) ?? '', /no other member with data is responding; start the others first/);
-  for (const command of ['server', 'monitor'])
-    assert.match((await kvraft(command, '--help')).stdout, /^ +4 +the other members/m);
 });

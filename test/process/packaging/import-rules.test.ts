@@ -87,6 +87,23 @@ test('imports inside the server go one way, and it has no loose files', async (t
   assert.deepEqual(found.toSorted(), ['new', 'sideways', 'up'], stderr);
 });
 
+test('operations do not print or exit, and only their transport reaches a peer port', async (t) => {
+  const peers = "import { askAt } from '../../server/peers/admin-client.ts';";
+  const { stdout, stderr } = await lint(t, {
+    'operations/admin/peer-port.ts': [peers],
+    'operations/recover/direct.ts': [peers],
+    'cli/admin/raw.ts': ["await import('../../replication/net/admin-client.ts');"],
+    'operations/admin/upward.ts': ["import type { T } from '../secure/bundles.ts';"],
+    'cli/connection/registered.ts': ["import type { T } from '../registry/commands.ts';"],
+    'operations/secure/printing.ts': ["console.log('done');"],
+    'operations/secure/exiting.ts': ['process.exit(1);'],
+    'operations/secure/prompting.ts': ["import { createInterface } from 'node:readline';"],
+  });
+  const found = [...stdout.matchAll(/([\w-]+)\.ts:.*\[Error/g)].map(([, name]) => name);
+  const expected = ['direct', 'exiting', 'printing', 'prompting', 'raw', 'registered', 'upward'];
+  assert.deepEqual(found.toSorted(), expected, stderr);
+});
+
 for (const file of ['backup/archive/new.ts', 'migration/redis/new.ts'])
   test(`the linter keeps ${dirname(file)} away from the command line and the internals of the state machine`, async (t) => {
     const wrong = [
