@@ -30,9 +30,14 @@ export async function withUncompressed<T>(
   const directory = await mkdtemp(join(temporaryDirectory(), 'kvraft-'));
   try {
     const copy = { path: join(directory, 'input'), name: source.name };
-    await pipeline(createReadStream(source.path), createGunzip(), createWriteStream(copy.path), {
-      signal,
-    }).catch((cause: NodeJS.ErrnoException) => {
+    await pipeline(
+      createReadStream(source.path),
+      createGunzip(),
+      createWriteStream(copy.path, { flags: 'wx' }),
+      {
+        signal,
+      },
+    ).catch((cause: NodeJS.ErrnoException) => {
       if (cause.code?.startsWith('Z_') !== true) failTemporaryWrite(cause);
       throw new KvraftError('INVALID_ARGUMENT', `cannot decompress ${source.name}: ${cause.message}`, {
         cause,

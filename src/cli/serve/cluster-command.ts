@@ -18,7 +18,7 @@ import { configText, variablesText } from '../../operations/config/printed-comma
 import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 import { leaderOf, type StatusRow } from '../../operations/admin/status-rows.ts';
 import { serverPort, statusesAt } from '../../operations/admin/peer-port.ts';
-import { pause, poll } from '../../base/retry.ts';
+import { poll } from '../../base/retry.ts';
 
 const POLL_MS = 100;
 /** If there is no leader after this time, print diagnostics and keep waiting. */
@@ -95,24 +95,32 @@ class Cluster {
   /** Runs a server or monitor until it exits and is not restarted. */
   async #keep(name: string): Promise<void> {
     this.#kept.add(name);
-    for (;;) {
-      const { how, code } = await this.#runOnce(name);
-      if (this.#isStopping) return;
-      const end = `${name} exited (${how})`;
-      // A restart cannot fix an invalid configuration or damaged data.
-      const isRecoverable = this.#started && code !== exitCodes.usage && code !== exitCodes.damaged;
-      if (!isRecoverable || !this.#options.restart) {
-        this.#kept.delete(name);
-        const continues = this.#started && this.#hasServers;
-        console.error(continues && isRecoverable ? `${end}. To restart it: ${this.#commandFor(name)}` : end);
-        if (continues) return;
-        this.#exitCode = code;
-        return this.#stop();
-      }
+    const restarts = { delayMs: RESTART_MS, signal: this.#stopped.signal };
+    await poll(async () => this.#isGone(name, await this.#runOnce(name)), restarts).catch(
+      (error: unknown) => {
+        if (!this.#isStopping) throw error;
+      },
+    );
+  }
+
+  /** Reports that a process has exited. Returns false if it is to be restarted. */
+  #isGone(name: string, { how, code }: End): boolean {
+    if (this.#isStopping) return true;
+    const end = `${name} exited (${how})`;
+    // A restart cannot fix an invalid configuration or damaged data.
+    const isRecoverable = this.#started && code !== exitCodes.usage && code !== exitCodes.damaged;
+    if (isRecoverable && this.#options.restart) {
       console.error(`${end}; restarting it`);
-      await pause(RESTART_MS, { signal: this.#stopped.signal }).catch(() => undefined);
-      if (this.#isStopping) return;
+      return false;
     }
+    this.#kept.delete(name);
+    const continues = this.#started && this.#hasServers;
+    console.error(continues && isRecoverable ? `${end}. To restart it: ${this.#commandFor(name)}` : end);
+    if (!continues) {
+      this.#exitCode = code;
+      this.#stop();
+    }
+    return true;
   }
 
   /** The command that starts this server or monitor manually. */

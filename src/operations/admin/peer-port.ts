@@ -53,6 +53,3 @@ export const reachesQuorum = (ports: readonly PeerPort[]): Promise<boolean> =>
 
 /** Whether a request has failed because a peer port rejected the handshake. */
 export const isUnwelcome = (error: unknown): boolean => error instanceof Unwelcome;
-
-export const isPeerPort = (address: Address, timeoutMs: number): Promise<boolean> =>
-  askAt(address, timeoutMs)({ ask: 'status' }).then(() => true, isUnwelcome);

@@ -100,7 +100,8 @@ async function speaksPlaintext({ host, port }: ServerAddress): Promise<boolean> 
   const responds = probe<boolean>(socket, false, (resolve) => {
     socket.once('data', ([first]: Buffer) => resolve(first !== TLS_ALERT));
   });
-  return (await responds) || (await import('./peer-port.ts')).isPeerPort({ host, port }, PROBE_MS_MAX);
+  if (await responds) return true;
+  return (await import('./peer-probe.ts')).isPeerPort({ host, port, timeoutMs: PROBE_MS_MAX });
 }
 
 /** Resolves with what `listen` reports, or with `fallback` if the socket closes or stays silent. Then closes it. */
