@@ -1,74 +1,11 @@
 /**
  * Listeners and background tasks have no caller to return an error to, so they report their outcomes here. A failure is
- * logged, and one that lasts or repeats is also part of the status, where `server/problems/tasks.ts` makes it a problem.
+ * logged, and one that lasts or repeats is also part of the status, where it becomes the problem `task-failing`.
  */
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import { ReasonLog } from '../base/reason-log.ts';
-
-/** When a series of failures counts. A success always ends the series. */
-interface Policy {
-  readonly level: keyof Logger;
-  readonly countMin: number;
-  /** The time between the first failure and the last. */
-  readonly spanMsMin: number;
-  /** The series also ends after this time without a failure. It must exceed the task's retry interval. */
-  readonly quietMs: number;
-  /** Whether to log every failure. Otherwise, repetitions are logged at the debug level. */
-  readonly logsAll?: true;
-}
-
-const MINUTE_MS = 60_000;
-
-/** For a task that retries until it succeeds. */
-const LASTING: Policy = { level: 'warn', countMin: 1, spanMsMin: 0, quietMs: Infinity };
-/** For a task that also fails briefly during ordinary events, such as a restart or a port scan. */
-const REPEATING: Policy = { level: 'warn', countMin: 3, spanMsMin: 10_000, quietMs: 15_000 };
-/** For a rare failure that nothing retries. */
-const INCIDENT: Policy = {
-  level: 'error',
-  countMin: 1,
-  spanMsMin: 0,
-  quietMs: 10 * MINUTE_MS,
-  logsAll: true,
-};
-const TRANSFER: Policy = { ...INCIDENT, level: 'warn', countMin: 3 };
-
-const TASKS = {
-  'open-files': { ...LASTING, level: 'error' },
-  accept: REPEATING,
-  'tls-files': LASTING,
-  'secret-file': LASTING,
-  'tls-handshake': REPEATING,
-  'peer-handshake': REPEATING,
-  // The link logs the reason.
-  'peer-connection': { ...REPEATING, level: 'debug' },
-  'peer-frames': { ...REPEATING, quietMs: MINUTE_MS },
-  'view-service': { ...REPEATING, level: 'error' },
-  'snapshot-receive': TRANSFER,
-  'snapshot-send': TRANSFER,
-  'log-read': REPEATING,
-  scrub: LASTING,
-  'verdict-file': { ...LASTING, level: 'error' },
-  'address-file': LASTING,
-  'record-file': LASTING,
-  repair: LASTING,
-  'repair-record': { ...INCIDENT, level: 'warn' },
-  'audit-log': { ...LASTING, level: 'error' },
-  'audit-close': INCIDENT,
-  'log-output': { ...LASTING, level: 'debug' },
-  'client-thread': { ...LASTING, level: 'error' },
-  'thread-port': LASTING,
-  'thread-exit': INCIDENT,
-  'password-thread': { ...LASTING, level: 'error', quietMs: MINUTE_MS },
-  'prefetch-thread': { ...REPEATING, quietMs: MINUTE_MS },
-  users: { ...LASTING, level: 'error' },
-  'admin-token': INCIDENT,
-  pod: { ...REPEATING, spanMsMin: 30_000, quietMs: MINUTE_MS },
-  exception: INCIDENT,
-} satisfies Record<string, Policy>;
-
-export type Task = keyof typeof TASKS;
+import { TASKS, type Policy, type Task } from './background-tasks.ts';
 
 /** Distinguishes the instances of a task. Its values must come from a bounded set, and never from a client. */
 interface Instance {
@@ -134,7 +71,7 @@ export class FailureLog implements Logger {
   failed(task: Task, message: string, details: Details = {}): void {
     this.#endQuiet();
     const { peer, error } = details;
-    const policy: Policy = TASKS[task];
+    const [policy] = TASKS[task];
     const key = keyOf(task, details);
     const text = error === undefined || 'stack' in details ? message : `${message}: ${error}`;
     const cause = text.slice(0, CAUSE_CHARS_MAX);

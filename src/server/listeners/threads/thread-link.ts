@@ -1,6 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import type { FailureLog, Task } from '../../../common/failure-log.ts';
+import type { Task } from '../../../common/background-tasks.ts';
+import type { FailureLog } from '../../../common/failure-log.ts';
 import type { ClientStream } from '../client-port.ts';
 import type { HttpHead } from '../http1/http1-request.ts';
 import type { TlsAcceptor } from '../tls-acceptor.ts';
