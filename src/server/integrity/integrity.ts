@@ -78,19 +78,16 @@ export interface IntegrityParts {
   readonly onQuarantine: () => void;
 }
 
+interface RebuildPurpose extends Pick<DamagedServer, 'fatalIndex'> {
+  /** Set if the server has no damage, and would discard its data to make space. */
+  readonly discards?: { readonly logBytes: number };
+}
+
 /** See `repairObstacle`. It asks the configured servers, because a rebuilt server knows no others. */
 export async function findObstacle(
   setup: IntegritySetup,
   identity: DamagedServer['identity'],
-  {
-    fatalIndex,
-    discards = false,
-    logBytes = 0,
-  }: {
-    readonly fatalIndex?: number | undefined;
-    readonly discards?: boolean;
-    readonly logBytes?: number;
-  } = {},
+  { fatalIndex, discards }: RebuildPurpose = {},
 ): Promise<string> {
   const { config, serverId, logger } = setup;
   const others = otherServers(setup);
@@ -106,7 +103,9 @@ export async function findObstacle(
   try {
     return (
       repairObstacle({ serverId, address, identity, fatalIndex }, reports) ||
-      (discards ? discardObstacle(discardableSpace(directory, logBytes), reports) : spaceObstacle(directory))
+      (discards
+        ? discardObstacle(discardableSpace(directory, discards.logBytes), reports)
+        : spaceObstacle(directory))
     );
   } catch (error) {
     return `its disk space is unknown: ${messageOf(error)}`;
@@ -296,8 +295,7 @@ export class Integrity {
     const index = fatalRequest === null ? undefined : entryIndexOf(fatalRequest.position);
     const found = await findObstacle(this.#setup, identity, {
       fatalIndex: index,
-      discards: error === null,
-      logBytes: replica.status().logBytes,
+      ...(error === null && { discards: { logBytes: replica.status().logBytes } }),
     });
     if (found === LOG_HAS_ENTRY)
       await Promise.allSettled(
