@@ -22,9 +22,15 @@ export class PrometheusText {
     this.#text += `${name} ${value}\n`;
   }
 
-  gauge(name: string, help: string, value: number): void {
+  /** True is 1, and false is 0. */
+  gauge(name: string, help: string, value: number | boolean): void {
     this.#head(name, 'gauge', help);
-    this.#text += `${name} ${value}\n`;
+    this.#text += `${name} ${Number(value)}\n`;
+  }
+
+  /** Adds a gauge of a duration or a Unix time, in seconds. Null is 0. */
+  seconds(name: string, help: string, ms: number | null): void {
+    this.gauge(name, help, (ms ?? 0) / MS_PER_S);
   }
 
   /** Adds a gauge with one sample per value of `label`. */

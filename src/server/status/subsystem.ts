@@ -7,10 +7,9 @@ import type { Rule } from './facts.ts';
 import type { ReplicationFields } from './member-status.ts';
 import type { ServerParts } from './parts.ts';
 
-export interface Subsystem<Status extends ReplicationFields> {
+export interface Subsystem<Status> {
   readonly fields: Partial<Fields<Status>>;
-  /** `principal` is null for a client with invalid credentials. */
-  readonly metrics?: (to: PrometheusText, parts: ServerParts, principal: Principal | null) => void;
+  readonly metrics?: Metrics;
   readonly problems?: Problems<Status>;
 }
 
@@ -41,7 +40,10 @@ export const only = <Value extends object, Name extends keyof Value>(
     Name
   >;
 
-export interface ProblemRow<Status extends ReplicationFields> {
+/** `principal` is null for a client with invalid credentials. */
+export type Metrics = (to: PrometheusText, parts: ServerParts, principal: Principal | null) => void;
+
+export interface ProblemRow<Status> {
   /** Applies to the findings that have no severity of their own. */
   readonly severity: Severity;
   /** Orders the problems of one severity across all subsystems. A cause has a lower rank than its effects. */
@@ -51,5 +53,5 @@ export interface ProblemRow<Status extends ReplicationFields> {
   readonly find: Rule<Status>;
 }
 
-/** The rows by problem code. Programs depend on the codes, so never change one. */
-export type Problems<Status extends ReplicationFields> = Readonly<Record<string, ProblemRow<Status>>>;
+/** The rows by problem code. `Status` has the fields that the rules read. Programs depend on the codes, so never change one. */
+export type Problems<Status> = Readonly<Record<string, ProblemRow<ReplicationFields & Status>>>;

@@ -1,11 +1,8 @@
 /** Authentication, the audit log, and the keys of a secure cluster. */
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import type { Rotation } from '../../security/key-store.ts';
 import { describeLogins, type FailedLogin } from '../../service/access/failed-logins.ts';
 import { perServer } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import type { TlsFields } from './tls.ts';
 
 export interface AccessFields {
@@ -33,11 +30,11 @@ export const fields: Fields<AccessFields> = {
   },
 };
 
-export function metrics(to: PrometheusText, { audit }: ServerParts): void {
+export const metrics: Metrics = (to, { audit }) => {
   if (audit === null) return;
   const help = 'Number of audit log entries that were dropped.';
   to.counter('kvraft_audit_entries_lost_total', help, audit.lost);
-}
+};
 
 export type SecureFields = AccessFields & TlsFields;
 
@@ -94,4 +91,4 @@ export const problems = {
         };
       }),
   },
-} satisfies Problems<ReplicationFields & AccessFields>;
+} satisfies Problems<AccessFields>;

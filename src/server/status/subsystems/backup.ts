@@ -4,11 +4,10 @@ import { ageText } from '../../../base/age-text.ts';
 import { counted } from '../../../base/counted.ts';
 import { AWAITING_RESTORE } from '../../../state/access/access.ts';
 import { halfRestored, type BackupSchedule } from '../../../state/backup/restore.ts';
-import { MS_PER_S, type PrometheusText } from '../../metrics/prometheus-text.ts';
 import { perCluster } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
 import type { ServerParts } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import type { ProcessFields } from './process.ts';
 import type { StoreFields } from './store.ts';
 import type { TlsFields } from './tls.ts';
@@ -62,26 +61,25 @@ const BACKUP_DELAY_MS_MAX = 2 * 3_600_000;
 const backupDueAt = ({ takenAtMs, everyMs }: BackupSchedule): number =>
   takenAtMs + everyMs + Math.min(Math.max(everyMs, BACKUP_DELAY_MS_MIN), BACKUP_DELAY_MS_MAX);
 
-export function metrics(to: PrometheusText, parts: ServerParts): void {
+export const metrics: Metrics = (to, parts) => {
   const { machine } = parts;
-  const takenAtS = (machine.lastBackupMs ?? 0) / MS_PER_S;
-  to.gauge(
+  to.seconds(
     'kvraft_backup_timestamp_seconds',
     'Unix time of the last backup, or 0 if there was none.',
-    takenAtS,
+    machine.lastBackupMs,
   );
-  to.gauge(
+  to.seconds(
     'kvraft_backup_lag_seconds',
     'Time since the continuous backup last had all writes, or 0 if there is none.',
-    (backupLagMs(parts) ?? 0) / MS_PER_S,
+    backupLagMs(parts),
   );
-  to.gauge(
+  to.seconds(
     'kvraft_backup_due_timestamp_seconds',
     'Unix time after which the next scheduled backup is overdue, or 0 if there is no schedule.',
-    machine.backupSchedule === null ? 0 : backupDueAt(machine.backupSchedule) / MS_PER_S,
+    machine.backupSchedule && backupDueAt(machine.backupSchedule),
   );
-  to.gauge('kvraft_restoring', 'Whether a backup is only partly restored.', Number(machine.isHalfRestored));
-}
+  to.gauge('kvraft_restoring', 'Whether a backup is only partly restored.', machine.isHalfRestored);
+};
 
 type Status = ReplicationFields & BackupFields & ProcessFields & StoreFields & TlsFields;
 

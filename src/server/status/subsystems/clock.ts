@@ -1,10 +1,7 @@
 /** The difference between a server's clock and the cluster's. */
-import { MS_PER_S, type PrometheusText } from '../../metrics/prometheus-text.ts';
 import { CLOCK_SKEW_MS_MAX } from '../clock-check.ts';
 import { perServer } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface ClockFields {
   /**
@@ -18,10 +15,10 @@ export const fields: Fields<ClockFields> = {
   clockSkewMs: { read: ({ clockCheck }) => clockCheck.skewMs, othersSee: all },
 };
 
-export function metrics(to: PrometheusText, { clockCheck }: ServerParts): void {
+export const metrics: Metrics = (to, { clockCheck }) => {
   const help = "How far the clock of this server is from the cluster's clock, or 0 if that is unknown.";
-  to.gauge('kvraft_clock_skew_seconds', help, Math.abs(clockCheck.skewMs ?? 0) / MS_PER_S);
-}
+  to.seconds('kvraft_clock_skew_seconds', help, Math.abs(clockCheck.skewMs ?? 0));
+};
 
 export const problems = {
   'clock-skew': {
@@ -38,4 +35,4 @@ export const problems = {
       };
     }),
   },
-} satisfies Problems<ReplicationFields & ClockFields>;
+} satisfies Problems<ClockFields>;

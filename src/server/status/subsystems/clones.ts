@@ -2,7 +2,6 @@
 import { describeProcess, type RefusedClone } from '../../../replication/net/clone-check.ts';
 import { VIEW_SERVER_IDS_FROM } from '../../../replication/replica/members/view-server-ids.ts';
 import { groupBy, membersOf } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
 import { all, type Fields, type Problems } from '../subsystem.ts';
 
 export interface CloneFields {
@@ -61,4 +60,4 @@ export const problems = {
         };
       }),
   },
-} satisfies Problems<ReplicationFields & CloneFields>;
+} satisfies Problems<CloneFields>;

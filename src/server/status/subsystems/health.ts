@@ -2,11 +2,10 @@
 import { ageText } from '../../../base/age-text.ts';
 import type { Impairment } from '../../../replication/replica/fitness/fitness.ts';
 import type { HealthStatus } from '../../../replication/replica/fitness/health.ts';
-import { MS_PER_S, type PrometheusText } from '../../metrics/prometheus-text.ts';
+import { MS_PER_S } from '../../metrics/prometheus-text.ts';
 import { perCluster, perServer, secondsText, type Facts } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface HealthFields {
   /** Absent before version 0.5.0. */
@@ -17,24 +16,20 @@ export const fields: Fields<HealthFields> = {
   health: { read: ({ replica }) => replica.health.status(), othersSee: all },
 };
 
-export function metrics(to: PrometheusText, { replica }: ServerParts): void {
+export const metrics: Metrics = (to, { replica }) => {
   const health = replica.health.status();
   const { followers, slowdown, handover } = health;
-  to.gauge(
-    'kvraft_disk_stalled',
-    'Whether a log write is taking too long.',
-    Number(hasStalledDisk({ health })),
-  );
-  to.gauge('kvraft_throttled', 'Whether this process is mostly paused.', Number(slowdown === 'throttled'));
+  to.gauge('kvraft_disk_stalled', 'Whether a log write is taking too long.', hasStalledDisk({ health }));
+  to.gauge('kvraft_throttled', 'Whether this process is mostly paused.', slowdown === 'throttled');
   to.gauge(
     'kvraft_commit_stalled',
     'Whether entries wait, and none is being committed.',
-    Number(health.isCommitStalled),
+    health.isCommitStalled,
   );
-  to.gauge(
+  to.seconds(
     'kvraft_uncommitted_age_seconds',
     'Age of the oldest uncommitted log entry.',
-    health.uncommittedMs / MS_PER_S,
+    health.uncommittedMs,
   );
   to.gauges(
     'kvraft_follower_lag_seconds',
@@ -51,9 +46,9 @@ export function metrics(to: PrometheusText, { replica }: ServerParts): void {
   to.gauge(
     'kvraft_recent_handover',
     'Whether this server gave up its role because of a fault in the last hour.',
-    Number(handover !== null),
+    handover !== null,
   );
-}
+};
 
 type Status = ReplicationFields & HealthFields;
 

@@ -2,11 +2,10 @@
 import { ageText } from '../../../base/age-text.ts';
 import { entryIndexOf, fatalText } from '../../../common/fatal-request.ts';
 import { excludes } from '../../../replication/replica/integrity/verdicts.ts';
-import { MS_PER_S, type PrometheusText } from '../../metrics/prometheus-text.ts';
 import { groupBy, idsOf, listed, perServer, type Facts } from '../facts.ts';
 import { isEmptied, type ReplicationFields } from '../member-status.ts';
-import type { IntegrityStatus, ServerParts } from '../parts.ts';
-import { only, type Fields, type Problems } from '../subsystem.ts';
+import type { IntegrityStatus } from '../parts.ts';
+import { only, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOfSecureCluster, type SecureFields } from './access.ts';
 import { stepForClone } from './clones.ts';
 
@@ -39,30 +38,26 @@ function withoutDetails(integrity: IntegrityStatus): IntegrityStatus {
   };
 }
 
-export function metrics(to: PrometheusText, { integrity }: ServerParts): void {
+export const metrics: Metrics = (to, { integrity }) => {
   const { damage, disputedIndex, lastRepair, lastScrubAt, scrubbedBytes } = integrity.status();
-  to.gauge(
-    'kvraft_damaged',
-    'Whether this server has damaged data that awaits repair.',
-    Number(damage !== ''),
-  );
+  to.gauge('kvraft_damaged', 'Whether this server has damaged data that awaits repair.', damage !== '');
   to.gauge(
     'kvraft_state_disputed',
     'Whether another server has a different state, and no majority agrees.',
-    Number(disputedIndex !== null),
+    disputedIndex !== null,
   );
-  to.gauge(
+  to.seconds(
     'kvraft_repair_timestamp_seconds',
     'Unix time of the last automatic repair, or 0 if there was none.',
-    (lastRepair?.at ?? 0) / MS_PER_S,
+    lastRepair?.at ?? null,
   );
-  to.gauge(
+  to.seconds(
     'kvraft_scrub_timestamp_seconds',
     'Unix time of the last complete scrub, or 0 if there was none since the start.',
-    (lastScrubAt ?? 0) / MS_PER_S,
+    lastScrubAt,
   );
   to.counter('kvraft_scrub_bytes_total', 'Bytes that scrubs have verified.', scrubbedBytes);
-}
+};
 
 type Status = ReplicationFields & IntegrityFields & SecureFields;
 

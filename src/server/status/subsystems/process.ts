@@ -1,8 +1,8 @@
 /** The process of a server. */
 import { performance } from 'node:perf_hooks';
 import { memoryUsage } from '../../../base/memory-usage.ts';
-import { MS_PER_S, type PrometheusText } from '../../metrics/prometheus-text.ts';
-import { all, type Fields } from '../subsystem.ts';
+import { MS_PER_S } from '../../metrics/prometheus-text.ts';
+import { all, type Fields, type Metrics } from '../subsystem.ts';
 
 export interface ProcessFields {
   readonly pid: number;
@@ -22,7 +22,7 @@ export const fields: Fields<ProcessFields> = {
 const US_PER_S = 1_000_000;
 
 /** The metrics have their conventional names where those exist. */
-export function metrics(to: PrometheusText): void {
+export const metrics: Metrics = (to) => {
   const { user, system } = process.cpuUsage();
   const { rss, heapUsed, external } = memoryUsage();
   const busyS = performance.eventLoopUtilization().active / MS_PER_S;
@@ -31,4 +31,4 @@ export function metrics(to: PrometheusText): void {
   to.gauge('nodejs_heap_size_used_bytes', 'JavaScript heap in use.', heapUsed);
   to.gauge('nodejs_external_memory_bytes', 'Memory used by buffers and native libraries.', external);
   to.counter('kvraft_event_loop_busy_seconds_total', 'Time that the event loop has been busy.', busyS);
-}
+};

@@ -3,11 +3,7 @@ import { redisKeyOf } from '../../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { bytesText } from '../../../common/input/parse-bytes.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
-import type { Principal } from '../../service/access/principal.ts';
-import type { ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import type { Fields, Problems } from '../subsystem.ts';
+import type { Fields, Metrics, Problems } from '../subsystem.ts';
 
 export interface QuotaFields {
   /** Absent before version 0.4.0. */
@@ -41,7 +37,7 @@ export const fields: Fields<QuotaFields> = {
   },
 };
 
-export function metrics(to: PrometheusText, { machine }: ServerParts, principal: Principal | null): void {
+export const metrics: Metrics = (to, { machine }, principal) => {
   const quotas = [...machine.quotas]
     .filter(
       ({ prefix }) => principal !== null && (principal.enforcedPermissions?.mayReadSome(prefix) ?? true),
@@ -69,7 +65,7 @@ export function metrics(to: PrometheusText, { machine }: ServerParts, principal:
     'Keys that a quota has evicted.',
     evicting.map(({ of, evicted }) => [{ prefix: of }, evicted]),
   );
-}
+};
 
 export const problems = {
   'quota-nearly-used': {
@@ -93,4 +89,4 @@ export const problems = {
         };
       }),
   },
-} satisfies Problems<ReplicationFields & QuotaFields>;
+} satisfies Problems<QuotaFields>;

@@ -1,10 +1,8 @@
 /** Redis clients and commands, and live imports. */
 import { databasePrefix } from '../../../api/redis/request.ts';
-import { MS_PER_S, type PrometheusText } from '../../metrics/prometheus-text.ts';
+import { MS_PER_S } from '../../metrics/prometheus-text.ts';
 import { listed, perCluster } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import type { Fields, Problems } from '../subsystem.ts';
+import type { Fields, Metrics, Problems } from '../subsystem.ts';
 
 export interface RedisFields {
   /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
@@ -19,7 +17,7 @@ export const fields: Fields<RedisFields> = {
   },
 };
 
-export function metrics(to: PrometheusText, { service, machine }: ServerParts): void {
+export const metrics: Metrics = (to, { service, machine }) => {
   const { clients, waiters, subscriptions, statistics } = service.redis;
   to.gauge('kvraft_redis_connections', 'Number of connections to Redis ports.', clients.connected.size);
   to.gauge('kvraft_redis_blocked_clients', 'Number of clients in a blocking Redis command.', waiters.count);
@@ -58,7 +56,7 @@ export function metrics(to: PrometheusText, { service, machine }: ServerParts): 
     'Number of Redis databases that a live import keeps read-only.',
     machine.importedDatabases.length,
   );
-}
+};
 
 export const problems = {
   'import-active': {
@@ -75,4 +73,4 @@ export const problems = {
           },
     ),
   },
-} satisfies Problems<ReplicationFields & RedisFields>;
+} satisfies Problems<RedisFields>;

@@ -1,13 +1,11 @@
 /** Leadership, and the servers and monitors that are down or do not follow the leader. */
 import { serverOf, type MemberId } from '../../../replication/raft/types.ts';
 import { halfRestored } from '../../../state/backup/restore.ts';
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import { idsOf, listed, perCluster, perServer, secondsText, type Facts, type Rule } from '../facts.ts';
 import { describeLag } from '../lag.ts';
 import { absenceOf, unlistedLeader, unreachableLeader, type ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
 import { describeCurrentTolerance, majorityOf, votersNow } from '../resilience.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOfSecureCluster, type SecureFields } from './access.ts';
 import { isRestoring } from './backup.ts';
 import { isOutsider } from './configuration.ts';
@@ -42,11 +40,11 @@ export const fields: Fields<ReplicationFields> = {
   },
 };
 
-export function metrics(to: PrometheusText, { replica, store }: ServerParts): void {
+export const metrics: Metrics = (to, { replica, store }) => {
   const { node } = replica;
   const hasLeader = replica.leaderServer() !== null;
-  to.gauge('kvraft_is_leader', 'Whether this server is the leader.', Number(replica.isLeader));
-  to.gauge('kvraft_has_leader', 'Whether this server is in contact with a leader.', Number(hasLeader));
+  to.gauge('kvraft_is_leader', 'Whether this server is the leader.', replica.isLeader);
+  to.gauge('kvraft_has_leader', 'Whether this server is in contact with a leader.', hasLeader);
   to.gauge('kvraft_term', 'Current term or view number, which increases with each new leader.', node.term);
   to.gauge('kvraft_commit_index', 'Index of the last log entry known to be committed.', node.commitIndex);
   to.gauge(
@@ -60,7 +58,7 @@ export function metrics(to: PrometheusText, { replica, store }: ServerParts): vo
     'server',
     [...lagsOf(node)],
   );
-}
+};
 
 /** The leader's view of the replication progress of all members. */
 interface FollowedLog {
@@ -297,10 +295,7 @@ export const problems = {
       const lag = describeLag(server, facts.leader);
       const isExplained = hasOwnObstacle(server) || isUnheard(server, facts);
       if (lag === null || isExplained || !shouldFollow(server, facts)) return null;
-      return {
-        summary: `is ${lag}`,
-        nextStep: LAG_STEP,
-      };
+      return { summary: `is ${lag}`, nextStep: LAG_STEP };
     }),
   },
 } satisfies Problems<Status>;

@@ -1,10 +1,8 @@
 /** Client connections and their requests, and the limits that refuse them. */
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import type { RecentRefusal } from '../../service/refusals.ts';
 import { groupBy, idsOf, listed } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
-import type { ListenerStatus, ServerParts } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import type { ListenerStatus } from '../parts.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface RequestFields {
   /** The number of client connections on all listeners. */
@@ -21,10 +19,7 @@ export const fields: Fields<RequestFields> = {
 };
 
 /** A proposal is a batch of concurrent writes, and a read covers all keys of one request. */
-export function metrics(
-  to: PrometheusText,
-  { replica, wal, admission, exceptions, service }: ServerParts,
-): void {
+export const metrics: Metrics = (to, { replica, wal, admission, exceptions, service }) => {
   const { activity, gate } = service;
   const { proposals, reads } = replica.requests.measures;
   to.gauge('kvraft_proposals_pending', 'Number of write proposals in flight.', proposals.count);
@@ -59,7 +54,7 @@ export function metrics(
     'Unexpected exceptions that closed a connection.',
     exceptions.count,
   );
-}
+};
 
 /** The commands in a remedy, which is plain text because servers also log it. */
 const COMMAND = /kvraft ((?:status|du|quota set|settings set \w+)(?: --\w+| <\w+>)*)/g;
@@ -83,4 +78,4 @@ export const problems = {
       });
     },
   },
-} satisfies Problems<ReplicationFields & RequestFields>;
+} satisfies Problems<RequestFields>;

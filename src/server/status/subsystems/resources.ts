@@ -5,11 +5,9 @@ import { limits } from '../../../common/limits.ts';
 import { anonymousMemoryBytes, memoryLimitBytes, RAISE_OPEN_FILES } from '../../../common/process-limits.ts';
 import { supports } from '../../../common/releases.ts';
 import { MEMORY_BYTES_MIN } from '../../host/memory-budget.ts';
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import { perServer } from '../facts.ts';
-import type { ReplicationFields } from '../member-status.ts';
 import type { ServerParts, Usage } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface ResourceFields {
   /** The resources that are more than 90% used. Absent before version 0.5.0. */
@@ -113,7 +111,7 @@ function memoryShortage({ config }: ServerParts): MemoryShortage | undefined {
   return bytesMax < MEMORY_BYTES_MIN ? { bytesMax, neededBytes: MEMORY_BYTES_MIN } : undefined;
 }
 
-export function metrics(to: PrometheusText, parts: ServerParts): void {
+export const metrics: Metrics = (to, parts) => {
   const low = lowResources(parts);
   to.gauges(
     'kvraft_resource_low',
@@ -121,7 +119,7 @@ export function metrics(to: PrometheusText, parts: ServerParts): void {
     'resource',
     RESOURCES.map((name) => [name, Number(low.some(({ resource }) => resource === name))]),
   );
-}
+};
 
 interface Description {
   readonly noun: string;
@@ -230,4 +228,4 @@ export const problems = {
             },
       ),
   },
-} satisfies Problems<ReplicationFields & ResourceFields>;
+} satisfies Problems<ResourceFields>;

@@ -6,11 +6,9 @@ import { RAISE_OPEN_FILES } from '../../../common/process-limits.ts';
 import type { SpaceLevel } from '../../../common/state-machine.ts';
 import type { SpaceRemedy } from '../../../replication/replica/space/space-reserve.ts';
 import type { PinnedSpace } from '../../../replication/store/store.ts';
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import { perCluster, perServer, type Facts } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOutage, type HealthFields } from './health.ts';
 import { stepForObstacle, type IntegrityFields } from './integrity.ts';
 import { FREE_INODES, type ResourceFields } from './resources.ts';
@@ -42,21 +40,21 @@ export const fields: Fields<SpaceFields> = {
   alarms: { read: ({ machine }) => machine.alarms.active, othersSee: all },
 };
 
-export function metrics(to: PrometheusText, { replica, machine }: ServerParts): void {
-  const takesChanges = Number(replica.status().refusal === '');
+export const metrics: Metrics = (to, { replica, machine }) => {
+  const takesChanges = replica.status().refusal === '';
   to.gauge('kvraft_takes_changes', 'Whether the disk of this server accepts writes.', takesChanges);
   to.gauge(
     'kvraft_disk_space_low',
     'Whether this server has less free disk space than twice its reserve.',
-    Number(replica.reserve.level !== 'ample'),
+    replica.reserve.level !== 'ample',
   );
   to.gauge(
     'kvraft_refuses_new_data',
     'Whether the cluster refuses writes that add data, because its disks are nearly full.',
-    Number(machine.isNearlyFull),
+    machine.isNearlyFull,
   );
   to.gauge('kvraft_etcd_alarms', 'Number of active etcd alarms.', machine.alarms.active.length);
-}
+};
 
 type Status = ReplicationFields & SpaceFields & HealthFields & IntegrityFields & ResourceFields;
 
@@ -125,10 +123,7 @@ export const problems = {
       const { repairObstacle: obstacle } = integrity;
       const summary = 'lacks the disk space to catch up';
       if (obstacle === '' || obstacle === HAS_SPACE_AGAIN)
-        return {
-          summary,
-          nextStep: 'wait until it has copied the data of the other servers',
-        };
+        return { summary, nextStep: 'wait until it has copied the data of the other servers' };
       if (obstacle === OLD_COPIES_TAKE_SPACE)
         return {
           summary: `${summary}: ${obstacle}`,

@@ -1,7 +1,5 @@
 /** The sizes of the state and the log. */
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
-import type { ServerParts } from '../parts.ts';
-import { all, type Fields } from '../subsystem.ts';
+import { all, type Fields, type Metrics } from '../subsystem.ts';
 
 export interface StoreFields {
   readonly keys: number;
@@ -22,7 +20,7 @@ export const fields: Fields<StoreFields> = {
   unflushedBytes: { read: (_, current) => current.dirtyBytes, othersSee: all },
 };
 
-export function metrics(to: PrometheusText, { replica, machine, wal, store }: ServerParts): void {
+export const metrics: Metrics = (to, { replica, machine, wal, store }) => {
   to.counter('kvraft_changes_total', 'Number of key changes since the cluster was created.', machine.version);
   to.gauge('kvraft_keys', 'Number of keys.', machine.keyCount);
   to.gauge('kvraft_sessions', 'Number of client and server sessions.', machine.sessionCount);
@@ -35,11 +33,7 @@ export function metrics(to: PrometheusText, { replica, machine, wal, store }: Se
   );
   to.gauge('kvraft_store_cache_bytes', 'Size of the store cache in memory.', store.cachedBytes);
   const { isActive = false, fetchCount = 0, timeoutCount = 0 } = store.prefetcher ?? {};
-  to.gauge(
-    'kvraft_prefetch_active',
-    'Whether reads miss the page cache, and are prefetched.',
-    Number(isActive),
-  );
+  to.gauge('kvraft_prefetch_active', 'Whether reads miss the page cache, and are prefetched.', isActive);
   to.counter(
     'kvraft_prefetches_total',
     'Number of keys and values read ahead by background threads.',
@@ -56,4 +50,4 @@ export function metrics(to: PrometheusText, { replica, machine, wal, store }: Se
     'Size of the recent changes kept in memory for resuming watches.',
     machine.changeLogBytes,
   );
-}
+};

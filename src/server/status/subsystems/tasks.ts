@@ -81,11 +81,7 @@ export const problems = {
           const [, summary = `has a failing task, ${task}`, nextStep = 'read its log'] = ORDER.includes(task)
             ? TASKS[task as Task]
             : [];
-          return {
-            servers,
-            summary: `${name} ${summary}${cause && `: ${cause}`}`,
-            nextStep,
-          };
+          return { servers, summary: `${name} ${summary}${cause && `: ${cause}`}`, nextStep };
         }),
   },
 } satisfies Problems<Status>;

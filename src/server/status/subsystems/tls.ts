@@ -2,11 +2,10 @@
 import { ageText } from '../../../base/age-text.ts';
 import { certificateFault } from '../../../common/tls/tls-faults.ts';
 import type { Tls } from '../../../common/tls/tls.ts';
-import { MS_PER_S, type PrometheusText } from '../../metrics/prometheus-text.ts';
+import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import { groupBy, membersOf, namesOf, perCluster, type Finding } from '../facts.ts';
-import { absenceOf, type MemberRow, type ReplicationFields, type TlsStatus } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import type { Fields, Problems } from '../subsystem.ts';
+import { absenceOf, type MemberRow, type TlsStatus } from '../member-status.ts';
+import type { Fields, Metrics, Problems } from '../subsystem.ts';
 
 export interface TlsFields {
   /** Absent without TLS, and before version 0.3.0. */
@@ -25,7 +24,7 @@ export const fields: Fields<TlsFields> = {
   },
 };
 
-export function metrics(to: PrometheusText, { tls, listeners: { tlsUsage } }: ServerParts): void {
+export const metrics: Metrics = (to, { tls, listeners: { tlsUsage } }) => {
   if (tls === null) return;
   addCertificate(to, tls);
   to.gauges('kvraft_tls_mode', 'The tls.mode of this server, as a label.', 'mode', [[tls.mode, 1]]);
@@ -42,16 +41,16 @@ export function metrics(to: PrometheusText, { tls, listeners: { tlsUsage } }: Se
     'Number of client connections accepted while both TLS and plaintext are accepted.',
     kinds.map(([transport, { total }]) => [{ transport }, total]),
   );
-}
+};
 
 function addCertificate(to: PrometheusText, { expiresAtMs, validities }: Tls): void {
   if (expiresAtMs === null) return;
   const name = 'kvraft_certificate_expiry_timestamp_seconds';
-  to.gauge(name, 'Unix time at which the certificate of this server expires.', expiresAtMs / MS_PER_S);
+  to.seconds(name, 'Unix time at which the certificate of this server expires.', expiresAtMs);
   const issuer = validities.find(({ file }) => file === 'ca');
   if (issuer === undefined) return;
   const help = 'Unix time at which the certificate of the CA that has issued it expires.';
-  to.gauge('kvraft_ca_expiry_timestamp_seconds', help, issuer.validToMs / MS_PER_S);
+  to.seconds('kvraft_ca_expiry_timestamp_seconds', help, issuer.validToMs);
 }
 
 /** A certificate is reported in the last tenth of its lifetime, so that a short-lived one can be renewed unnoticed. */
@@ -135,4 +134,4 @@ export const problems = {
       };
     }),
   },
-} satisfies Problems<ReplicationFields & TlsFields>;
+} satisfies Problems<TlsFields>;

@@ -1,11 +1,9 @@
 /** The versions of the members and of the cluster. */
 import { programVersion } from '../../../common/program-version.ts';
 import { versionFor } from '../../../common/releases.ts';
-import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import { groupBy, membersOf, namesOf, perCluster, type Facts } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
-import type { ServerParts } from '../parts.ts';
-import { all, type Fields, type Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface UpgradeFields {
   /** The kvraft version that the server runs. Absent before version 0.2.0. */
@@ -28,13 +26,13 @@ export const fields: Fields<UpgradeFields> = {
   migrating: { read: ({ machine }) => machine.isMigrating, othersSee: all },
 };
 
-export function metrics(to: PrometheusText, { replica }: ServerParts): void {
+export const metrics: Metrics = (to, { replica }) => {
   to.gauge(
     'kvraft_upgrade_pending',
     'Whether the cluster version is older than the newest that this server supports.',
-    Number(replica.status().upgrade !== ''),
+    replica.status().upgrade !== '',
   );
-}
+};
 
 type Status = ReplicationFields & UpgradeFields;
 
