@@ -1,4 +1,4 @@
-/** Formats generated files as `npm run format` would. */
+/** Puts generated tables into pages, and formats generated files as `npm run format` would. */
 import { readFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { format, type Oxfmtrc } from 'oxfmt';
@@ -15,4 +15,17 @@ export async function formatted(file: string, text: string): Promise<string> {
   const { code, errors } = await format(file, text, { ...common, ...own?.options });
   if (errors.length > 0) throw new Error(`cannot format ${file}: ${errors[0]?.message}`);
   return code;
+}
+
+export type Table = readonly (readonly string[])[];
+
+/** Replaces the table below each marker. */
+export function withTables(page: string, tables: Readonly<Record<string, Table>>): string {
+  return Object.entries(tables).reduce((text, [title, [head = [], ...rows]]) => {
+    const marker = `<!-- \`npm run reference\` generates the table of ${title}. -->\n\n`;
+    const [before, after] = text.split(marker);
+    if (after === undefined) throw new Error(`the manual lacks the line ${marker}`);
+    const lines = [head, head.map(() => '-'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`);
+    return `${before}${marker}${lines.join('')}${after.replace(/^(\|.*\n)+/, '')}`;
+  }, page);
 }

@@ -12,10 +12,9 @@ import {
   RESOURCE_SETTINGS,
 } from '#dist/server/config/settings.js';
 import { memoryBudget } from '#dist/server/host/memory-budget.js';
-import { formatted } from './formatted.ts';
+import { formatted, withTables, type Table } from './formatted.ts';
 import { root } from './root.ts';
 
-type Table = readonly (readonly string[])[];
 type Unit = SettingDefinition['unit'];
 type ConfigRow = (typeof CONFIG_SETTINGS)[number];
 
@@ -89,17 +88,6 @@ function releaseTable(): Table {
     table.push([versionFor(release), [...(NESTED_BY_RELEASE[release] ?? []), ...names].map(code).join(', ')]);
   }
   return table;
-}
-
-/** Replaces the table below each marker. */
-function withTables(page: string, tables: Readonly<Record<string, Table>>): string {
-  return Object.entries(tables).reduce((text, [title, [head = [], ...rows]]) => {
-    const marker = `<!-- \`npm run reference\` generates the table of ${title}. -->\n\n`;
-    const [before, after] = text.split(marker);
-    if (after === undefined) throw new Error(`the manual lacks the line ${marker}`);
-    const lines = [head, head.map(() => '-'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`);
-    return `${before}${marker}${lines.join('')}${after.replace(/^(\|.*\n)+/, '')}`;
-  }, page);
 }
 
 /** Updates each figure that follows the name of a replicated setting, as in "`redisReplyBytesMax`: 256 MiB". */

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { PROBLEMS_PAGE, problemsPage } from '#test/support/problems-reference.js';
 import type { Problem } from '../../api/http/problems.ts';
 import { certificateFault } from '../../common/tls/tls-faults.ts';
 import type { TlsMode } from '../../common/tls/tls-mode.ts';
@@ -507,6 +509,18 @@ for (const code of Object.keys(RULES) as ProblemCode[])
       assert.match(textOf(problem as Problem), wanted);
     }
   });
+
+test('the manual has the current table of problem codes', async () => {
+  assert.equal(readFileSync(PROBLEMS_PAGE, 'utf8'), await problemsPage(), 'run npm run reference');
+});
+
+test('the line in the manual names every severity that a problem has', () => {
+  const problems = Object.values(CASES).flatMap((cases) => cases.flatMap(([each]) => findProblems(each)));
+  for (const { code, severity } of problems) {
+    const row = RULES[code as ProblemCode];
+    assert.match(`${row.severity} ${row.meaning}`, new RegExp(severity, 'i'), code);
+  }
+});
 
 test('only administrators see the key and the user of a fatal request', () => {
   const enforcedPermissions = new Permissions([{ read: [''], write: [''], manage: [] }]);

@@ -126,7 +126,7 @@ export const problems = {
     severity: 'notice',
     rank: 260,
     meaning:
-      'A server gave up its role in the last hour. A warning if the network lost entries, as with a wrong MTU.',
+      'A fault made a server hand over its role in the last hour. A warning if the network lost entries, as with a wrong MTU.',
     find: perServer(({ health }) => {
       if (health?.handover == null) return null;
       const { reason, ageMs } = health.handover;

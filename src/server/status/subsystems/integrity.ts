@@ -166,7 +166,7 @@ export const problems = {
   'server-without-data': {
     severity: 'critical',
     rank: 90,
-    meaning: 'The data directory of a server is empty, or has data that it must not use.',
+    meaning: 'The data directory of a server is empty, stale, diverged, cloned or from before a recovery.',
     find: perServer((server, facts) => {
       if (!hasLostData(server, facts)) return null;
       if (isOfSecureCluster(server) && server.clusterId === '')
