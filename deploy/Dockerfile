@@ -10,12 +10,14 @@ COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
 # Install the package as users would, with the lock file's versions and without development dependencies.
+# The files keep the modes of the checkout, whose umask may hide them from the container's user.
 RUN npm pack --pack-destination /tmp \
   && mkdir /kvraft \
   && tar --extract --gzip --file /tmp/kvraft-[0-9]*.tgz --directory /kvraft --strip-components 1 \
   && cp package-lock.json /kvraft \
   && cd /kvraft \
-  && npm ci --omit=dev --ignore-scripts --no-audit --no-fund
+  && npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
+  && chmod -R u=rwX,go=rX .
 
 FROM node:26-bookworm-slim AS installed
 # PID 1 gets only the signals that it handles, and Node.js takes half a second to install its handlers, so use tini.

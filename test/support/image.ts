@@ -1,13 +1,15 @@
 /** Builds deploy/Dockerfile with buildah. That needs root, but neither a daemon nor a container registry. */
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { platforms } from './platforms.ts';
 import { programFile } from './programs.ts';
 import { root } from './root.ts';
 
 const DOCKERFILE = join('deploy', 'Dockerfile');
+/** Large directories that the build context excludes anyway. */
+const GENERATED = ['.git', '.build', 'dist', 'node_modules'];
 const [, from = '', nodeVersion = ''] =
   /^FROM (node:(\d+)-bookworm\S*)/m.exec(readFileSync(join(root, DOCKERFILE), 'utf8')) ?? [];
 
@@ -45,8 +47,9 @@ export class ImageStore {
     const path = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
     await this.#buildah('config', '--env', path, base);
     await this.#buildah('commit', '--rm', '--format=docker', base, `docker.io/library/${baseImage}`);
-    if (target === undefined) await this.#build('kvraft', DOCKERFILE, root);
-    else await this.#build(`kvraft-${target}`, DOCKERFILE, root, `--target=${target}`);
+    const context = this.#privateCheckout();
+    if (target === undefined) await this.#build('kvraft', DOCKERFILE, context);
+    else await this.#build(`kvraft-${target}`, DOCKERFILE, context, `--target=${target}`);
   }
 
   /** Builds another image from the text of its Dockerfile, and the scripts that it copies. */
@@ -71,6 +74,15 @@ export class ImageStore {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#buildah('rm', '--all');
     rmSync(this.directory, { recursive: true });
+  }
+
+  /** Copies the sources with the modes of a checkout under the strictest umask, so that no image depends on laxer ones. */
+  #privateCheckout(): string {
+    const copy = mkdtempSync(join(this.directory, 'checkout-'));
+    const filter = (path: string): boolean => !GENERATED.includes(basename(path));
+    cpSync(root, copy, { recursive: true, filter });
+    output('chmod', '-R', 'go=', copy);
+    return copy;
   }
 
   async #build(name: string, file: string, context: string, ...more: string[]): Promise<void> {
