@@ -17,12 +17,15 @@ const UP_TO_RELEASE_5: Readonly<Record<string, string>> = {
   'operations/config/own-id.js': 'cli/serve/own-id.js',
   'operations/redis-server/directives.js': 'cli/redis-server/directives.js',
   'operations/redis-server/translate.js': 'cli/redis-server/translate.js',
+  'state/machine/machine.js': 'state/machine.js',
+  'state/values/memory-storage.js': 'state/memory-storage.js',
 };
 
 /** Imports a module from any build by its path in today's `dist`, assuming that it has the current types. */
 export function moduleOf<Module>(build: string, path: string): Promise<Module> {
   const hasLayers = existsSync(join(build, 'dist', 'api'));
-  const earlier = UP_TO_RELEASE_5[path] ?? (hasLayers ? path : beforeLayers(path));
+  const inRelease5 = UP_TO_RELEASE_5[path] ?? path;
+  const earlier = hasLayers ? inRelease5 : beforeLayers(inRelease5);
   const file = join(build, 'dist', existsSync(join(build, 'dist', path)) ? path : earlier);
   return import(pathToFileURL(file).href) as Promise<Module>;
 }

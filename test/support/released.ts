@@ -18,6 +18,8 @@ export const RELEASE_2 = '732ce51f6b10d89868b537ddefd59b17edee5931';
 export const RELEASE_3 = '902d3cc00a9fe853d841389a07a2bdfa82829817';
 /** The commit of release 4, version 0.4.0. */
 export const RELEASE_4 = 'd9ddd4d1ad15e6c66c1d22bcc07c6956ebc0e0cd';
+/** The commit of release 5, version 0.5.0. */
+export const RELEASE_5 = 'c2909d72b872d5f0bfc81e839dd20b04faf92d2c';
 
 export interface Released {
   readonly release: number;
@@ -30,6 +32,7 @@ export const finalReleases: readonly Released[] = [
   { release: 2, commit: RELEASE_2 },
   { release: 3, commit: RELEASE_3 },
   { release: 4, commit: RELEASE_4 },
+  { release: 5, commit: RELEASE_5 },
 ];
 
 /** The newest final release. Until the next one is started, it has the same cluster version as this build. */

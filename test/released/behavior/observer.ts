@@ -50,8 +50,14 @@ async function meterWork(build: string): Promise<number[]> {
 
 /** Returns a function that opens an empty state machine of the build at a cluster version. Call it once per process. */
 export async function observe(build: string): Promise<(release: number) => Apply> {
-  const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(build, 'state/machine.js');
-  const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(build, 'state/memory-storage.js');
+  const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(
+    build,
+    'state/machine/machine.js',
+  );
+  const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(
+    build,
+    'state/values/memory-storage.js',
+  );
   const charged = await meterWork(build);
   return (release) => {
     const machine = new machines.KvStateMachine(new storages.MemoryStorage());

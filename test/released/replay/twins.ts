@@ -19,8 +19,14 @@ export interface Released {
 }
 
 export async function loadReleased(release: number, build: string): Promise<Released> {
-  const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(build, 'state/machine.js');
-  const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(build, 'state/memory-storage.js');
+  const machines = await moduleOf<{ KvStateMachine: typeof KvStateMachine }>(
+    build,
+    'state/machine/machine.js',
+  );
+  const storages = await moduleOf<{ MemoryStorage: typeof MemoryStorage }>(
+    build,
+    'state/values/memory-storage.js',
+  );
   const replies = await moduleOf<Pick<Released, 'encodeResults'>>(build, 'api/replies.js');
   return {
     release,
