@@ -4,11 +4,15 @@ import type { AccessChange } from '#dist/api/access-change.js';
 import type { Op } from '#dist/api/ops.js';
 import { IMPORT } from '#dist/api/redis/import.js';
 import type { RedisRequest } from '#dist/api/redis/request.js';
-import { supports } from '#dist/common/releases.js';
-import { SERVER } from '#dist/state/commands.js';
+import { releaseOf, supports } from '#dist/common/releases.js';
+import { AWAITING_RESTORE } from '#dist/state/access/access.js';
+import { StateBackup } from '#dist/state/backup/backup.js';
+import { SERVER, type ManagingCommand } from '#dist/state/commands.js';
 import { countsCommand, cursorsCommand } from '#dist/state/redis/commands/pubsub.js';
 import { cursorFields, KEEP_CURSORS } from '#dist/state/redis/cursors/stored.js';
 import { CHANNEL, PATTERN, SHARD_CHANNEL, SUBSCRIPTIONS_TTL_MS } from '#dist/state/redis/pubsub.js';
+import { heldAt } from '../../support/state/backup/backup.ts';
+import { Client, open } from '../../support/state/kv.ts';
 import { ORIGIN, type RecordedLog } from './log.ts';
 
 type Words = readonly (string | number)[];
@@ -391,6 +395,60 @@ function noteTokensAndBackups(log: RecordedLog): void {
     assert.deepEqual(log.append({ command: 'note-token-use', tokens }), ['noted']);
 }
 
+const ENABLE: AccessChange = { action: 'switch', on: true };
+const MARKER: AccessChange = {
+  action: 'set-role',
+  role: AWAITING_RESTORE,
+  grants: { read: [], write: [], manage: [] },
+};
+
+const administrator = (user: string, token: string): AccessChange[] => [
+  { action: 'set-user', user, roles: ['admin'] },
+  { action: 'add-token', user, token, hash: 'aGFzaA==', ttlMs: 0 },
+];
+
+/** Restores the backup of a cluster with the changes `saved` into one with the changes `own`. The state hashes pin the users. */
+function restoreUsers(
+  log: RecordedLog,
+  own: readonly AccessChange[],
+  saved = [...administrator('ada', 'a'), ENABLE],
+): void {
+  const source = open();
+  source.machine.upgrade(releaseOf('replacedUsers'), 0);
+  new Client(source.machine).batch(
+    0,
+    saved.map((each) => ({ op: 'access', change: each })),
+  );
+  const blocks = new StateBackup(heldAt(source, 0));
+  for (const [at, each] of own.entries()) {
+    change(log, each);
+    log.access = { user: SERVER, version: at + 1 };
+  }
+  const backup = 'ab'.repeat(16);
+  const send = (command: ManagingCommand): void =>
+    assert.deepEqual(log.append({ ...command, access: own.length }), ['restoring']);
+  send({ command: 'restore-begin', backup, attempt: 1, version: 1_000, logTimeMs: 0 });
+  let number = 0;
+  for (let block = blocks.next(1); block !== null; block = blocks.next(1))
+    send({ command: 'restore-block', backup, number: number++, block });
+  send({ command: 'restore-end', backup, blocks: number });
+}
+
+const restores: Scenarios = {
+  'the steps of a restore into a cluster that awaits it': (log) =>
+    restoreUsers(log, [MARKER, ...administrator('grace', 'b'), ENABLE]),
+  'the steps of a restore without users into a cluster that awaits it': (log) =>
+    restoreUsers(log, [MARKER, ...administrator('grace', 'b'), ENABLE], []),
+  'the steps of a restore into a new cluster with one of its tokens': (log) =>
+    restoreUsers(log, [...administrator('grace', 'a'), ENABLE]),
+  'the steps of a restore into a new cluster with other tokens': (log) =>
+    restoreUsers(log, [...administrator('grace', 'b'), ENABLE]),
+  'the steps of a restore into its own emptied cluster': (log) => {
+    log.batch([put('plain'), { op: 'delete', key: 'plain', version: 0 }]);
+    restoreUsers(log, [...administrator('grace', 'a'), ENABLE]);
+  },
+};
+
 type Scenarios = Readonly<Record<string, (log: RecordedLog) => void>>;
 
 const ofRelease5: Scenarios = {
@@ -417,4 +475,5 @@ const ofRelease4: Scenarios = {
 export const scenariosOf = (release: number): Scenarios => ({
   ...(supports(release, 'clusterClock') && ofRelease4),
   ...(supports(release, 'eviction') && ofRelease5),
+  ...(supports(release, 'replacedUsers') && restores),
 });
