@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { chartValues } from './interfaces/chart-values.ts';
+import { imageVariables } from './interfaces/image-variables.ts';
 import { image } from './interfaces/image.ts';
 import { firstBreak, firstBreakAfter } from './interfaces/planted.ts';
 
@@ -9,6 +10,9 @@ const VALUES = 'helm/kvraft/values.yaml';
 
 test('the image has the variables, volumes, ports, user and commands of every release', async () =>
   assert.equal(await firstBreak(image), ''));
+
+test('the image kvraft-redis reads the variables of every release', async () =>
+  assert.equal(await firstBreak(imageVariables), ''));
 
 test('the chart has the defaults and accepts the values of every release', async () =>
   assert.equal(await firstBreak(chartValues), ''));
@@ -34,6 +38,14 @@ test('the comparison detects planted breaks of the image', async () => {
     ['CMD ["redis-server"]', 'CMD ["valkey-server"]', /redis CMD/],
   ] as const)
     assert.match(await firstBreakAfter(image, ['Dockerfile', from, to]), fault);
+});
+
+test("the comparison detects planted breaks of the image's variables", async () => {
+  for (const [from, to, fault] of [
+    [' "VALKEY_$1"', '', /VALKEY_PASSWORD/],
+    ['set -- ${REDIS_ARGS-} ', 'set -- ', /REDIS_ARGS/],
+  ] as const)
+    assert.match(await firstBreakAfter(imageVariables, ['redis-image/redis-server.sh', from, to]), fault);
 });
 
 test("the comparison detects planted breaks of the chart's values", async () => {

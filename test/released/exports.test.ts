@@ -4,9 +4,11 @@ import { incompatibleTypes } from './interfaces/compatible-types.ts';
 import { missingAtRunTime, withInstances } from './interfaces/instances.ts';
 import { releases } from './interfaces/releases.ts';
 
+const incompatible = incompatibleTypes(releases);
+
 for (const release of releases) {
   test(`the declarations have every type and member of release ${release}`, () =>
-    assert.deepEqual(incompatibleTypes(release), []));
+    assert.deepEqual(incompatible.get(release), []));
 }
 
 test('the exports and their instances have every member of every release at run time', () =>

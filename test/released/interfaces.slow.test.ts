@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { whyWithout } from '../support/programs.ts';
+import { soak } from '../support/full.ts';
 import { interfaces } from './interfaces/all.ts';
+import type { Answered } from './interfaces/differences.ts';
 import { answersTo } from './interfaces/interface.ts';
-import { answersOf, lost, recordOf, releases, THIS_BUILD, type Answered } from './interfaces/releases.ts';
+import { answersOf, implies, interfacesOf, lost, releases, THIS_BUILD } from './interfaces/releases.ts';
 import { Subject } from './interfaces/subject.ts';
 
 const REQUEST_CHARS_MAX = 200;
@@ -19,6 +19,15 @@ function assertNone(faults: readonly string[], users: string): void {
   assert.ok(faults.length === 0, `this breaks ${users}:\n${faults.join('\n')}`);
 }
 
+/** Whether the replay of a later release's record checks everything that this one does. */
+const isImplied = (release: string, name: string): boolean =>
+  releases
+    .slice(releases.indexOf(release) + 1)
+    .some(
+      (later) =>
+        interfacesOf(later).includes(name) && implies(answersOf(later, name), answersOf(release, name)),
+    );
+
 for (const release of releases) {
   describe(`programs written for release ${release} still work`, () => {
     // Each release gets a new cluster, as its recording did: the status shows earlier requests, such as a backup.
@@ -28,12 +37,12 @@ for (const release of releases) {
     });
     after(() => subject[Symbol.asyncDispose]());
 
-    const recorded = readdirSync(recordOf(release)).flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? []);
+    const recorded = interfacesOf(release).filter((name) => soak || !isImplied(release, name));
     // Replay in the order of the recording: some metrics exist only after earlier requests.
     const positionOf = (name: string): number => interfaces.findIndex((each) => each.name === name);
     for (const name of recorded.toSorted((a, b) => positionOf(a) - positionOf(b))) {
       const asked = interfaces[positionOf(name)];
-      test(name, { skip: whyWithout(...(asked?.programs ?? [])) }, async () => {
+      test(name, { skip: asked?.whyUnavailable?.() ?? false }, async () => {
         assert.ok(asked, `no interface replays the requests of ${name}.json`);
         const answered = answersOf(release, name);
         const requests = answered.map(({ request }) => request);

@@ -13,7 +13,9 @@ import { etcdGateway, etcdGrpc } from './etcd.ts';
 import { exitCodes } from './exit-codes.ts';
 import { exportedNames } from './exports.ts';
 import { http } from './http.ts';
+import { imageVariables } from './image-variables.ts';
 import { image } from './image.ts';
+import { install } from './install.ts';
 import type { Interface } from './interface.ts';
 import { checkedHistories } from './histories.ts';
 import { log } from './log.ts';
@@ -27,6 +29,7 @@ import { redisMigration } from './redis-migration.ts';
 import { redisDirectives, redisServer } from './redis-server.ts';
 import { redisResp2, redisResp3 } from './redis.ts';
 import { rpc } from './rpc.ts';
+import { s3Variables } from './s3-variables.ts';
 import { secureCluster } from './secure-cluster.ts';
 import { sentinelPort } from './sentinel-port.ts';
 import { settings } from './settings.ts';
@@ -64,14 +67,17 @@ export const interfaces = [
   diagnosis,
   caches,
   backups,
+  s3Variables,
   redisMigration,
   redisDirectives,
   redisServer,
   sentinelPort,
   secureCluster,
   managedCluster,
+  install,
   recovery,
   chartValues,
   chartObjects,
   image,
+  imageVariables,
 ] as readonly Interface<unknown>[];

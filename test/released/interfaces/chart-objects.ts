@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAllDocuments, stringify } from 'yaml';
 import { chartOf, helm, valueArguments } from '../../support/helm.ts';
+import { whyWithout } from '../../support/programs.ts';
 import { fieldsIn, setOf, type FileInterface } from './interface.ts';
 
 interface Installation {
@@ -161,7 +162,7 @@ function describe(manifest: Manifest): object {
 export const chartObjects: FileInterface<Installation> = {
   name: 'chart-objects',
   users: 'installations of the Helm chart',
-  programs: ['helm'],
+  whyUnavailable: () => whyWithout('helm'),
   requests: () => installations,
   open: ({ build }) => ({
     async answer({ values, alias }) {

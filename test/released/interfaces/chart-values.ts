@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Ajv } from 'ajv';
+import { Ajv, type ValidateFunction } from 'ajv';
 import { parse } from 'yaml';
 import { chartOf } from '../../support/helm.ts';
 import type { FileInterface } from './interface.ts';
@@ -28,6 +28,16 @@ const PATTERN_EXAMPLES = [
   ...[`sha256:${'0'.repeat(64)}`, `age1${'q'.repeat(58)}`],
 ];
 
+const ajv = new Ajv({ strict: false, validateSchema: false, meta: false });
+/** Most schemas are equal to others, also across the edited copies of a chart, and compiling takes most of the time. */
+const validators = new Map<string, ValidateFunction>();
+
+function compiled(schema: Schema): ValidateFunction {
+  const text = JSON.stringify(schema);
+  if (!validators.has(text)) validators.set(text, ajv.compile(schema));
+  return validators.get(text)!;
+}
+
 function readChart(build: string) {
   const read = (name: string): string => readFileSync(join(chartOf(build), name), 'utf8');
   const root = JSON.parse(read('values.schema.json')) as Schema;
@@ -41,8 +51,7 @@ function readChart(build: string) {
     if (schema.items !== undefined) add(`${path}[]`, schema.items);
   };
   add(ROOT, root);
-  const ajv = new Ajv({ strict: false, validateSchema: false, meta: false });
-  const validatorOf = (schema: Schema) => ajv.compile({ ...schema, definitions });
+  const validatorOf = (schema: Schema) => compiled({ ...schema, definitions });
   return { defaults: parse(read('values.yaml')) as object, schemas, validatorOf };
 }
 

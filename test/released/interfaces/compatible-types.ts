@@ -1,11 +1,9 @@
 /** Checks that programs written against a release's types still compile with the current types. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { compile } from './compile.ts';
-import { DeclarationFiles, type Node } from './declaration-files.ts';
+import type { DeclarationFiles, Node } from './declaration-files.ts';
 import { DECLARATIONS, flatDeclarations, moduleOf } from './flat-declarations.ts';
 import { keepsMembers, LOST_MEMBERS } from './lost-members.ts';
-import { answersOf, recordOf, THIS_BUILD } from './releases.ts';
+import { answersOf, THIS_BUILD, typesOf, typesPath } from './releases.ts';
 
 /**
  * How a type may change:
@@ -14,6 +12,9 @@ import { answersOf, recordOf, THIS_BUILD } from './releases.ts';
  * - `plain`: it may gain members if programs read it, but no required members if programs construct it.
  */
 type Kind = 'made-by-kvraft' | 'choice' | 'plain';
+
+/** The directory of this build's modules in the program. */
+const TODAY = 'today';
 
 const MADE_BY_KVRAFT: ReadonlySet<string> = new Set(['Client']);
 
@@ -37,18 +38,28 @@ interface Use {
 /** Shows that the types were checked: after a syntax error anywhere, the compiler reports no type errors. */
 const MUST_FAIL = keepsMembers('{ f: (o: {}) => void }', '{ f: (o: { removed?: 1 }) => void }');
 
-/** The exports that no longer compile, grouped by compiler error. */
-export function incompatibleTypes(release: string): string[] {
-  const types = new ReleasedTypes(release);
+/** For each release, the exports that no longer compile, grouped by compiler error. The compiler runs once. */
+export function incompatibleTypes(releases: readonly string[]): Map<string, string[]> {
+  const all = releases.map((release) => new ReleasedTypes(release));
   const today = flatDeclarations(THIS_BUILD);
-  const released = types.texts(today.get(DECLARATIONS) ?? '');
-  const preamble = [LOST_MEMBERS, ...types.entries.map(importOf)];
-  const lines = [...preamble, MUST_FAIL, ...types.uses.flatMap((use) => use.lines)];
-  const errors = compile(new Map(Object.entries({ today, released })), lines);
+  const folders = new Map([
+    [TODAY, today],
+    ...all.map((types) => [types.folder, types.texts(today.get(DECLARATIONS) ?? '')] as const),
+  ]);
+  const imports = all.flatMap(({ folder, entries }) =>
+    entries.flatMap((entry) => [importOf(TODAY, entry), importOf(folder, entry)]),
+  );
+  const preamble = [LOST_MEMBERS, ...new Set(imports)];
+  const uses = all.flatMap((types) => types.uses.flatMap((use) => use.lines));
+  const errors = compile(folders, [...preamble, MUST_FAIL, ...uses]);
   if (!errors.has(MUST_FAIL) || preamble.some((line) => errors.has(line)))
     throw new Error(`the types were not compared: ${[...new Set(errors.values())].join(' ')}`);
+  return new Map(all.map((types) => [types.release, brokenOf(types.uses, errors)]));
+}
+
+function brokenOf(uses: readonly Use[], errors: ReadonlyMap<string, string>): string[] {
   const broken = new Map<string, string[]>();
-  for (const { of, lines } of types.uses) {
+  for (const { of, lines } of uses) {
     const [reason, ...others] = lines.map((line) => errors.get(line));
     if (reason !== undefined && !others.includes(undefined))
       broken.set(reason, [...(broken.get(reason) ?? []), of]);
@@ -57,26 +68,28 @@ export function incompatibleTypes(release: string): string[] {
 }
 
 /** The identifier under which the program imports an entry point. */
-const namespaceOf = (when: string, entry: string): string =>
-  `${when}_${moduleOf(entry).replaceAll('-', '_')}`;
+const namespaceOf = (folder: string, entry: string): string =>
+  `${folder}_${moduleOf(entry).replaceAll('-', '_')}`;
 
-const importOf = (entry: string): string =>
-  ['today', 'released']
-    .map((when) => `import type * as ${namespaceOf(when, entry)} from './${when}/${moduleOf(entry)}.js';`)
-    .join(' ');
+const importOf = (folder: string, entry: string): string =>
+  `import type * as ${namespaceOf(folder, entry)} from './${folder}/${moduleOf(entry)}.js';`;
 
 /** A statement that compiles if `given` is assignable to `wanted`. */
 const fits = (given: string, wanted: string): string => `(null! as ${given}) satisfies ${wanted};`;
 
 /** The types that a release exported, read from its recorded declaration files. */
 class ReleasedTypes {
+  readonly release: string;
+  /** The directory of its modules in the program. */
+  readonly folder: string;
   readonly entries: readonly string[];
   readonly uses: readonly Use[];
-  readonly #files = new DeclarationFiles();
-  readonly #folder: string;
+  readonly #files: DeclarationFiles;
 
   constructor(release: string) {
-    this.#folder = join(recordOf(release), 'types');
+    this.release = release;
+    this.folder = `release${release}`;
+    this.#files = typesOf(release);
     const exported = answersOf(release, 'exports') as readonly { request: string; answer: object }[];
     this.entries = exported.map(({ request }) => request);
     this.uses = exported.flatMap(({ request, answer }) => this.#usesOf(request, Object.keys(answer)));
@@ -87,8 +100,8 @@ class ReleasedTypes {
    * members, because that is what programs receive now.
    */
   texts(today: string): Map<string, string> {
-    const { text, declarations } = this.#files.file(this.#path(DECLARATIONS));
-    let grown = `import type * as today from '../today/${DECLARATIONS}.js';\n${text}`;
+    const { text, declarations } = this.#files.file(typesPath(DECLARATIONS));
+    let grown = `import type * as today from '../${TODAY}/${DECLARATIONS}.js';\n${text}`;
     for (const [name, [node]] of declarations) {
       const kind = kindOf(name, node);
       if (kind === 'plain' || !new RegExp(`^export (type|interface) ${name}\\b`, 'm').test(today)) continue;
@@ -97,22 +110,18 @@ class ReleasedTypes {
     }
     const entries = this.entries
       .map(moduleOf)
-      .map((name) => [name, readFileSync(this.#path(name), 'utf8')] as const);
+      .map((name) => [name, this.#files.file(typesPath(name)).text] as const);
     return new Map([...entries, [DECLARATIONS, grown]]);
-  }
-
-  #path(module: string): string {
-    return join(this.#folder, `${module}.d.ts`);
   }
 
   /** `values` are the names that the entry point exports at run time. */
   #usesOf(entry: string, values: readonly string[]): Use[] {
     const module = moduleOf(entry);
-    return [...this.#files.exportsOf(this.#path(module))].flatMap(([name, declared]) => {
+    return [...this.#files.exportsOf(typesPath(module))].flatMap(([name, declared]) => {
       const of = `${name} of ${entry}`;
       const [today, released] = [
-        `${namespaceOf('today', entry)}.${name}`,
-        `${namespaceOf('released', entry)}.${name}`,
+        `${namespaceOf(TODAY, entry)}.${name}`,
+        `${namespaceOf(this.folder, entry)}.${name}`,
       ];
       const asValue = [fits, keepsMembers].map((check) => ({
         of,

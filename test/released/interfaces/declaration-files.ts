@@ -54,9 +54,14 @@ export const childrenOf = (node: Node): Node[] =>
 export class DeclarationFiles {
   readonly #files = new Map<string, DeclarationFile>();
   readonly #exports = new Map<string, ReadonlyMap<string, Declared>>();
+  readonly #read: (path: string) => string;
+
+  constructor(read = (path: string): string => readFileSync(path, 'utf8')) {
+    this.#read = read;
+  }
 
   file(path: string): DeclarationFile {
-    const known = this.#files.get(path) ?? parse(path);
+    const known = this.#files.get(path) ?? parse(path, this.#read(path));
     this.#files.set(path, known);
     return known;
   }
@@ -102,8 +107,7 @@ export class DeclarationFiles {
   }
 }
 
-function parse(path: string): DeclarationFile {
-  const text = readFileSync(path, 'utf8');
+function parse(path: string, text: string): DeclarationFile {
   const { program, comments } = syntaxOf(path, text);
   const pathOf = ({ value }: { value: string }): string =>
     value.startsWith('.') ? join(dirname(path), value.replace(/(\.d)?\.[jt]s$/, '.d.ts')) : value;

@@ -74,6 +74,7 @@ const steps: readonly Step[] = [
 export const diagnosis: Interface<Step> = {
   name: 'diagnosis',
   users: 'scripts and monitors that diagnose a cluster',
+  problems: ['etcd-alarm', 'quota-nearly-used', 'requests-refused'],
   requests: () => steps,
   open: openOwnCluster,
 };

@@ -161,6 +161,7 @@ const requests: readonly Asked[] = [
 export const http: Interface<Asked> = {
   name: 'http',
   users: 'programs, load balancers and Prometheus that use HTTP',
+  problems: ['requests-refused'],
   requests: () => requests,
   open(subject) {
     const names = { versions: new Versions(), leases: new Versions('@') };

@@ -12,9 +12,9 @@ import { RateLimiterKvraft } from 'kvraft/rate-limiter-flexible';
 import { HistoryRecorder, startTestCluster } from 'kvraft/testing';
 import { kvraftDriver } from 'kvraft/unstorage';
 import { freePorts } from '../../support/ports.ts';
-import { DeclarationFiles, type Declared, type Node } from './declaration-files.ts';
+import type { DeclarationFiles, Declared, Node } from './declaration-files.ts';
 import { moduleOf } from './flat-declarations.ts';
-import { answersOf, recordOf } from './releases.ts';
+import { answersOf, typesOf, typesPath } from './releases.ts';
 
 /** Objects by the name under which their type is exported. */
 export type Instances = Readonly<Record<string, object>>;
@@ -74,14 +74,14 @@ export async function withInstances(use: (instances: Instances) => Promise<void>
 
 /** Lists the values that a release exported, and the members that it declared, which do not exist now. */
 export async function missingAtRunTime(release: string, instances: Instances): Promise<string[]> {
-  const files = new DeclarationFiles();
+  const files = typesOf(release);
   const missing: string[] = [];
   for (const { request, answer } of answersOf(release, 'exports')) {
     const entry = request as string;
     const values = (await import(entry)) as Record<string, unknown>;
     for (const [name, type] of Object.entries(answer as object))
       if (typeof values[name] !== type) missing.push(`${name} of ${entry}`);
-    const exported = files.exportsOf(join(recordOf(release), 'types', `${moduleOf(entry)}.d.ts`));
+    const exported = files.exportsOf(typesPath(moduleOf(entry)));
     for (const [name, declared] of exported) {
       const instance = instances[name];
       const members = requiredMembers(files, declared);

@@ -1,4 +1,3 @@
-import type { ProgramName } from '../../support/programs.ts';
 import type { Subject } from './subject.ts';
 
 /** A public interface of kvraft, whose responses must stay compatible with those of every release. */
@@ -7,8 +6,10 @@ export interface Interface<Request, Target = Subject> {
   readonly name: string;
   /** Who is affected if a response changes. */
   readonly users: string;
-  /** The other programs that the requests need. */
-  readonly programs?: readonly ProgramName[];
+  /** The reason why this machine cannot run the requests, such as a missing program, or false. */
+  whyUnavailable?(): string | false;
+  /** The codes of the problems that the requests provoke. The recorder refuses a status with any other. */
+  readonly problems?: readonly string[];
   /** The requests to record for the next release, in order. Earlier releases replay their own recorded requests. */
   requests(subject: Target): readonly Request[] | Promise<readonly Request[]>;
   /**
@@ -83,9 +84,31 @@ export function fieldsIn(value: unknown, path = ''): [path: string, value: unkno
 /** The details of a status that exist only after a delay or a retry. */
 const TRANSIENT_PATH = /\b(?:(?:failedLogins|failures|lowResources)\[\]|handover)\./;
 
-/** The paths of all fields in a JSON value. Use it where values and list lengths vary. */
+const PROBLEM_CODE = /\bproblems\[\]\.code$/;
+
+/**
+ * The paths of all fields in a JSON value. Use it where values and list lengths vary. The fields of a problem exist
+ * only while it does, so its code is included.
+ */
 export const fieldsOf = (value: unknown): object =>
-  setOf(fieldsIn(value).flatMap(([path]) => (TRANSIENT_PATH.test(path) ? [] : path)));
+  setOf(
+    fieldsIn(value).flatMap(([path, field]) => {
+      if (PROBLEM_CODE.test(path)) return [path, `${path}=${String(field)}`];
+      return TRANSIENT_PATH.test(path) ? [] : path;
+    }),
+  );
+
+/** The codes of the problems that a response would pin, although its interface does not provoke them. */
+export function accidentalProblems(
+  { problems = [] }: Pick<Interface<unknown>, 'problems'>,
+  answer: unknown,
+): string[] {
+  const codes = fieldsIn(answer).flatMap(([name, field]) => {
+    const [path = '', code = field] = name.split('=');
+    return PROBLEM_CODE.test(path) && typeof code === 'string' ? code : [];
+  });
+  return [...new Set(codes)].filter((code) => !problems.includes(code));
+}
 
 /** The set of values at each of these paths. */
 export function valuesOf(value: unknown, paths: readonly string[]): object {

@@ -40,6 +40,7 @@ const requests: readonly Request[] = [
 export const managedCluster: Interface<Request> = {
   name: 'managed-cluster',
   users: 'scripts that maintain a production cluster',
+  problems: ['rotation-unfinished'],
   requests: () => requests,
   async open({ build }) {
     const deployment = new Deployment();

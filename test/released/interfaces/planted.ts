@@ -1,10 +1,10 @@
 /** Compares edited copies of `deploy/` with the records, to show which changes the comparison detects. */
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { FileInterface } from './interface.ts';
-import { answersOf, lost, recordOf, releases, THIS_BUILD } from './releases.ts';
+import { answersOf, interfacesOf, lost, releases, THIS_BUILD } from './releases.ts';
 
 /** Replaces the first occurrence of a text in a file below `deploy/`. */
 export type Edit = readonly [file: string, from: string, to: string];
@@ -15,13 +15,21 @@ export async function firstBreak<Request>(
   build = THIS_BUILD,
 ): Promise<string> {
   const answering = await asked.open({ build });
-  for (const release of releases.filter((each) => existsSync(join(recordOf(each), `${asked.name}.json`)))) {
-    for (const { request, answer } of answersOf(release, asked.name)) {
-      const faults = lost(answer, await answering.answer(request as Request));
-      if (faults.length > 0) return `release ${release}, ${JSON.stringify(request)}: ${faults.join('\n')}`;
+  // These responses depend only on the request, and most requests are in the records of several releases.
+  const answers = new Map<string, unknown>();
+  try {
+    for (const release of releases.filter((each) => interfacesOf(each).includes(asked.name))) {
+      for (const { request, answer } of answersOf(release, asked.name)) {
+        const text = JSON.stringify(request);
+        if (!answers.has(text)) answers.set(text, await answering.answer(request as Request));
+        const faults = lost(answer, answers.get(text));
+        if (faults.length > 0) return `release ${release}, ${text}: ${faults.join('\n')}`;
+      }
     }
+    return '';
+  } finally {
+    await answering.close?.();
   }
-  return '';
 }
 
 export async function firstBreakAfter<Request>(

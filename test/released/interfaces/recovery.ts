@@ -25,6 +25,7 @@ const steps: readonly Step[] = [
 export const recovery: Interface<Step> = {
   name: 'recovery',
   users: 'scripts that recover a cluster',
+  problems: ['config-outdated'],
   requests: () => steps,
   open: openOwnCluster,
 };

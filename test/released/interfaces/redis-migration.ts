@@ -1,6 +1,6 @@
 import { startRedis } from '../../fuzz/redis-differential/server-process.ts';
 import { freePorts } from '../../support/ports.ts';
-import { programFile } from '../../support/programs.ts';
+import { programFile, whyWithout } from '../../support/programs.ts';
 import { commands, interrupt, run, runForJson } from './commands.ts';
 import type { Interface } from './interface.ts';
 import { redisCalls, wordsOf } from './redis-commands.ts';
@@ -54,7 +54,8 @@ const steps: readonly Step[] = [
 export const redisMigration: Interface<Step> = {
   name: 'redis-migration',
   users: 'scripts that migrate from and to Redis',
-  programs: ['redis-server'],
+  whyUnavailable: () => whyWithout('redis-server'),
+  problems: ['import-active'],
   requests: () => steps,
   async open(subject) {
     const cluster = await openOwnCluster(subject);

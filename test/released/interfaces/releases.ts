@@ -1,27 +1,39 @@
 /** Reads the records of released versions and compares current responses with them. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { DeclarationFiles } from './declaration-files.ts';
+import type { Answered } from './differences.ts';
+import { Records } from './records.ts';
 
 /** The build under test. */
 export const THIS_BUILD = join(import.meta.dirname, '..', '..', '..', '..');
 
-const RELEASED = join(THIS_BUILD, 'test', 'released');
+export const RELEASED = join(THIS_BUILD, 'test', 'released');
 
-/** The directory with a release's recorded interfaces. */
-export const recordOf = (release: string): string => join(RELEASED, release, 'interfaces');
+export const records = new Records(RELEASED);
 
-export const releases: readonly string[] = readdirSync(RELEASED).filter((name) => existsSync(recordOf(name)));
+/** The recorded releases, oldest first. */
+export const releases: readonly string[] = records.releases();
 
-/** A request and the release's response. */
-export interface Answered {
-  readonly request: unknown;
-  readonly answer: unknown;
-  /** If the release's response was wrong: the reason why the record was changed. */
-  readonly corrected?: string;
-}
+/** The names of the interfaces that a release has recorded. */
+export const interfacesOf = (release: string): string[] =>
+  records.filesOf(release).flatMap((file) => /^(.*)\.json$/.exec(file)?.[1] ?? []);
 
 export const answersOf = (release: string, name: string): readonly Answered[] =>
-  JSON.parse(readFileSync(join(recordOf(release), `${name}.json`), 'utf8')) as Answered[];
+  JSON.parse(records.read(release, `${name}.json`)) as Answered[];
+
+/** The path of a module's declarations in `typesOf`. */
+export const typesPath = (module: string): string => `/types/${module}.d.ts`;
+
+export const typesOf = (release: string): DeclarationFiles =>
+  new DeclarationFiles((path) => records.read(release, path.slice('/'.length)));
+
+/** Whether a replay of `newer` also checks all of `older`: it begins with the same requests, and pins no less. */
+export const implies = (newer: readonly Answered[], older: readonly Answered[]): boolean =>
+  older.every(
+    ({ request, answer }, at) =>
+      isDeepStrictEqual(request, newer[at]?.request) && lost(answer, newer[at]?.answer).length === 0,
+  );
 
 /**
  * Lists the parts of a recorded response that the current one lacks, each with its path. Objects may have

@@ -32,7 +32,10 @@ export class Subject implements AsyncDisposable {
     }));
     cluster.builds.set(0, build).set(1, build);
     cluster.startAll();
-    await cluster.leader();
+    await cluster.leader().catch(async (error: unknown) => {
+      await cluster[Symbol.asyncDispose]();
+      throw error;
+    });
     return new Subject(build, cluster);
   }
 

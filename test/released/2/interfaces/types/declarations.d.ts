@@ -4,7 +4,7 @@ import type { ClientRateLimitInfo } from 'express-rate-limit';
 import type { Options } from 'express-rate-limit';
 import type { SessionData } from 'express-session';
 import type { Store } from 'express-session';
-import type { EventEmitter } from 'node:events';
+// same: 0-0
 export interface Grants {
   readonly read?: readonly Bytes[];
   readonly write?: readonly Bytes[];
@@ -86,9 +86,7 @@ export interface Quotas {
   set: (prefix: Bytes, options: QuotaOptions) => Promise<void>;
   remove: (prefix: Bytes, options?: CallOptions) => Promise<void>;
 }
-export interface WriteResult {
-  readonly version: number;
-}
+// same: 1-1
 export interface IncrementResult extends WriteResult {
   readonly value: bigint;
 }
@@ -102,18 +100,11 @@ export interface KeyChange {
   readonly value: StoredValue | null;
   readonly previous: StoredValue | null;
 }
-export interface PutHashResult extends WriteResult {
-  readonly previous: Uint8Array;
-}
-export interface DeleteResult {
-  readonly deleted: boolean;
-}
+// same: 2-3
 export interface DeletePrefixResult {
   readonly deleted: number;
 }
-export interface BatchResult {
-  readonly versions: readonly (number | null)[];
-}
+// same: 4-4
 export type WatchEvent =
   | ({
       readonly type: 'put';
@@ -132,29 +123,12 @@ export type WatchEvent =
       readonly keyBytes?: undefined;
       readonly version: number;
     };
-export interface Watch extends AsyncIterable<WatchEvent>, AsyncDisposable {
-  readonly started: Promise<number>;
-}
+// same: 6-6
 export interface Range<Item = Entry> extends AsyncIterable<Item>, AsyncDisposable {
   readonly version: Promise<number>;
   readonly isPartial: boolean;
 }
-export interface ClusterServer extends ServerAddress {
-  readonly id: number;
-  readonly isLeader: boolean;
-}
-export interface ClusterStatus {
-  readonly clusterId: string;
-  readonly serverId: number;
-  readonly leaderId: number | null;
-  readonly term: number;
-  readonly commitIndex: number;
-  readonly lastApplied: number;
-  readonly version: number;
-  readonly keys: number;
-  readonly stateHash: string;
-  readonly servers: readonly ClusterServer[];
-}
+// same: 8-9
 export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
   readonly clusterId: string;
   put: (key: Bytes, value: Bytes, options?: PutOptions) => Promise<WriteResult>;
@@ -182,25 +156,7 @@ export interface Client extends EventEmitter<ClientEvents>, AsyncDisposable {
   status: (options?: CallOptions) => Promise<ClusterStatus>;
   close: () => Promise<void>;
 }
-export interface LeaseOptions extends CallOptions, Renewed {}
-export interface LockOptions extends CallOptions, Renewed {}
-export interface ElectionOptions extends Renewed {}
-export interface Lease extends Held, AsyncDisposable {
-  readonly id: number;
-  revoke: () => Promise<void>;
-}
-export interface HeldLock extends Held {
-  readonly fencingToken: number;
-  readonly fence: Fence;
-}
-export interface Leadership extends HeldLock, AsyncDisposable {
-  resign: () => Promise<void>;
-}
-export interface Election {
-  campaign: (value?: Bytes, options?: CallOptions) => Promise<Leadership>;
-  leader: (options?: ReadOptions) => Promise<Entry | null>;
-  observe: (options?: { readonly signal?: AbortSignal }) => AsyncIterable<Entry | null>;
-}
+// same: 11-17
 export type LiveChange =
   | {
       readonly type: 'put';
@@ -223,7 +179,7 @@ export interface LiveMap extends EventEmitter<LiveEvents>, ReadonlyMap<string, E
   get: (key: Bytes) => Entry | undefined;
   has: (key: Bytes) => boolean;
 }
-export type Bytes = string | Uint8Array;
+// same: 18-18
 export interface ConnectOptions {
   readonly servers: string | readonly (string | ServerAddress)[];
   readonly signal?: AbortSignal;
@@ -238,10 +194,7 @@ export interface ConnectOptions {
   readonly credentials?: () => Credentials | Promise<Credentials>;
   readonly logger?: Logger;
 }
-export interface CallOptions {
-  readonly signal?: AbortSignal;
-  readonly timeout?: number;
-}
+// same: 20-20
 export interface ReadOptions extends CallOptions {
   readonly consistency?: 'linearizable' | 'stale';
   readonly at?: Moment;
@@ -255,45 +208,11 @@ export interface HistoryOptions extends CallOptions {
   readonly limit?: number;
   readonly beforeVersion?: number;
 }
-export interface Fence {
-  readonly lock: Bytes;
-  readonly token: number;
-}
-export interface WriteOptions extends CallOptions {
-  readonly fence?: Fence;
-}
-export type PutCondition =
-  | {
-      readonly ifVersion: number;
-      readonly ifAbsent?: never;
-    }
-  | {
-      readonly ifAbsent: true;
-      readonly ifVersion?: never;
-    }
-  | {
-      readonly ifVersion?: never;
-      readonly ifAbsent?: never;
-    };
-export type PutOptions = WriteOptions & Lifetime & Flags & PutCondition;
-export interface CasOptions extends WriteOptions, Lifetime {}
-export interface DeleteOptions extends WriteOptions {
-  readonly ifVersion?: number;
-}
+// same: 22-27
 export interface IncrementOptions extends WriteOptions {
   readonly ttl?: number;
 }
-export type RangeSelection =
-  | {
-      readonly prefix: Bytes;
-      readonly start?: never;
-      readonly end?: never;
-    }
-  | {
-      readonly prefix?: never;
-      readonly start?: Bytes;
-      readonly end?: Bytes;
-    };
+// same: 28-28
 export type RangeOptions = RangeSelection & {
   readonly limit?: number;
   readonly reverse?: boolean;
@@ -308,47 +227,7 @@ export interface WatchOptions {
   readonly previous?: boolean;
   readonly signal?: AbortSignal;
 }
-export type BatchOperation =
-  | ({
-      readonly op: 'put';
-      readonly key: Bytes;
-      readonly value: Bytes;
-    } & Lifetime &
-      Flags &
-      PutCondition)
-  | {
-      readonly op: 'append';
-      readonly key: Bytes;
-      readonly value: Bytes;
-    }
-  | {
-      readonly op: 'delete';
-      readonly key: Bytes;
-      readonly ifVersion?: number;
-    }
-  | {
-      readonly op: 'check';
-      readonly key: Bytes;
-      readonly version: number | null;
-    };
-export interface KvraftError extends Error {
-  readonly name: 'KvraftError';
-  readonly code: ErrorCode;
-  readonly outcome: Outcome;
-  readonly retryable: boolean;
-  readonly version?: number;
-  readonly index?: number;
-}
-export declare const KvraftError: {
-  new (code: ErrorCode, message: string, options?: KvraftErrorOptions): KvraftError;
-};
-export type ErrorCode = (typeof errorCodes)[number];
-export type Outcome = 'not-applied' | 'unknown';
-export interface ServerAddress {
-  readonly host: string;
-  readonly port: number;
-}
-export declare function connect(options: ConnectOptions): Promise<Client>;
+// same: 31-37
 export interface Entry extends KeyEntry, StoredValue {}
 export interface KeyEntry {
   readonly key: string;
@@ -380,100 +259,17 @@ export interface ClientEvents {
 export interface ConnectedServer extends ServerAddress {
   readonly id: number;
 }
-export interface TlsFiles {
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
-}
+// same: 39-39
 export declare function createServer(
   options?: CreateServerOptions | ServerAloneOptions,
 ): Promise<EmbeddedServer>;
-export interface CreateServerOptions {
-  readonly id: number;
-  readonly config: ConfigInput | string | URL;
-  readonly dataDir?: string;
-  readonly rebuild?: boolean;
-  readonly logger?: Logger;
-  readonly signal?: AbortSignal;
-}
+// same: 41-41
 export type ServerAloneOptions = Pick<CreateServerOptions, 'dataDir' | 'logger' | 'signal'>;
 export type EmbeddedClientOptions = Pick<
   ConnectOptions,
   'signal' | 'timeout' | 'connectTimeout' | 'logger' | 'user' | 'password' | 'token' | 'credentials'
 >;
-export interface EmbeddedServer extends AsyncDisposable {
-  readonly id: number;
-  readonly closed: Promise<void>;
-  client: (options?: EmbeddedClientOptions) => Promise<Client>;
-  status: () => Promise<ServerStatus>;
-  close: () => Promise<void>;
-}
-export type MemberId = number;
-export declare const NO_MEMBER: MemberId;
-export declare const memberId: (serverId: number, generation: number) => MemberId;
-export declare const serverOf: (member: MemberId) => number;
-export declare const generationOf: (member: MemberId) => number;
-export type EntryType = 'normal' | 'conf-change';
-export interface Entry2 {
-  readonly index: number;
-  readonly term: number;
-  readonly type: EntryType;
-  readonly stampMs: number;
-  readonly data: Uint8Array;
-}
-export interface HardState {
-  readonly term: number;
-  readonly votedFor: MemberId;
-  readonly commitIndex: number;
-}
-export interface ConfState {
-  readonly voters: readonly MemberId[];
-  readonly votersOutgoing: readonly MemberId[];
-  readonly learners: readonly MemberId[];
-  readonly learnersNext: readonly MemberId[];
-}
-export type ConfChangeStep =
-  | {
-      readonly type: 'add-voter';
-      readonly member: MemberId;
-    }
-  | {
-      readonly type: 'add-learner';
-      readonly member: MemberId;
-    }
-  | {
-      readonly type: 'remove';
-      readonly member: MemberId;
-    };
-export interface ConfChange {
-  readonly steps: readonly ConfChangeStep[];
-  readonly context: Uint8Array;
-}
-export interface SnapshotMeta {
-  readonly index: number;
-  readonly term: number;
-  readonly stampMs: number;
-  readonly confState: ConfState;
-}
-export interface RequestVote extends Envelope {
-  readonly type: 'RequestVote';
-  readonly preVote: boolean;
-  readonly transfer: boolean;
-  readonly lastLogIndex: number;
-  readonly lastLogTerm: number;
-}
-export interface RequestVoteResponse extends Envelope {
-  readonly type: 'RequestVoteResponse';
-  readonly preVote: boolean;
-  readonly granted: boolean;
-}
-export interface AppendEntries extends Envelope {
-  readonly type: 'AppendEntries';
-  readonly prevLogIndex: number;
-  readonly prevLogTerm: number;
-  readonly entries: readonly Entry2[];
-  readonly leaderCommit: number;
-}
+// same: 43-58
 export interface AppendEntriesResponse extends Envelope {
   readonly type: 'AppendEntriesResponse';
   readonly success: boolean;
@@ -489,55 +285,7 @@ export interface Heartbeat extends Envelope {
   readonly readRound: number;
   readonly isSilent?: boolean;
 }
-export interface HeartbeatResponse extends Envelope {
-  readonly type: 'HeartbeatResponse';
-  readonly readRound: number;
-}
-export interface InstallSnapshot extends Envelope {
-  readonly type: 'InstallSnapshot';
-  readonly snapshot: SnapshotMeta;
-}
-export interface TimeoutNow extends Envelope {
-  readonly type: 'TimeoutNow';
-}
-export interface ReadIndex extends Envelope {
-  readonly type: 'ReadIndex';
-  readonly context: number;
-}
-export interface ReadIndexResponse extends Envelope {
-  readonly type: 'ReadIndexResponse';
-  readonly context: number;
-  readonly index: number;
-  readonly stampMs: number;
-}
-export type Message =
-  | RequestVote
-  | RequestVoteResponse
-  | AppendEntries
-  | AppendEntriesResponse
-  | Heartbeat
-  | HeartbeatResponse
-  | InstallSnapshot
-  | TimeoutNow
-  | ReadIndex
-  | ReadIndexResponse;
-export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
-export interface SoftState {
-  readonly role: Role;
-  readonly leaderId: MemberId;
-}
-export interface ReadState {
-  readonly context: number;
-  readonly index: number;
-  readonly stampMs: number;
-}
-export declare function createPrng(seed: number): Prng;
-export interface Prng {
-  uint32: () => number;
-  below: (bound: number) => number;
-  float: () => number;
-  chance: (probability: number) => boolean;
-}
+// same: 61-71
 export interface RawNode extends CoreNode<Message> {
   readonly votedFor: MemberId;
   readonly hearsLeader: boolean;
@@ -573,7 +321,7 @@ export interface RawNode extends CoreNode<Message> {
   persisted: (seq: number) => void;
   compact: (index: number) => void;
 }
-export declare const RawNode: { new (config: RaftConfig): RawNode };
+// same: 73-73
 export interface PeerProgress extends FollowerProgress {
   readonly nextIndex: number;
   readonly isLearner: boolean;
@@ -591,24 +339,16 @@ export interface Ready<M = Message> {
   readonly readStates: readonly ReadState[];
   readonly snapshotsWanted: readonly MemberId[];
 }
-export declare const defaultTuning: Tuning;
-export declare const emptyState: (voters: readonly MemberId[]) => InitialState;
+// same: 76-77
 export interface InitialState extends InitialLog {
   readonly confState: ConfState;
 }
-export interface RaftConfig extends Tuning {
-  readonly id: MemberId;
-  readonly initial: InitialState;
-  readonly prng: Prng;
-}
-export type Refusal = 'not-leader' | 'transferring' | 'overloaded' | 'conf-change-pending' | 'invalid';
+// same: 79-80
 export interface Tuning extends LogTuning {
   readonly electionTicks: number;
   readonly restTicks?: number;
 }
-export declare function describeMessage(message: Message): string;
-export declare function describeReady(ready: Ready): string;
-export declare function openReplica<Result>(options: OpenReplicaOptions<Result>): Promise<Replica<Result>>;
+// same: 82-84
 export interface OpenReplicaOptions<Result> {
   readonly id: number;
   readonly servers: readonly ReplicaAddress[];
@@ -630,88 +370,14 @@ export interface ReplicaAddress {
   readonly port: number;
   readonly bind?: string;
 }
-export interface Replica<Result = unknown> extends EventEmitter<ReplicaEvents>, AsyncDisposable {
-  readonly id: number;
-  readonly leader: number | null;
-  readonly isLeader: boolean;
-  readonly closed: Promise<void>;
-  propose: (command: string | Uint8Array) => Promise<Result>;
-  read: <T>(query: (context: Pick<Context, 'timeMs'>) => T) => Promise<T>;
-  remove: (id: number) => Promise<void>;
-  status: () => ReplicaStatus;
-  close: () => Promise<void>;
-}
-export interface ReplicaEvents {
-  leader: [id: number | null];
-}
-export interface ReplicaStatus {
-  readonly role: string;
-  readonly term: number;
-  readonly commitIndex: number;
-  readonly lastApplied: number;
-  readonly voters: readonly number[];
-  readonly learners: readonly number[];
-  readonly waiting: string;
-}
-export interface Context {
-  readonly number: number;
-  readonly timeMs: number;
-}
-export interface StateMachine<Result = unknown> {
-  apply: (command: Buffer, context: Context) => Result;
-  snapshot: () => string | Uint8Array;
-  restore: (snapshot: Buffer) => void;
-  nextDeadlineMs?: () => number | null | undefined;
-  expire?: (context: Context) => void;
-}
-export declare function startTestCluster(options?: TestClusterOptions): Promise<TestCluster>;
+// same: 87-92
 export interface TestClientOptions extends Pick<
   ConnectOptions,
   'signal' | 'timeout' | 'connectTimeout' | 'logger' | 'user' | 'password' | 'token' | 'credentials'
 > {
   readonly servers?: readonly number[];
 }
-export interface TestCluster {
-  readonly size: number;
-  client: ({ servers, ...options }?: TestClientOptions) => Promise<Client>;
-  leader: () => Promise<number>;
-  founded: () => Promise<void>;
-  isUp: (server: number) => boolean;
-  crash: (server: number) => void;
-  restart: (server: number) => void;
-  pause: (server: number, durationMs: number) => void;
-  partition: (...groups: readonly (readonly number[])[]) => void;
-  heal: () => void;
-  close: () => Promise<void>;
-  [Symbol.asyncDispose]: () => Promise<void>;
-}
-export declare const TestCluster: { new (size: number, seed: number): TestCluster };
-export interface TestClusterOptions {
-  readonly servers?: number;
-}
-export declare function checkHistory(history: History, options?: CheckOptions): CheckResult;
-export interface CheckOptions {
-  readonly model?: ModelName;
-  readonly stepsMax?: number;
-  readonly memoryBytesMax?: number;
-  readonly shouldStop?: () => boolean;
-}
-export interface CheckResult {
-  readonly verdict: Verdict;
-  readonly model: ModelName;
-  readonly checked: number;
-  readonly keys: readonly KeyResult[];
-  readonly versionFaults: readonly VersionFault[];
-  readonly steps: number;
-  readonly limit?: Limit;
-}
-export interface History {
-  readonly header: HistoryHeader;
-  readonly operations: readonly Operation[];
-}
-export interface Invocation extends KeyInvocation {
-  readonly key: Text;
-}
+// same: 94-101
 export interface OperationResult {
   readonly status: ResultStatus;
   readonly value?: Text;
@@ -720,19 +386,7 @@ export interface OperationResult {
   readonly results?: readonly OperationResult[];
   readonly held?: boolean;
 }
-export interface HistoryRecorder {
-  call: (client: string, invocation: Invocation) => RecordedCall;
-  history: () => History;
-}
-export declare const HistoryRecorder: { new (nowMs: () => number, header?: HistoryHeader): HistoryRecorder };
-export interface RecordedCall {
-  ok: (result: OperationResult) => void;
-  fail: () => void;
-  unknown: () => void;
-}
-export interface KeyvKvraftOptions {
-  readonly prefix?: string;
-}
+// same: 103-106
 export interface KeyvKvraft extends EventEmitter {
   readonly opts: StoreOptions;
   namespace?: string | undefined;
@@ -755,54 +409,7 @@ export interface KeyvKvraft extends EventEmitter {
   iterator: <Value>(namespace?: string) => AsyncGenerator<[string, Value | undefined], void>;
   disconnect: () => Promise<void>;
 }
-export declare const KeyvKvraft: { new (client: Client, { prefix }?: KeyvKvraftOptions): KeyvKvraft };
-export interface KvraftDriverOptions {
-  readonly client: Client;
-  readonly base?: string;
-  readonly ttl?: number;
-  readonly onWatchError?: (error: Error) => void;
-}
-export interface KvraftDriver {
-  readonly name: 'kvraft';
-  readonly flags: {
-    readonly ttl: true;
-  };
-  readonly options: KvraftDriverOptions;
-  getInstance: () => Client;
-  hasItem: (key: string) => Promise<boolean>;
-  getItem: (key: string) => Promise<string | null>;
-  getItems: (
-    items: {
-      key: string;
-    }[],
-  ) => Promise<
-    {
-      key: string;
-      value: string | null;
-    }[]
-  >;
-  getItemRaw: (key: string) => Promise<Uint8Array | null>;
-  setItem: (key: string, value: string, options?: ItemOptions) => Promise<void>;
-  setItems: (
-    items: {
-      key: string;
-      value: string;
-      options?: ItemOptions;
-    }[],
-    options?: ItemOptions,
-  ) => Promise<void>;
-  setItemRaw: (key: string, value: unknown, options?: ItemOptions) => Promise<void>;
-  removeItem: (key: string) => Promise<void>;
-  getMeta: (key: string) => Promise<{
-    ttl?: number;
-    version: number;
-  } | null>;
-  getKeys: (base?: string) => Promise<string[]>;
-  clear: (base?: string) => Promise<void>;
-  dispose: () => Promise<void>;
-  watch: (callback: WatchCallback) => Promise<() => Promise<void>>;
-}
-export declare function kvraftDriver(options: KvraftDriverOptions): KvraftDriver;
+// same: 108-111
 export interface KvraftSessionOptions {
   readonly prefix?: string;
   readonly ttl?: number;
@@ -882,35 +489,9 @@ export declare function createUseCacheHandler(
   client: ClientSource,
   options?: NextCacheOptions,
 ): NextUseCacheHandler;
-export interface Renewed {
-  readonly ttl?: number;
-}
-export interface Held {
-  readonly signal: AbortSignal;
-  readonly isHeld: boolean;
-}
-export interface Logger {
-  debug: (fields: object, message: string) => void;
-  info: (fields: object, message: string) => void;
-  warn: (fields: object, message: string) => void;
-  error: (fields: object, message: string) => void;
-}
-export interface Lifetime {
-  readonly ttl?: number;
-  readonly lease?: {
-    readonly id: number;
-  };
-}
-export interface Flags {
-  readonly flags?: number;
-}
-export interface KvraftErrorOptions {
-  readonly outcome?: Outcome;
-  readonly retryable?: boolean;
-  readonly cause?: unknown;
-  readonly version?: number;
-  readonly index?: number;
-}
+// same: 112-113
+// same: 119-119
+// same: 114-116
 export declare const errorCodes: readonly [
   'INVALID_ARGUMENT',
   'INVALID_CONFIG',
@@ -1013,11 +594,7 @@ export interface ServerStatus {
   readonly arePlacesReplicated?: boolean;
   readonly differences?: readonly string[];
 }
-export interface Envelope {
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: number;
-}
+// same: 121-121
 export interface CoreNode<M = unknown> {
   readonly id: MemberId;
   readonly term: number;
@@ -1085,8 +662,7 @@ export interface LogTuning {
   readonly uncommittedBytesMax: number;
   readonly committedBytesMax: number;
 }
-export type ModelName = (typeof modelNames)[number];
-export type Verdict = 'ok' | 'illegal' | 'unknown';
+// same: 123-124
 export interface KeyResult {
   readonly key: Text;
   readonly keys: readonly Text[];
@@ -1096,25 +672,7 @@ export interface KeyResult {
   readonly states: () => readonly string[];
   readonly blocked?: Blocked;
 }
-export interface VersionFault {
-  readonly kind: 'duplicate' | 'order';
-  readonly operations: readonly [number, number];
-  readonly message: string;
-}
-export type Limit = 'steps' | 'time' | 'memory';
-export interface HistoryHeader {
-  readonly model?: ModelName;
-  readonly clockToleranceMs?: number;
-  readonly versionScope?: VersionScope;
-}
-export interface Operation extends Invocation {
-  readonly client: string;
-  readonly callMs: number;
-  readonly returnMs: number | null;
-  readonly outcome: OperationOutcome;
-  readonly result?: OperationResult;
-}
-export type Text = string;
+// same: 126-130
 export interface KeyInvocation {
   readonly kind: OperationKind;
   readonly value?: Text;
@@ -1128,15 +686,7 @@ export interface KeyInvocation {
   readonly ifHeld?: readonly Invocation[];
   readonly otherwise?: readonly Invocation[];
 }
-export type ResultStatus = (typeof resultStatuses)[number];
-export interface StoreOptions {
-  readonly dialect: 'kvraft';
-  readonly url: string;
-}
-export interface ItemOptions {
-  readonly ttl?: number;
-}
-export type WatchCallback = (event: 'update' | 'remove', key: string) => unknown;
+// same: 132-135
 export type Callback<T = void> = (error: unknown, value?: T) => void;
 export type Loaded = ReturnType<Store['createSession']>;
 export type StoreOptions2 = ConstructorParameters<typeof RateLimiterStoreAbstract>[0];
@@ -1180,11 +730,7 @@ export interface UseCacheEntry {
   expire: number;
   revalidate: number;
 }
-export type EitherCase<T> =
-  | T
-  | {
-      readonly [Name in keyof T as Capitalize<Name & string>]: T[Name];
-    };
+// same: 136-136
 export interface ServerInput {
   readonly id: number;
   readonly hostname?: string;
@@ -1205,23 +751,13 @@ export interface MonitorInput {
   readonly bind?: string;
   readonly port: number;
 }
-export type TextDialectName = 'kvraft' | 'raft-golang' | 'redirect' | 'redirect-legacy';
-export interface TlsInput {
-  readonly cert: string;
-  readonly key: string;
-  readonly ca: string;
-  readonly clientCertAuth?: boolean;
-}
+// same: 140-141
 export interface AuditInput {
   readonly file: string;
   readonly reads?: readonly string[];
   readonly writes?: readonly string[];
 }
-export interface ListenerStatus {
-  readonly name: string;
-  readonly port: number;
-  readonly connections: number;
-}
+// same: 142-142
 export interface KnownPlace extends ServerEntry {
   readonly id: number;
 }
@@ -1266,16 +802,8 @@ export interface CoreState<M = unknown> {
   restore: (snapshot: SnapshotMeta) => void;
 }
 export declare const CoreState: { new <M = unknown>(initial: InitialLog): CoreState<M> };
-export type ProgressState = 'probe' | 'replicate' | 'snapshot';
-export declare const modelNames: readonly ['register', 'append', 'versioned'];
-export interface Blocked {
-  readonly operation: number;
-  readonly reason: string;
-  readonly state: string;
-  readonly isFirst: boolean;
-}
-export type VersionScope = (typeof versionScopes)[number];
-export type OperationOutcome = (typeof outcomes)[number];
+// same: 122-122
+// same: 143-146
 export type OperationKind =
   | 'put'
   | 'append'
@@ -1293,21 +821,14 @@ export type OperationKind =
   | 'check'
   | 'batch'
   | 'transaction';
-export type Condition = (typeof conditions)[number];
+// same: 148-148
 export interface KeyCondition {
   readonly key: Text;
   readonly version?: number;
   readonly value?: Text;
   readonly when?: Exclude<Condition, 'always'>;
 }
-export declare const resultStatuses: readonly [
-  'ok',
-  'not-found',
-  'version-mismatch',
-  'exists',
-  'not-a-number',
-  'not-applied',
-];
+// same: 149-149
 export interface Lifetime2 {
   readonly revalidate: number | false;
   readonly expire: number | undefined;
@@ -1365,9 +886,8 @@ export interface Progress {
   update: (index: number) => boolean;
 }
 export declare const Progress: { new (member: MemberId, nextIndex: number, limits: FlowLimits): Progress };
-export declare const versionScopes: readonly ['store', 'key'];
-export declare const outcomes: readonly ['ok', 'fail', 'unknown'];
-export declare const conditions: readonly ['always', 'absent', 'present'];
+// same: 150-151
+// same: 153-153
 export interface ServerPlace {
   readonly host: string;
   readonly logPort: number;

@@ -1,1 +1,0 @@
-export { KvraftDriverOptions, KvraftDriver, kvraftDriver } from './declarations.js';

@@ -1,1 +1,0 @@
-export { KvraftSessionOptions, KvraftSessionStore } from './declarations.js';

@@ -1,7 +1,0 @@
-export {
-  NextCacheOptions,
-  NextCacheHandler,
-  createCacheHandler,
-  NextUseCacheHandler,
-  createUseCacheHandler,
-} from './declarations.js';

@@ -1,1 +1,0 @@
-export { KvraftRateLimitOptions, KvraftRateLimitStore } from './declarations.js';

@@ -1,1 +1,0 @@
-export { KeyvKvraftOptions, KeyvKvraft } from './declarations.js';

@@ -1,1 +1,0 @@
-export { RateLimiterKvraftOptions, RateLimiterKvraft } from './declarations.js';
