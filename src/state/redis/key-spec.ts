@@ -26,7 +26,7 @@ export interface Positions {
   readonly find?: (args: Args) => Args;
 }
 
-/** Tells clients how to find the keys that `find` returns. */
+/** Describes for clients how to find the keys that `find` returns. */
 export type KeySearch = { readonly use: KeyUse } & (
   | { readonly by: 'count'; readonly at: number }
   /** The keyword is at index `from` or later. It precedes one key, or as many keys as there are arguments after them. */
