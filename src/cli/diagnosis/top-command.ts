@@ -14,7 +14,7 @@ import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
 import { clientText, keyText } from './request-text.ts';
 import { tableOf } from '../terminal/table.ts';
-import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/admin.ts';
+import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/client-ports.ts';
 
 const ROWS = 5;
 const REFUSALS_SHOWN_MIN = 20;

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { clientFiles } from '../../server/config/security.ts';
 import type { ClusterConfig } from '../../server/config/config.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
+import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
 import { ALONE, multiServerError, startAlone } from '../../server/runtime/start-alone.ts';
 import { startServer } from '../../server/runtime/start-server.ts';
 import { firstSteps } from './first-steps.ts';
@@ -12,7 +12,7 @@ import { prepareSingle } from '../../operations/image/single-server.ts';
 import { logLevelOption } from '../program/options.ts';
 import { variablesText } from '../../operations/config/printed-commands.ts';
 import { poll } from '../../base/retry.ts';
-import { serve, type ServerIncarnation } from './serve.ts';
+import { serve } from './serve.ts';
 
 const POLL_MS = 10;
 

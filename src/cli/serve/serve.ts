@@ -1,11 +1,8 @@
 import { containUncaught } from '../../server/integrity/uncaught.ts';
-import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts';
+import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { manageHeap } from '../memory/heap.ts';
 import { die, stopOnSignals, type Running } from './process-lifecycle.ts';
-
-/** The logger and fatal-error handler that the process provides to its server. */
-export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
 
 type Served = Running & Pick<RunningServer, 'heldBytes' | 'memory'>;
 

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { KvraftError } from '../../common/errors.ts';
 import type { ListenerConfig } from '../../server/config/listeners.ts';
 import { readConfig } from '../../server/config/config.ts';
-import type { RunningServer, ServerSetup } from '../../server/runtime/server.ts';
+import type { RunningServer, ServerIncarnation, ServerSetup } from '../../server/runtime/server.ts';
 import { ALONE } from '../../server/runtime/start-alone.ts';
 import { startServer } from '../../server/runtime/start-server.ts';
 import type { TextDialectName } from '../../server/protocols/text/wire/text-dialects.ts';
@@ -24,7 +24,7 @@ import {
 } from '../program/options.ts';
 import { ownId } from '../../operations/config/own-id.ts';
 import { logOverrides } from './process-lifecycle.ts';
-import { serve, type ServerIncarnation } from './serve.ts';
+import { serve } from './serve.ts';
 
 interface ServerOptions {
   readonly config: string;

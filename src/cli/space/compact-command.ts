@@ -4,7 +4,7 @@ import { bytesText } from '../../common/input/parse-bytes.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
-import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/admin.ts';
+import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/client-ports.ts';
 import { confirm } from '../terminal/confirm.ts';
 import { diskTable, missingText } from './disk-table.ts';
 

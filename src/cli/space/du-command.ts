@@ -9,7 +9,7 @@ import { keyText } from '../diagnosis/request-text.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
 import { tableOf } from '../terminal/table.ts';
-import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/admin.ts';
+import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/client-ports.ts';
 import { diskTable, missingText } from './disk-table.ts';
 
 /** Compacting is worth a hint if it would free this much, and more than the live data takes. */

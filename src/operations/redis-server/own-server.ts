@@ -12,9 +12,6 @@ import type { Volume } from './volume.ts';
 
 const TRIES_MAX = 10;
 
-/** What the process provides to its server. */
-export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
-
 type Ports = readonly [client: number, log: number, http: number];
 
 async function freePorts(): Promise<Ports> {

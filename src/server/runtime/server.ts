@@ -97,6 +97,9 @@ export interface OpenSetup extends ServerSetup, IntegritySetup {
   readonly onRecover: (mode: RecoveryMode) => void;
 }
 
+/** The logger and fatal-error handler that the process provides to its server. */
+export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
+
 export interface RunningServer {
   status(): ServerStatus;
   /** On the leader of a cluster without users: whether it is new, or replaces one whose data is lost. */
