@@ -10,7 +10,7 @@ export interface Node {
   readonly [field: string]: unknown;
 }
 
-interface Named extends Node {
+export interface Named extends Node {
   readonly name: string;
 }
 
@@ -26,6 +26,8 @@ interface DeclarationFile {
   /** Several declarations of one name are overloads. */
   readonly declarations: ReadonlyMap<string, readonly Node[]>;
   readonly imports: ReadonlyMap<string, Declared>;
+  /** The files of `import * as`, by their local names. */
+  readonly namespaces: ReadonlyMap<string, string>;
   readonly exports: ReadonlyMap<string, Declared>;
   /** The targets of `export *`. */
   readonly passedOn: readonly string[];
@@ -86,6 +88,12 @@ export class DeclarationFiles {
     return imported === undefined ? null : this.#exported(imported);
   }
 
+  /** Finds the declaration of `namespace.name`. Returns null unless the file imports that namespace. */
+  resolveIn(path: string, namespace: string, name: string): Declared | null {
+    const file = this.file(path).namespaces.get(namespace);
+    return file === undefined ? null : this.#exported({ file, name });
+  }
+
   /** The exports of a file, in source order. */
   exportsOf(path: string): ReadonlyMap<string, Declared> {
     const known = this.#exports.get(path);
@@ -113,15 +121,17 @@ function parse(path: string, text: string): DeclarationFile {
     value.startsWith('.') ? join(dirname(path), value.replace(/(\.d)?\.[jt]s$/, '.d.ts')) : value;
   const declarations = new Map<string, Node[]>();
   const imports = new Map<string, Declared>();
+  const namespaces = new Map<string, string>();
   const exports = new Map<string, Declared>();
   const passedOn: string[] = [];
   for (const statement of program['body'] as Node[]) {
     const source = statement['source'] as { value: string } | null | undefined;
     const from = source ? pathOf(source) : path;
-    const specifiers = (statement['specifiers'] ?? []) as Record<string, Named>[];
+    const specifiers = (statement['specifiers'] ?? []) as (Node & Record<string, Named>)[];
     if (statement.type === 'ExportAllDeclaration') passedOn.push(from);
-    for (const { local, imported, exported } of specifiers) {
-      if (exported !== undefined) exports.set(exported.name, { file: from, name: local?.name ?? '' });
+    for (const { type, local, imported, exported } of specifiers) {
+      if (type === 'ImportNamespaceSpecifier') namespaces.set(local?.name ?? '', from);
+      else if (exported !== undefined) exports.set(exported.name, { file: from, name: local?.name ?? '' });
       else imports.set(local?.name ?? '', { file: from, name: imported?.name ?? 'default' });
     }
     const isExported = statement.type === 'ExportNamedDeclaration';
@@ -131,7 +141,7 @@ function parse(path: string, text: string): DeclarationFile {
       if (isExported) exports.set(name, { file: path, name });
     }
   }
-  return { text, comments, declarations, imports, exports, passedOn };
+  return { text, comments, declarations, imports, namespaces, exports, passedOn };
 }
 
 function namesOf(declaration: Node): string[] {

@@ -8,7 +8,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { childrenOf, DeclarationFiles, type Declared, type Node } from './declaration-files.ts';
+import { childrenOf, DeclarationFiles, type Declared, type Named, type Node } from './declaration-files.ts';
 
 /** The module that holds all declarations. */
 export const DECLARATIONS = 'declarations';
@@ -96,13 +96,18 @@ class Flat {
   #prepare(file: string, node: Node, edits: Edits): void {
     if (isHidden(node)) return;
     const mentioned = MENTIONS[node.type];
-    if (mentioned !== undefined && node[mentioned]) {
-      const { name, range } = firstOf(node[mentioned] as Node);
-      const declared = this.files.resolve(file, name as string);
-      if (declared !== null) edits.replace(range, this.nameOf(declared));
-    }
+    if (mentioned !== undefined && node[mentioned]) this.#rename(file, node[mentioned] as Node, edits);
     for (const member of membersOf(node)) toProperty(member, edits);
     for (const child of childrenOf(node)) this.#prepare(file, child, edits);
+  }
+
+  /** Renames the start of a reference such as `a.b.c`: `a.b` if `a` is a namespace, and otherwise `a`. */
+  #rename(file: string, reference: Node, edits: Edits): void {
+    const [first, second] = partsOf(reference);
+    const member = second === undefined ? null : this.files.resolveIn(file, first!.name, second.name);
+    const declared = member ?? this.files.resolve(file, first!.name);
+    const last = member === null ? first : second;
+    if (declared !== null) edits.replace([first!.range[0], last!.range[1]], this.nameOf(declared));
   }
 }
 
@@ -114,10 +119,12 @@ const MENTIONS: Readonly<Record<string, string>> = {
   ClassDeclaration: 'superClass',
 };
 
-/** The leftmost name of `a.b.c`. */
-function firstOf(name: Node): Node {
+/** The names in `a.b.c`. */
+function partsOf(name: Node): Named[] {
   const before = (name['left'] ?? name['object']) as Node | undefined;
-  return before === undefined ? name : firstOf(before);
+  return before === undefined
+    ? [name as Named]
+    : [...partsOf(before), (name['right'] ?? name['property']) as Named];
 }
 
 const isHidden = (member: Node): boolean =>
