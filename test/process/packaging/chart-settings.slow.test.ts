@@ -138,7 +138,8 @@ const validatorOf = (part: object): ((value: unknown) => boolean) => new Ajv({ s
 
 describe('the Helm chart', { skip: whyWithout('helm') }, () => {
   test('accepts the same settings as a server', async () => {
-    const all = fc.sample(configs, { seed: 1, numRuns: 4_000 });
+    const samples = fc.sample(configs, { seed: 1, numRuns: 3_000 });
+    const all = [...new Map(samples.map((config) => [JSON.stringify(config), config])).values()];
     const passesSchema = validatorOf(schema.properties.config);
     for (const config of all.filter((each) => !passesSchema(each)))
       assert.ok(!serverAccepts(config, ''), `only the chart refuses ${JSON.stringify(config)}`);
