@@ -16,7 +16,9 @@ import type { Admission } from '../listeners/admission.ts';
 import type { TlsUsage } from '../listeners/tls-usage.ts';
 import type { AuditLog } from '../security/audit-log.ts';
 import type { KeyStore } from '../security/key-store.ts';
-import type { Service } from '../service/service.ts';
+import type { Activity } from '../service/activity/activity.ts';
+import type { RedisService } from '../service/redis/redis-service.ts';
+import type { Refusals } from '../service/refusals.ts';
 import type { ClockCheck } from './clock-check.ts';
 import type { KnownAddress } from './member-status.ts';
 
@@ -32,7 +34,12 @@ export interface ServerParts {
   readonly store: Store;
   readonly transport: Pick<TcpTransport, 'counters' | 'dropped' | 'connected' | 'refusedClones'>;
   readonly admission: Admission;
-  readonly service: Pick<Service, 'activity' | 'gate' | 'redis' | 'watch'>;
+  readonly service: {
+    readonly activity: Pick<Activity, 'counts' | 'keysRead'>;
+    readonly gate: { readonly refusals: Refusals };
+    readonly redis: RedisService;
+    readonly watch: { readonly count: number };
+  };
   readonly tls: Tls | null;
   readonly keys: Pick<KeyStore, 'rotations'>;
   readonly audit: Pick<AuditLog, 'lost'> | null;

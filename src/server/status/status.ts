@@ -6,45 +6,62 @@ import type { MemberRow, MonitorStatus, ReplicationFields } from './member-statu
 import type { ServerParts } from './parts.ts';
 import { only, type Field, type Subsystem } from './subsystem.ts';
 import * as access from './subsystems/access.ts';
+import type { AccessFields } from './subsystems/access.ts';
 import * as backup from './subsystems/backup.ts';
+import type { BackupFields } from './subsystems/backup.ts';
 import * as clock from './subsystems/clock.ts';
+import type { ClockFields } from './subsystems/clock.ts';
 import * as clones from './subsystems/clones.ts';
+import type { CloneFields } from './subsystems/clones.ts';
 import * as configuration from './subsystems/configuration.ts';
+import type { ConfigurationFields } from './subsystems/configuration.ts';
 import * as health from './subsystems/health.ts';
+import type { HealthFields } from './subsystems/health.ts';
 import * as integrity from './subsystems/integrity.ts';
+import type { IntegrityFields } from './subsystems/integrity.ts';
 import * as ownProcess from './subsystems/process.ts';
+import type { ProcessFields } from './subsystems/process.ts';
 import * as quotas from './subsystems/quotas.ts';
+import type { QuotaFields } from './subsystems/quotas.ts';
 import * as redis from './subsystems/redis.ts';
+import type { RedisFields } from './subsystems/redis.ts';
 import * as replication from './subsystems/replication.ts';
 import * as requests from './subsystems/requests.ts';
+import type { RequestFields } from './subsystems/requests.ts';
 import * as resources from './subsystems/resources.ts';
+import type { ResourceFields } from './subsystems/resources.ts';
 import * as space from './subsystems/space.ts';
+import type { SpaceFields } from './subsystems/space.ts';
 import * as store from './subsystems/store.ts';
+import type { StoreFields } from './subsystems/store.ts';
 import * as tasks from './subsystems/tasks.ts';
+import type { TaskFields } from './subsystems/tasks.ts';
 import * as tls from './subsystems/tls.ts';
+import type { TlsFields } from './subsystems/tls.ts';
 import * as upgrade from './subsystems/upgrade.ts';
+import type { UpgradeFields } from './subsystems/upgrade.ts';
 
 /** The status that a server reports. Indexes refer to log entries, and ids are those in the configuration. */
 export interface ServerStatus
   extends
     ReplicationFields,
-    health.HealthFields,
-    resources.ResourceFields,
-    requests.RequestFields,
-    space.SpaceFields,
-    upgrade.UpgradeFields,
-    store.StoreFields,
-    integrity.IntegrityFields,
-    clones.CloneFields,
-    redis.RedisFields,
-    clock.ClockFields,
-    backup.BackupFields,
-    quotas.QuotaFields,
-    configuration.ConfigurationFields,
-    tls.TlsFields,
-    access.AccessFields,
-    tasks.TaskFields,
-    ownProcess.ProcessFields {}
+    HealthFields,
+    ResourceFields,
+    RequestFields,
+    SpaceFields,
+    UpgradeFields,
+    StoreFields,
+    IntegrityFields,
+    CloneFields,
+    RedisFields,
+    ClockFields,
+    BackupFields,
+    QuotaFields,
+    ConfigurationFields,
+    TlsFields,
+    AccessFields,
+    TaskFields,
+    ProcessFields {}
 
 /** In the order of the status and the metrics. */
 export const SUBSYSTEMS = [
