@@ -135,7 +135,9 @@ export const askServers = (
 ): Promise<readonly number[]> =>
   askLeader(
     change,
-    servers.toSorted((a, b) => Number(a.id === change.server) - Number(b.id === change.server)).map(askAt),
+    servers
+      .toSorted((a, b) => Number(a.id === change.server) - Number(b.id === change.server))
+      .map((address) => askAt(address)),
   );
 
 /**
