@@ -25,6 +25,9 @@ type Status = ReplicationFields & TaskFields & IntegrityFields & ProcessFields;
 
 const ORDER = Object.keys(TASKS);
 
+/** The row for a task of a later version. */
+const unknownTask = (task: string) => [null, `has a failing task, ${task}`, 'read its log'] as const;
+
 /** A member that has just started may not have been dialed again yet. */
 const RECONNECT_MS = 10_000;
 
@@ -78,9 +81,7 @@ export const problems = {
         )
         .toSorted((a, b) => ORDER.indexOf(a.failure.task) - ORDER.indexOf(b.failure.task))
         .map(({ name, servers, failure: { task, cause } }) => {
-          const [, summary = `has a failing task, ${task}`, nextStep = 'read its log'] = ORDER.includes(task)
-            ? TASKS[task as Task]
-            : [];
+          const [, summary, nextStep] = ORDER.includes(task) ? TASKS[task as Task] : unknownTask(task);
           return { servers, summary: `${name} ${summary}${cause && `: ${cause}`}`, nextStep };
         }),
   },
