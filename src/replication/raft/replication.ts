@@ -61,20 +61,24 @@ function sendAppendsTo(state: CoreState, peer: Progress): void {
   }
 }
 
-/** Sends a follower the commit index, capped at the last entry that the follower is known to have. */
+/** The commit index, capped at the last entry that the follower is known to have. */
+const commitIndexFor = (state: CoreState, peer: Progress): number =>
+  Math.min(peer.matchIndex, state.commitIndex);
+
+/** Sends a follower its commit index. */
 export function forceCommitTo(state: CoreState, peer: Progress): void {
   const { member, matchIndex } = peer;
   const term = state.log.termAt(matchIndex);
   // The entry of a lagging follower may be compacted. A wrong term would look to it like a diverged log.
   if (term === undefined) return;
-  peer.sentCommitIndex = Math.min(matchIndex, state.commitIndex);
+  peer.sentCommitIndex = commitIndexFor(state, peer);
   state.sendAppend(member, matchIndex, term, [], peer.sentCommitIndex);
 }
 
 /** Like `forceCommitTo`, but skips a follower that is not replicating or was already sent that index. */
 export function sendCommitTo(state: CoreState, peer: Progress): void {
-  const commitIndex = Math.min(peer.matchIndex, state.commitIndex);
-  if (peer.state === 'replicate' && commitIndex > peer.sentCommitIndex) forceCommitTo(state, peer);
+  if (peer.state === 'replicate' && commitIndexFor(state, peer) > peer.sentCommitIndex)
+    forceCommitTo(state, peer);
 }
 
 /**

@@ -58,6 +58,7 @@ test('the size of a suffix is that of its entries in memory', () => {
   const { entries } = bench.wal;
   for (let index = 0; index <= 500; index++) {
     assert.equal(entries.bytesAfter(index), (500 - index) * size);
+    assert.equal(entries.bytesBetween(index, Math.min(index + 3, 500)), Math.min(3, 500 - index) * size);
     assert.equal(entries.indexBefore((500.5 - index) * size), index);
   }
 });

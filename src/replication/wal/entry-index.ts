@@ -106,6 +106,11 @@ export class EntryIndex {
     return span === undefined ? 0 : this.#size - sizeUpTo(span, index);
   }
 
+  /** Returns the size of the entries above `index`, up to and including `lastIndex`. */
+  bytesBetween(index: number, lastIndex: number): number {
+    return this.bytesAfter(index) - this.bytesAfter(lastIndex);
+  }
+
   /** Returns the lowest index after which the entries fit in `bytes`, or 0 if all do. */
   indexBefore(bytes: number): number {
     const size = this.#size - bytes;

@@ -5,7 +5,12 @@ import { hasBacklog, isFull, mustWaitForStore } from './unapplied.ts';
 const parts = (logBytes: number, dirtyBytes: number, durableIndex: number): Parameters<typeof isFull>[0] =>
   ({
     node: { logBytes, commitIndex: 10 },
-    wal: { entries: { bytesAfter: (index: number) => 100 * (10 - index) } },
+    wal: {
+      entries: {
+        bytesAfter: (index: number) => 100 * (10 - index),
+        bytesBetween: (index: number, lastIndex: number) => 100 * (lastIndex - index),
+      },
+    },
     store: { dirtyBytes, durablePosition: { index: durableIndex } },
     machine: {},
     options: { logBytesMax: 100, dirtyBytesMax: 100 },

@@ -77,8 +77,7 @@ export function isFull({ node, wal, store, machine, options }: StoreParts): bool
 
 /** Whether the committed entries that wait to be applied take more than `bytesMax` of the log. */
 export const hasBacklog = ({ node, store, wal }: StoreParts, bytesMax: number): boolean =>
-  bytesMax < Infinity &&
-  wal.entries.bytesAfter(store.position.index) - wal.entries.bytesAfter(node.commitIndex) > bytesMax;
+  bytesMax < Infinity && wal.entries.bytesBetween(store.position.index, node.commitIndex) > bytesMax;
 
 /** Whether the log must not grow until the store has caught up. */
 export const isBehind = (parts: StoreParts, backlogBytesMax: number): boolean =>

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Role } from '../../raft/types.ts';
-import { BEHIND_MS_MAX, BlockedFollower } from './blocked-follower.ts';
+import { BEHIND_MS_MAX, behindError, BlockedFollower } from './blocked-follower.ts';
 
-const FULL = 'the disk is full';
+const FULL = behindError('the disk is full');
 
 function follower(lastIndex: number) {
   const node = { role: 'follower' as Role, appliedIndex: 5, lastIndex };
   const blocked = new BlockedFollower(node);
   let nowMs = 0;
   /** Whether proposals are refused after a wait that exceeds the limit. */
-  const refusesAfterWait = (refusal: string, hasProposals = false): boolean => {
-    blocked.tick(nowMs, refusal, hasProposals);
-    blocked.tick((nowMs += BEHIND_MS_MAX + 1), refusal, hasProposals);
+  const refusesAfterWait = (behind: typeof FULL | null, hasProposals = false): boolean => {
+    blocked.tick(nowMs, behind, hasProposals);
+    blocked.tick((nowMs += BEHIND_MS_MAX + 1), behind, hasProposals);
     return blocked.error !== null;
   };
   return { node, blocked, refusesAfterWait };
@@ -22,7 +22,7 @@ test('a follower is blocked only if its disk refuses writes while it waits for a
   assert.equal(follower(6).refusesAfterWait(FULL), true);
   assert.equal(follower(5).refusesAfterWait(FULL, true), true);
   assert.equal(follower(5).refusesAfterWait(FULL), false);
-  assert.equal(follower(6).refusesAfterWait('', true), false);
+  assert.equal(follower(6).refusesAfterWait(null, true), false);
   const leader = follower(6);
   leader.node.role = 'leader';
   assert.equal(leader.refusesAfterWait(FULL, true), false);
@@ -44,5 +44,5 @@ test('a follower stays blocked after its proposals have failed, until it applies
   node.appliedIndex = ++node.lastIndex;
   assert.equal(blocked.error, null);
   assert.equal(refusesAfterWait(FULL, true), true);
-  assert.equal(refusesAfterWait(''), false);
+  assert.equal(refusesAfterWait(null), false);
 });

@@ -17,9 +17,8 @@ export const behindError = (refusal: string): KvraftError =>
  */
 export class BlockedFollower {
   readonly #node: Pick<CoreNode, 'role' | 'appliedIndex' | 'lastIndex'>;
-  /** The applied index, and since when this server has waited for the next entry. */
-  #wait: { readonly index: number; readonly sinceMs: number } | null = null;
-  #error: KvraftError | null = null;
+  /** The applied index, since when this server has waited for the next entry, and the error once that is too long. */
+  #wait: { readonly index: number; readonly sinceMs: number; error?: KvraftError } | null = null;
 
   constructor(node: Pick<CoreNode, 'role' | 'appliedIndex' | 'lastIndex'>) {
     this.#node = node;
@@ -27,17 +26,16 @@ export class BlockedFollower {
 
   /** The error for all proposals, or null while this server can answer them. */
   get error(): KvraftError | null {
-    return this.#wait?.index === this.#node.appliedIndex ? this.#error : null;
+    return this.#wait?.index === this.#node.appliedIndex ? (this.#wait.error ?? null) : null;
   }
 
-  /** `refusal` is why the disk is not accepting writes, or empty. */
-  tick(nowMs: number, refusal: string, hasProposals: boolean): void {
+  /** `behind` is the `behindError`, or null while the disk accepts writes. */
+  tick(nowMs: number, behind: KvraftError | null, hasProposals: boolean): void {
     const { role, appliedIndex, lastIndex } = this.#node;
-    const canBeBlocked = refusal !== '' && role !== 'leader';
+    const canBeBlocked = behind !== null && role !== 'leader';
     if (!canBeBlocked || this.#wait?.index !== appliedIndex) this.#wait = null;
-    if (canBeBlocked && (hasProposals || lastIndex > appliedIndex))
-      this.#wait ??= { index: appliedIndex, sinceMs: nowMs };
-    const isBlocked = this.#wait !== null && nowMs - this.#wait.sinceMs > BEHIND_MS_MAX;
-    this.#error = isBlocked ? behindError(refusal) : null;
+    if (!canBeBlocked) return;
+    if (hasProposals || lastIndex > appliedIndex) this.#wait ??= { index: appliedIndex, sinceMs: nowMs };
+    if (this.#wait !== null && nowMs - this.#wait.sinceMs > BEHIND_MS_MAX) this.#wait.error = behind;
   }
 }

@@ -90,8 +90,8 @@ export class ProposalRouter<Result> {
   #idleMs = 0;
   /** The number of the last forward, if no proposal has been applied for so long that they are presumed lost. */
   overdueForward: number | null = null;
-  /** The applied index, when it last changed, and the bytes received from the leader as of the last tick. */
-  readonly #log = { appliedIndex: 0, appliedMs: 0, receivedBytes: 0, slowMs: -Infinity };
+  /** The progress as of the last tick, since when forwards have waited for the next entry, and the result of `#slowEntryMs`. */
+  readonly #nextEntry = { appliedIndex: 0, sinceMs: 0, receivedBytes: 0, slowMs: -Infinity };
   /**
    * Why the disk is not accepting writes, or empty if it is. While this is set, proposals are rejected before
    * they are appended.
@@ -270,15 +270,15 @@ export class ProposalRouter<Result> {
    */
   #slowEntryMs(nowMs: number, usualMs: number): number {
     const { node, transport } = this.#options;
-    const log = this.#log;
-    if (node.appliedIndex !== log.appliedIndex || !this.#proposals.hasSent) log.appliedMs = nowMs;
-    log.appliedIndex = node.appliedIndex;
+    const next = this.#nextEntry;
+    if (node.appliedIndex !== next.appliedIndex || !this.#proposals.hasSent) next.sinceMs = nowMs;
+    next.appliedIndex = node.appliedIndex;
     const receivedBytes = transport.receivedBytes?.(node.leaderId) ?? 0;
     const isInFlight =
-      node.lastIndex > node.appliedIndex || receivedBytes > log.receivedBytes + KEEPALIVE_BYTES_MAX;
-    if (isInFlight && nowMs - log.appliedMs > usualMs) log.slowMs = nowMs;
-    log.receivedBytes = receivedBytes;
-    return log.slowMs;
+      node.lastIndex > node.appliedIndex || receivedBytes > next.receivedBytes + KEEPALIVE_BYTES_MAX;
+    if (isInFlight && nowMs - next.sinceMs > usualMs) next.slowMs = nowMs;
+    next.receivedBytes = receivedBytes;
+    return next.slowMs;
   }
 
   failAll(error: KvraftError): void {

@@ -237,8 +237,9 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#router.tick(timeoutClockMs, electionTimeoutMs, allowanceMs);
     this.#reads.expire(timeoutClockMs);
     const { refusal } = this.#router;
-    if (refusal !== '') this.#reads.failUnapplied(nowMs - BEHIND_MS_MAX, behindError(refusal));
-    this.#blocked.tick(nowMs, refusal, this.#router.measures.count > 0);
+    const behind = refusal === '' ? null : behindError(refusal);
+    if (behind !== null) this.#reads.failUnapplied(nowMs - BEHIND_MS_MAX, behind);
+    this.#blocked.tick(nowMs, behind, this.#router.measures.count > 0);
     if (this.#blocked.error !== null) this.#router.failAll(this.#blocked.error);
     for (const context of this.#reads.askedBefore(nowMs - electionTimeoutMs, nowMs))
       this.#askReads(nowMs, context);

@@ -139,11 +139,11 @@ export class LogCompaction {
     const { node, store, wal, prng } = this.#parts;
     const bytesMax = this.bytesMax;
     const durableIndex = store.durablePosition.index;
-    const replayBytes = wal.entries.bytesAfter(durableIndex);
-    const isIdle = durableIndex === store.position.index || replayBytes <= IDLE_SHARE_MAX * bytesMax;
+    const bytesAfterCheckpoint = wal.entries.bytesAfter(durableIndex);
+    const isIdle = durableIndex === store.position.index || bytesAfterCheckpoint <= IDLE_SHARE_MAX * bytesMax;
     const cutAboveBytes = isIdle ? this.#idleCutAboveBytes : this.#cutShare * bytesMax;
     if (this.logBytes <= cutAboveBytes) return;
-    if (replayBytes > cutAboveBytes) store.checkpoint();
+    if (bytesAfterCheckpoint > cutAboveBytes) store.checkpoint();
     const wanted = wal.entries.indexBefore(Math.min(KEPT_SHARE * bytesMax, cutAboveBytes / 2));
     const index = Math.min(wanted, durableIndex, this.#neededAfter());
     if (index < node.firstIndex) return;

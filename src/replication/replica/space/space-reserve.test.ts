@@ -4,7 +4,6 @@ import type { SpaceLevel } from '../../../common/state-machine.ts';
 import { assess, levelOfQuorum, remedyFor, SpaceReserve, type DiskUsage } from './space-reserve.ts';
 
 const MIB = 1024 * 1024;
-const LAST_INDEX = 100;
 
 /** The level of a large disk, whose reserve is 256 MiB. All sizes are in MiB. */
 function levelAt(usage: Partial<DiskUsage>, before: SpaceLevel = 'ample'): SpaceLevel {
@@ -103,7 +102,7 @@ test('a disk that keeps becoming short is logged once, with the space that is al
     checkpoint: () => undefined,
   };
   const wal = {
-    entries: { bytesAfter: () => 0 },
+    entries: { bytesBetween: () => 0 },
     bytesOnDisk: 128 * MIB,
     segmentBytes: 64 * MIB,
     newSegmentBytes: 64 * MIB,
@@ -154,7 +153,7 @@ function shortServer(entryBytes = 0) {
     shed: () => calls.push('shed'),
   };
   const sizes = { bytesOnDisk: 128 * MIB, segmentBytes: 64 * MIB, newSegmentBytes: 64 * MIB };
-  const entries = { bytesAfter: (index: number) => (LAST_INDEX - index) * entryBytes };
+  const entries = { bytesBetween: (index: number, lastIndex: number) => (lastIndex - index) * entryBytes };
   const wal = { ...sizes, entries, limitSegments: () => undefined, conserveSpace: () => undefined };
   const parts = {
     store,

@@ -296,7 +296,7 @@ export class SpaceReserve {
   /** The size of the entries applied since the last checkpoint. Refused writes add to it, but not to the dirty bytes. */
   get #replayBytes(): number {
     const { store, wal } = this.#parts;
-    return wal.entries.bytesAfter(store.durablePosition.index) - wal.entries.bytesAfter(store.position.index);
+    return wal.entries.bytesBetween(store.durablePosition.index, store.position.index);
   }
 
   get #reserveBytesMin(): number {
