@@ -7,7 +7,7 @@ import type { RpcNotice } from '../api/rpc/rpc-replies.ts';
 import type { CredentialsProvider } from './credentials.ts';
 import type { Dial } from './dial.ts';
 import type { EmitEvent } from './events.ts';
-import { Link, type LinkHandler } from './link.ts';
+import { leaderless, Link, type LinkHandler } from './link.ts';
 import { ServerList, type FinalError, type KnownServer } from './server-list.ts';
 import { timings } from './timings.ts';
 
@@ -201,11 +201,7 @@ export class Connector implements LinkHandler {
   readonly #tick = (): void => {
     const { clock } = this.#options;
     this.#tickTimer = clock.setTimer(timings.tickMs, this.#tick);
-    for (const link of this.#links) {
-      link.tick();
-      const isRetired = link !== this.link && link !== this.#candidate;
-      if (isRetired && link.leaderlessTicks > timings.leaderlessTicksMax) link.close(leaderless());
-    }
+    for (const link of this.#links) link.tick();
     const current = this.link;
     if (current !== null && !current.isIdle && current.leaderlessTicks > timings.leaderlessTicksMax)
       this.#connect();
@@ -219,9 +215,3 @@ export class Connector implements LinkHandler {
 /** An authentication failure applies to the whole cluster, because all servers share the same users. */
 const isRejection = (error: KvraftError): error is FinalError =>
   !error.retryable && error.code === 'UNAUTHENTICATED';
-
-/** Closes the connection to a leaderless server, so that its pending requests are retried on another one. */
-const leaderless = (): KvraftError =>
-  new KvraftError('UNREACHABLE', 'switched away from a server that has no leader', {
-    retryable: true,
-  });

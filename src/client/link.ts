@@ -167,7 +167,7 @@ export class Link {
 
   /**
    * Closes the connection once it is no longer in use, because another one has replaced it. Pending requests get only a short
-   * time, since a follower that is catching up can take minutes.
+   * time, since a follower that is catching up can take minutes. Not even a hold keeps it open if its server stays without a leader.
    */
   retire(): void {
     this.#isRetiring = true;
@@ -191,8 +191,10 @@ export class Link {
     if (diagnosis === 'ask') this.#ping();
     else if (diagnosis === 'dead') this.#giveUp('is not responding');
     this.#login?.tick(this.leaderlessTicks, this.#options.loginLeaderlessTicksMax);
-    if (this.#isRetiring) this.#retiredTicks++;
+    if (!this.#isRetiring) return;
+    this.#retiredTicks++;
     this.#closeIfRetired();
+    if (this.leaderlessTicks > timings.leaderlessTicksMax) this.close(leaderless());
   }
 
   /** Sends a ping. The reply names the leader and updates `leaderlessTicks`. */
@@ -356,6 +358,12 @@ export class Link {
     return new KvraftError('UNREACHABLE', `${this.#name} ${reason}`, options);
   }
 }
+
+/** Closes the connection to a leaderless server, so that its pending requests are retried on another one. */
+export const leaderless = (): KvraftError =>
+  new KvraftError('UNREACHABLE', 'switched away from a server that has no leader', {
+    retryable: true,
+  });
 
 const retryable = ({ code, message, outcome, cause }: KvraftError): KvraftError =>
   new KvraftError(code, message, { retryable: true, outcome, cause });
