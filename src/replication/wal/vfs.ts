@@ -73,3 +73,16 @@ export interface Vfs {
   /** Opens a directory for non-blocking syncs while requests are served. */
   openDirectory(path: string): VfsDirectory;
 }
+
+/** Replaces a small file, so that a crash leaves either its old or its new text. Blocks. Durable only after `syncDirectory`. */
+export function replaceFileOn(vfs: Vfs, path: string, text: string): void {
+  const file = vfs.open(`${path}.new`, true);
+  try {
+    file.truncateSync(0);
+    file.writeSync([Buffer.from(text, 'utf8')], 0);
+    file.syncSync();
+  } finally {
+    file.close();
+  }
+  vfs.rename(`${path}.new`, path);
+}

@@ -3,7 +3,7 @@ import { messageOf } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import { isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { ConfiguredAddresses, AddressBook } from '../../replication/replica/members/address-book.ts';
-import type { Vfs } from '../../replication/wal/vfs.ts';
+import { replaceFileOn, type Vfs } from '../../replication/wal/vfs.ts';
 
 const FILE = 'places.json';
 
@@ -115,16 +115,7 @@ function readKnown(vfs: Vfs, path: string): Known | null {
 }
 
 function writeKnown(vfs: Vfs, path: string, known: Known): void {
-  const file = vfs.open(`${path}.new`, true);
-  try {
-    file.truncateSync(0);
-    const text = `${JSON.stringify({ ...known, checksum: checksumOf(known) }, null, 2)}\n`;
-    file.writeSync([Buffer.from(text, 'utf8')], 0);
-    file.syncSync();
-  } finally {
-    file.close();
-  }
-  vfs.rename(`${path}.new`, path);
+  replaceFileOn(vfs, path, `${JSON.stringify({ ...known, checksum: checksumOf(known) }, null, 2)}\n`);
 }
 
 const checksumOf = (known: Known): number => crc32(JSON.stringify(known));

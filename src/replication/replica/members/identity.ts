@@ -14,7 +14,7 @@ import {
   type ReleaseNeed,
 } from '../../../common/releases.ts';
 import { memberId, type MemberId } from '../../raft/types.ts';
-import type { Vfs } from '../../wal/vfs.ts';
+import { replaceFileOn, type Vfs } from '../../wal/vfs.ts';
 
 /** The replication engine: a Raft group of all servers, or a primary and a backup that a view service appoints. */
 export type EngineName = 'raft' | 'primary-backup';
@@ -278,18 +278,8 @@ export class Identity {
 
   /** Adopts `next` only once it is durable, because some callers survive a failure and try again. */
   #save(next: IdentityFile): void {
-    const path = `${this.#directory}/${FILE}`;
-    const file = this.#vfs.open(`${path}.new`, true);
-    try {
-      const sealed: SealedFile = { ...next, checksum: checksumOf(next) };
-      const bytes = Buffer.from(JSON.stringify(sealed, null, 2) + '\n', 'utf8');
-      file.truncateSync(0);
-      file.writeSync([bytes], 0);
-      file.syncSync();
-    } finally {
-      file.close();
-    }
-    this.#vfs.rename(`${path}.new`, path);
+    const sealed: SealedFile = { ...next, checksum: checksumOf(next) };
+    replaceFileOn(this.#vfs, `${this.#directory}/${FILE}`, `${JSON.stringify(sealed, null, 2)}\n`);
     this.#vfs.syncDirectory(this.#directory);
     this.#file = next;
   }
