@@ -1,5 +1,5 @@
 import { packer } from '../base/packer.ts';
-import { RELEASE, supports } from '../common/releases.ts';
+import { RELEASE, supports, type Feature } from '../common/releases.ts';
 import type { ClockReading, Outage } from '../common/state-machine.ts';
 import { BACKUP_TOPICS, NOTE_CHARS_MAX, type BackupNote } from '../api/backup-notes.ts';
 import { decodeKey, encodeKey, isBytes, isUint } from '../api/fields.ts';
@@ -154,18 +154,6 @@ const CODE = {
 
 const BACKUP_ID_BYTES = 16;
 
-const newFields = ['access', 'user', 'scans', 'oldest', 'purges'];
-
-const newInRelease2: ReadonlySet<Command['command']> = new Set([
-  'restore-begin',
-  'restore-block',
-  'restore-end',
-  'restore-drop',
-  'note-backup',
-  'raise-versions',
-  'compact',
-]);
-
 /**
  * Commands other than plain batches are MessagePack arrays of numbers, booleans, byte strings and arrays,
  * with a fixed meaning for each position. Strings are deliberately excluded: decoders disagree about invalid
@@ -296,39 +284,51 @@ export function decodeCommand(bytes: Uint8Array, clusterRelease = RELEASE): Comm
     : known(command, clusterRelease);
 }
 
-/** Rejects commands that are newer than the cluster version. Users, backups, history and expire fields need release 2. */
+const newFields = ['access', 'user', 'scans', 'oldest', 'purges'];
+
+const newInRelease2: ReadonlySet<Command['command']> = new Set([
+  'restore-begin',
+  'restore-block',
+  'restore-end',
+  'restore-drop',
+  'note-backup',
+  'raise-versions',
+  'compact',
+]);
+
+/** The features that added commands or fields, and how to recognize a command that needs each. */
+const GATES: readonly (readonly [Feature, (it: Command) => boolean])[] = [
+  ['extendedCommands', (it) => newFields.some((name) => name in it) || newInRelease2.has(it.command)],
+  ['resumeCommand', (it) => it.command === 'resume'],
+  ['historyShares', (it) => 'oldestRedis' in it],
+  ['spaceReserve', (it) => 'isNearlyFull' in it],
+  ['backupSchedules', (it) => it.command === 'note-backup' && it.everyMs !== undefined],
+  ['continuousBackups', (it) => it.command === 'note-archive'],
+  [
+    'clusterClock',
+    (it) => it.command === 'clock' || (it.command === 'restore-begin' && it.takenAtMs !== undefined),
+  ],
+  ['boundedReplies', (it) => (it.command === 'batch' ? it.isServer === true : 'lowest' in it)],
+  ['eviction', (it) => 'victims' in it],
+  ['requestMemory', (it) => it.command === 'note-memory'],
+  ['tokenDetails', (it) => it.command === 'note-token-use'],
+  [
+    'backupNotes',
+    (it) => it.command === 'note-backups' || (it.command === 'restore-begin' && 'source' in it),
+  ],
+];
+
+/** Rejects commands that are newer than the cluster version. */
 function known(decoded: Command | null, clusterRelease: number): Command | null {
   const command =
     !supports(clusterRelease, 'longKeys') && decoded?.command === 'batch'
       ? asInRelease(decoded, clusterRelease)
       : decoded;
-  if (!supports(clusterRelease, 'boundedReplies') && needsBoundedReplies(command)) return null;
-  if (command?.command === 'resume' && !supports(clusterRelease, 'resumeCommand')) return null;
-  if (command !== null && 'oldestRedis' in command && !supports(clusterRelease, 'historyShares')) return null;
-  if (command !== null && 'isNearlyFull' in command && !supports(clusterRelease, 'spaceReserve')) return null;
-  if (command !== null && 'victims' in command && !supports(clusterRelease, 'eviction')) return null;
-  if (
-    command?.command === 'note-backup' &&
-    command.everyMs !== undefined &&
-    !supports(clusterRelease, 'backupSchedules')
-  )
-    return null;
-  if (command?.command === 'note-archive' && !supports(clusterRelease, 'continuousBackups')) return null;
-  if (command?.command === 'note-memory' && !supports(clusterRelease, 'requestMemory')) return null;
-  if (command?.command === 'note-token-use' && !supports(clusterRelease, 'tokenDetails')) return null;
-  const isNote =
-    command?.command === 'note-backups' || (command?.command === 'restore-begin' && 'source' in command);
-  if (isNote && !supports(clusterRelease, 'backupNotes')) return null;
-  const needsClock =
-    command?.command === 'clock' || (command?.command === 'restore-begin' && command.takenAtMs !== undefined);
-  if (needsClock && !supports(clusterRelease, 'clusterClock')) return null;
-  const isNewer =
-    command !== null && (newFields.some((name) => name in command) || newInRelease2.has(command.command));
-  return isNewer && !supports(clusterRelease, 'extendedCommands') ? null : command;
+  if (command === null || clusterRelease >= RELEASE) return command;
+  for (const [feature, isNeededBy] of GATES)
+    if (!supports(clusterRelease, feature) && isNeededBy(command)) return null;
+  return command;
 }
-
-const needsBoundedReplies = (command: Command | null): boolean =>
-  command?.command === 'batch' ? command.isServer === true : command !== null && 'lowest' in command;
 
 /** Returns the batch as release 2 or 3 decodes it: a newer transaction is invalid, and a long key elsewhere invalidates the batch. */
 function asInRelease(batch: BatchCommand, release: number): BatchCommand | null {
