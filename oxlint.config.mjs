@@ -34,7 +34,6 @@ const wrappers = {
     'src/replication/wal/node-vfs.ts',
     'src/replication/wal/*-lock.ts',
     'src/replication/wal/free-space.ts',
-    'src/replication/wal/socket-directory.ts',
     'src/replication/store/lmdb-*.ts',
     'src/replication/store/write-whole.ts',
     'src/replication/store/prefetch/run-fetches.ts',

@@ -6,19 +6,10 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { clientFiles } from '../../server/config/security.ts';
 import { readConfig } from '../../server/config/config.ts';
-import {
-  allChecks,
-  chooseChecks,
-  formatJunit,
-  formatResult,
-  formatSummary,
-  ProcessControl,
-  runChecks,
-  summarize,
-  System,
-  type CheckResult,
-  type Server,
-} from '../../verification/tester/index.ts';
+import { ProcessControl } from '../../verification/tester/process-control.ts';
+import { formatJunit, formatResult, formatSummary, summarize } from '../../verification/tester/report.ts';
+import { allChecks, chooseChecks, runChecks, type CheckResult } from '../../verification/tester/run.ts';
+import { System, type Server } from '../../verification/tester/system.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import {
   textDialectNames,

@@ -3,9 +3,9 @@ import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { hasCode, KvraftError, messageOf, refusedBySystem } from '../../common/errors.ts';
 import { nodeVfs } from './node-vfs.ts';
 import { lockByPipe } from './pipe-lock.ts';
-import { socketDirectory, type SocketDirectory } from './socket-directory.ts';
 import * as fs from 'node:fs';
 import * as net from 'node:net';
+import { resolve as absolutePath } from 'node:path';
 
 /** This process's exclusive lock on a data directory. */
 export interface DirectoryLock {
@@ -179,4 +179,33 @@ function ask(path: string): Promise<Owner> {
       else answer(connected || hasCode(error, 'ENOENT') ? 'unclear' : 'unknown-owner');
     });
   });
+}
+
+/** macOS allows 104 bytes. The rest is for the name of the socket. */
+const DIRECTORY_BYTES_MAX = 60;
+
+interface SocketDirectory {
+  readonly path: string;
+  /** Makes the path invalid. Sockets that are already open keep working. */
+  release(): void;
+}
+
+/** Socket paths are limited to about 100 bytes, so a socket in a deep directory is reached through a shorter path. */
+function socketDirectory(directory: string): SocketDirectory {
+  if (Buffer.byteLength(directory) <= DIRECTORY_BYTES_MAX)
+    return { path: directory, release: () => undefined };
+  if (fs.existsSync('/proc/self/fd')) {
+    const descriptor = fs.openSync(directory, 'r');
+    return { path: `/proc/self/fd/${descriptor}`, release: () => fs.closeSync(descriptor) };
+  }
+  // The usual temporary directory of macOS is itself too long.
+  const parent = fs.mkdtempSync('/tmp/kvraft-');
+  fs.symlinkSync(absolutePath(directory), `${parent}/data`);
+  return {
+    path: `${parent}/data`,
+    release() {
+      fs.unlinkSync(`${parent}/data`);
+      fs.rmdirSync(parent);
+    },
+  };
 }

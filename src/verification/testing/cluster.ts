@@ -1,7 +1,9 @@
-import { randomInt } from 'node:crypto';
+import { randomInt, scryptSync } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { HASH_BYTES, hashPassword, scryptOptions, type PasswordHasher } from '../../common/password-hash.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { randomPrng } from '../../base/random-prng.ts';
@@ -16,10 +18,9 @@ import { SimNetwork, type NetworkFaults } from '../sim/network.ts';
 import { SimProcess } from '../sim/process.ts';
 import { simAddress, simServerAt } from '../sim/sim-address.ts';
 import type { MachineWorld } from '../sim/machine.ts';
-import { scryptPasswords } from './passwords.ts';
 import { SimServer, type ServerEvents } from '../sim/sim-server.ts';
 import { peerWireFormat } from '../sim/wire-format.ts';
-import { realTime } from './real-time.ts';
+import type { Scheduling } from '../sim/scheduler.ts';
 import type { RedisPorts } from './redis-ports.ts';
 
 const MIB = 1024 * 1024;
@@ -321,3 +322,39 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
 }
 
 const closed = (): KvraftError => new KvraftError('CLOSED', 'the test cluster was closed');
+
+/** Checks the scrypt hashes that the typed client stores. A test cluster starts no threads, so the check is synchronous. */
+const scryptPasswords = (clock: Clock): PasswordHasher => ({
+  hash: (password, done) => void hashPassword(password).then(done, () => done(null)),
+  check(password, { salt, hash, cost }, done) {
+    const key = scryptSync(
+      password.normalize('NFC'),
+      Buffer.from(salt, 'base64'),
+      HASH_BYTES,
+      scryptOptions(cost),
+    );
+    clock.defer(() => done(key.toString('base64') === hash));
+  },
+});
+
+/** Node.js timers take at least one millisecond, so shorter delays are deferred to the event loop instead. */
+const TIMER_MS_MIN = 1;
+
+/** A scheduler that follows the real clock of this process. */
+const realTime: Scheduling = {
+  get nowMs() {
+    return nodeClock.monotonicMs();
+  },
+  schedule(delayMs, run) {
+    if (delayMs >= TIMER_MS_MIN) return nodeClock.setTimer(delayMs, run);
+    let isCancelled = false;
+    nodeClock.defer(() => {
+      if (!isCancelled) run();
+    });
+    return {
+      cancel: () => {
+        isCancelled = true;
+      },
+    };
+  },
+};

@@ -3,7 +3,6 @@ import { hashKey } from '../../../base/key-hash.ts';
 import type { Prefetcher, StateKey } from '../store.ts';
 import { DiskWaits } from './disk-waits.ts';
 import { waitOf, type Fetch, type Fetcher } from './fetch.ts';
-import { RecentFetches } from './recent-fetches.ts';
 
 /** A fetch counts as at least one page, which also limits the number of fetches in flight and of recent ones. */
 const PAGE_BYTES = 4 * 1024;
@@ -169,5 +168,33 @@ export class DiskPrefetcher implements Prefetcher {
     for (const id of load.missing) this.#inFlight.get(id)?.delete(load);
     caller?.timer.cancel();
     caller?.done();
+  }
+}
+
+/** The size of each of the two generations. A machine that runs a server has at least this much page cache. */
+const GENERATION_BYTES = 32 * 1024 * 1024;
+
+/** The ids of the fetches whose data is probably still in the page cache. The least recently used ones are dropped. */
+class RecentFetches {
+  #new = new Set<number>();
+  #old = new Set<number>();
+  #bytes = 0;
+
+  /** Returns true if the fetch is recent, and then keeps it for longer. */
+  use(id: number, bytes: number): boolean {
+    if (this.#new.has(id)) return true;
+    if (!this.#old.has(id)) return false;
+    this.add(id, bytes);
+    return true;
+  }
+
+  add(id: number, bytes: number): void {
+    if (this.#bytes >= GENERATION_BYTES) {
+      this.#old = this.#new;
+      this.#new = new Set();
+      this.#bytes = 0;
+    }
+    this.#new.add(id);
+    this.#bytes += bytes;
   }
 }
