@@ -5,7 +5,7 @@ import type { Share } from '../format/history-shares.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { decodeReference, LOCATION_BYTES, type Reference, writeLocation } from '../format/reference.ts';
 
-/** A row of this many slots fits in an LMDB page, without overflow pages. */
+/** The queue is stored in rows, each of which is one storage entry with this many references. A larger row would not fit in an LMDB page. */
 const ROW_SLOTS = 64;
 
 const rowKey = (share: Share, id: number): StateKey =>

@@ -136,7 +136,7 @@ export class WatchLog {
     announcements: readonly number[],
   ): string | null {
     const state = new KeyStates(start, lasting, announcements);
-    // Skip ranges with the same version as the first: they may be older, and show keys that expired in between.
+    // Skip range reads at the version of `start`. One may have run before `start` was read, and contain keys that have expired since.
     const ranges = this.#ranges.filter(({ version }) => version > start.version && version <= through);
     ranges.sort((a, b) => b.version - a.version);
     for (const change of changes) {

@@ -64,7 +64,7 @@ function removalRacesLoss(stage: Stage): void {
         message.entries.some(({ type }) => type === 'conf-change'),
     );
     remove(stage, target, (begunBy) => {
-      // The request is repeated in the meantime, and the leader must not report it as done.
+      // Delay the crash, so that `remove` repeats its request. The leader must not report an uncommitted removal as complete.
       stage.scheduler.schedule(isSecret ? 3 * ASK_EVERY_MS : 0, () => {
         begunBy.crash();
         release('drop');
