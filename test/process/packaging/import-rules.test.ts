@@ -104,6 +104,19 @@ test('operations do not print or exit, and only their transport reaches a peer p
   assert.deepEqual(found.toSorted(), expected, stderr);
 });
 
+test('imports inside the replica and the state machine go one way, even for types', async (t) => {
+  const { stdout, stderr } = await lint(t, {
+    'replication/replica/space/engine.ts': ["import type { T } from '../engines/replica-engine.ts';"],
+    'replication/replica/engines/loop.ts': ["import type { T } from '../replica.ts';"],
+    'replication/replica/engines/down.ts': ["import type { T } from '../options.ts';"],
+    'replication/replica/loose.ts': ["import type { T } from './options.ts';"],
+    'state/keys/redis.ts': ["import type { T } from '../redis/state.ts';"],
+    'state/redis/commands/down.ts': ["import type { T } from '../../keys/key-space.ts';"],
+  });
+  const found = [...stdout.matchAll(/(\w+)\.ts:.*layers\(direction\)/g)].map(([, name]) => name);
+  assert.deepEqual(found.toSorted(), ['engine', 'loop', 'loose', 'redis'], stderr);
+});
+
 for (const file of ['backup/archive/new.ts', 'migration/redis/new.ts'])
   test(`the linter keeps ${dirname(file)} away from the command line and the internals of the state machine`, async (t) => {
     const wrong = [
