@@ -28,6 +28,14 @@ const isImplied = (release: string, name: string): boolean =>
         interfacesOf(later).includes(name) && implies(answersOf(later, name), answersOf(release, name)),
     );
 
+/** The names of the records to replay. The soak replays all. */
+function replayedOf(release: string): string[] {
+  const all = interfacesOf(release);
+  const own = all.filter((name) => soak || !isImplied(release, name));
+  const followed = interfaces.flatMap(({ name, follows = [] }) => (own.includes(name) ? follows : []));
+  return all.filter((name) => own.includes(name) || followed.includes(name));
+}
+
 for (const release of releases) {
   describe(`programs written for release ${release} still work`, () => {
     // Each release gets a new cluster, as its recording did: the status shows earlier requests, such as a backup.
@@ -37,7 +45,7 @@ for (const release of releases) {
     });
     after(() => subject[Symbol.asyncDispose]());
 
-    const recorded = interfacesOf(release).filter((name) => soak || !isImplied(release, name));
+    const recorded = replayedOf(release);
     // Replay in the order of the recording: some metrics exist only after earlier requests.
     const positionOf = (name: string): number => interfaces.findIndex((each) => each.name === name);
     for (const name of recorded.toSorted((a, b) => positionOf(a) - positionOf(b))) {
