@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { ReadableStream } from 'node:stream/web';
 import type { Decrypter } from 'age-encryption';
-import { isSystemError, KvraftError, messageOf } from '../common/errors.ts';
+import { invalid, isSystemError, KvraftError, messageOf } from '../common/errors.ts';
 import { decodeLeniently, splitLines } from '../common/input/text.ts';
 import { DamagedBackup } from './blocks.ts';
 import type { Chunks } from './storage/storage.ts';
@@ -26,8 +26,6 @@ interface Key {
   /** Where the user wrote the key, for messages. */
   readonly origin: string;
 }
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 function keysInFile(file: string): Key[] {
   if (SECRET_KEY.test(file)) throw invalid('expected the name of a key file, but got a secret key');

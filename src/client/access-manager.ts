@@ -1,4 +1,4 @@
-import { KvraftError } from '../common/errors.ts';
+import { invalid, KvraftError } from '../common/errors.ts';
 import { hashPassword } from '../common/password-hash.ts';
 import { makeToken } from '../common/token.ts';
 import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';
@@ -28,7 +28,7 @@ import type {
   UserInfo,
   UserOptions,
 } from './access.ts';
-import { bytesText, checkOptions, invalid, shownBytes, ttlMs } from './input.ts';
+import { bytesText, checkOptions, shownBytes, ttlMs } from './input.ts';
 import { optionNames } from './option-names.ts';
 import type { Bytes, CallOptions } from './options.ts';
 import type { QuotaInfo, QuotaOptions, Quotas } from './quotas.ts';

@@ -1,9 +1,10 @@
 import { nodeClock } from '../base/node-clock.ts';
 import { randomPrng } from '../base/random-prng.ts';
+import { invalid } from '../common/errors.ts';
 import { openTls } from '../common/tls/open-tls.ts';
 import type { TlsFiles } from '../common/tls/tls-files.ts';
 import type { Client } from './client.ts';
-import { checkNames, invalid } from './input.ts';
+import { checkNames } from './input.ts';
 import { openClient } from './open-client.ts';
 import { optionNames } from './option-names.ts';
 import type { ConnectOptions } from './options.ts';

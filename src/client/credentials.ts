@@ -1,7 +1,7 @@
-import { KvraftError, messageOf } from '../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../common/errors.ts';
 import { trimWord } from '../common/input/words.ts';
 import type { Credentials } from '../api/rpc/rpc-requests.ts';
-import { checkNames, invalid } from './input.ts';
+import { checkNames } from './input.ts';
 import type { ConnectOptions } from './options.ts';
 
 export type { Credentials } from '../api/rpc/rpc-requests.ts';

@@ -1,11 +1,9 @@
 /** Validates arguments and converts them to wire format. All functions throw `INVALID_ARGUMENT`. */
 import { decodeUtf8 } from '../base/byte-strings.ts';
-import { KvraftError } from '../common/errors.ts';
+import { invalid } from '../common/errors.ts';
 import { countOp, type Fence, type Op } from '../api/rpc/rpc-requests.ts';
 import type { Bytes, BatchOperation } from './options.ts';
 import { rpcLimits } from '../api/rpc/rpc-limits.ts';
-
-export const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 // eslint-disable-next-line no-control-regex
 const ascii = /^[\0-\x7f]*$/;

@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import { KvraftError } from '../common/errors.ts';
+import { invalid, KvraftError } from '../common/errors.ts';
 import {
   parseReply,
   typeOfMarks,
@@ -43,19 +43,18 @@ import { asOf, EntryView, keyEntryOf, ValueView } from './entry-view.ts';
 import type { ClientEvents } from './events.ts';
 import { HeldLease, leaseTtlMs } from './held.ts';
 import {
+  batchOps,
   bytesOf,
+  casOp,
   checkOptions,
-  invalid,
+  deleteOp,
+  incrementOp,
   keyText,
   lastingTtlMs,
   positiveInteger,
+  putOp,
   valueBytes,
   versionNumber,
-  batchOps,
-  casOp,
-  deleteOp,
-  incrementOp,
-  putOp,
 } from './input.ts';
 import type { LiveMap } from './live.ts';
 import { FollowedKeys } from './live-map.ts';

@@ -1,4 +1,4 @@
-import { KvraftError } from '../common/errors.ts';
+import { invalid, KvraftError } from '../common/errors.ts';
 import type { Client } from './client.ts';
 import type {
   Election,
@@ -10,7 +10,7 @@ import type {
 } from './coordination.ts';
 import type { Entry } from './entry.ts';
 import { deadlineOf, HeldKey, leaseTtlMs, type HoldOptions } from './held.ts';
-import { checkOptions, invalid, keyText, shownBytes, valueBytes } from './input.ts';
+import { checkOptions, keyText, shownBytes, valueBytes } from './input.ts';
 import { optionNames } from './option-names.ts';
 import type { Bytes, CallOptions, ReadOptions } from './options.ts';
 import type { ClientParts } from './parts.ts';

@@ -1,5 +1,5 @@
 import { CLIENT_NAME_RULE, isClientName } from '../common/client-name.ts';
-import { KvraftError } from '../common/errors.ts';
+import { invalid, KvraftError } from '../common/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { onAbort } from '../base/on-abort.ts';
 import { parseAddress, type ServerAddress } from './address.ts';
@@ -7,7 +7,7 @@ import type { Client } from './client.ts';
 import { ClientCore, type ClientEnvironment } from './core.ts';
 import { credentialsOf } from './credentials.ts';
 import { logEvents, type ClientEvents } from './events.ts';
-import { checkOptions, invalid, timeoutMs } from './input.ts';
+import { checkOptions, timeoutMs } from './input.ts';
 import { KvClient } from './kv-client.ts';
 import { optionNames } from './option-names.ts';
 import type { ConnectOptions } from './options.ts';

@@ -1,6 +1,7 @@
 /** Validates the options that select keys and changes. All functions throw `INVALID_ARGUMENT`. */
 import { type Past, prefixEnd } from '../api/rpc/rpc-requests.ts';
-import { bytesText, invalid, keyText, positiveInteger, versionNumber } from './input.ts';
+import { invalid } from '../common/errors.ts';
+import { bytesText, keyText, positiveInteger, versionNumber } from './input.ts';
 import type { RangeOptions, ReadOptions, WatchOptions } from './options.ts';
 
 export function isStale(consistency: ReadOptions['consistency']): boolean {

@@ -117,6 +117,9 @@ export function refusedBySystem(message: string, cause: unknown): KvraftError {
   return new KvraftError('INVALID_CONFIG', message, { cause, retryable });
 }
 
+/** Creates the error for an invalid argument, option or request. */
+export const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
+
 /** Creates the error for invalid bytes from a socket. The caller must close that connection. */
 export const protocolError = (message: string, cause?: unknown): KvraftError =>
   new KvraftError('PROTOCOL', message, { cause });

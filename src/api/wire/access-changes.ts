@@ -1,5 +1,5 @@
 /** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { versionFor } from '../../common/releases.ts';
 import {
@@ -13,8 +13,6 @@ import {
 import { EVICTION_POLICIES, isEvictionPolicy } from '../eviction-policies.ts';
 import type { OpStatus } from '../replies.ts';
 import { releaseOfChanges, type SettingChanges } from '../settings.ts';
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 const quoted = (name: unknown): string => JSON.stringify(name);
 

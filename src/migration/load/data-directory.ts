@@ -1,15 +1,13 @@
 /** Finds the snapshot and the append-only file in a data directory of Redis, without knowing its configuration. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { parseManifest } from '../aof/manifest.ts';
 
 const MANIFEST_BYTES_MAX = 1024 * 1024;
 
 /** The name of a file of a multi-part append-only file. */
 const PART = /\.\d+\.(?:base\.(?:rdb|aof)|incr\.aof)$/;
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 /** Returns the path of the snapshot, or null. */
 export const findSnapshot = (directory: string): string | null =>

@@ -1,7 +1,7 @@
 /** Decides which files have the data that a path stands for. */
 import { statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { SourceFile } from '../../common/source-file.ts';
 import { findAppendOnly, findSnapshot, partsOf } from './data-directory.ts';
@@ -92,5 +92,3 @@ async function selectionOf(name: string): Promise<Selection> {
   const isManifest = name.endsWith('.manifest') || (await redisFormatOf(name)) === 'manifest';
   return { name, files: (isManifest ? partsOf(name) : [name]).map((path) => ({ path, name: path })) };
 }
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);

@@ -2,7 +2,7 @@
 import { ALREADY_SWITCHED, type ImportStatus } from '../../api/redis/import.ts';
 import { redisOf } from '../../client/collections.ts';
 import type { Client } from '../../client/index.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { check, type CheckReport } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';
@@ -26,8 +26,6 @@ import {
 } from './redis-info.ts';
 import { Selection } from './selection.ts';
 import { askIfAllowed, survey, type Survey } from './survey.ts';
-
-const refusal = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 export interface RedisImport extends Pick<LiveEnds, 'source' | 'selection' | 'switchover' | 'reporter'> {
   readonly client: Client;
@@ -86,7 +84,7 @@ function refuseCollisions({ databases }: RedisInfo, selection: Selection): void 
   for (const { database } of databases) {
     const other = map.sourceOf(map.targetOf(database));
     if (selection.wants(database) && other !== database)
-      throw refusal(
+      throw invalid(
         `databases ${other} and ${database} of Redis cannot both go to database ${database}: map database ${database} too, or leave it out with --db`,
       );
   }
@@ -102,7 +100,7 @@ async function inspectSource(
   refuseIfStale(info);
   // It may be this cluster, which would become read-only, or would always pass the check.
   if (flag !== null && info.fields.has('kvraft_version'))
-    throw refusal(`the URL names a kvraft server, but ${flag} needs Redis`);
+    throw invalid(`the URL names a kvraft server, but ${flag} needs Redis`);
   const side = await sideOf(source);
   return { side, info, findings: await survey(source, info, await client.access.list({ signal })) };
 }
@@ -116,21 +114,21 @@ function refuseConflicts(
     others.some((database) => databases.includes(database));
   if (includesAny(following)) {
     if (!options.follow)
-      throw refusal('a live import is incomplete: resume it with --follow, or end it with --detach');
-  } else if (includesAny(switched) && !options.startOver) throw refusal(ALREADY_SWITCHED);
+      throw invalid('a live import is incomplete: resume it with --follow, or end it with --detach');
+  } else if (includesAny(switched) && !options.startOver) throw invalid(ALREADY_SWITCHED);
 }
 
 async function refuseLoop({ send }: RedisConnection): Promise<void> {
   const clients = (await askIfAllowed(send, 'CLIENT', 'LIST')) as string | null;
   if (clients?.includes(` name=${EXPORT_CLIENT_NAME} `))
-    throw refusal('kvraft export redis is writing to this Redis: stop it first');
+    throw invalid('kvraft export redis is writing to this Redis: stop it first');
 }
 
 /** Ends an incomplete live import. Resolves with true if the copy is a state that Redis once had. */
 export async function detachImport(client: Client): Promise<boolean> {
   const kvraft = redisOf(client, new AbortController().signal);
   const { following } = await importStatus(kvraft.send);
-  if (following.length === 0) throw refusal('no import is following Redis');
+  if (following.length === 0) throw invalid('no import is following Redis');
   const target = new ImportTarget(kvraft, new Selection(following));
   await target.begin();
   await target.end();

@@ -1,7 +1,7 @@
 /** Reads many keys of Redis or kvraft with a few requests. */
 import { call, ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
 import { pairsOf, rowBytes, START, type Row } from '../../api/collections/read.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { hasCode } from '../../common/errors.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { readInfo } from './redis-info.ts';
 
@@ -26,7 +26,7 @@ export interface Side extends RedisAccess {
 export async function sideOf({ send, write }: RedisAccess): Promise<Side> {
   // A user of kvraft may lack the permission for this key, which fails the whole request.
   const [probe] = await send(0, [['PEXPIRETIME', '']]).catch((error: unknown) => {
-    if (isDenial(error)) return [];
+    if (hasCode(error, 'PERMISSION_DENIED')) return [];
     throw error;
   });
   const hasExpiryTimes = !(
@@ -45,9 +45,6 @@ export async function sideOf({ send, write }: RedisAccess): Promise<Side> {
     clock: { aheadMs: Math.round(serverUs / 1_000 - askedMs - errorMs), errorMs },
   };
 }
-
-const isDenial = (error: unknown): boolean =>
-  error instanceof KvraftError && error.code === 'PERMISSION_DENIED';
 
 export const timeOn = ({ clock }: Side): number => Date.now() + clock.aheadMs;
 

@@ -7,7 +7,7 @@
  * The scheme and the credentials always describe Redis. The Sentinels have their own options.
  */
 import type { ConnectionOptions } from 'node:tls';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { readPem } from '../../common/input/files.ts';
 import type { RedisOptions } from './options.ts';
 import type { RedisEndpoint } from './redis-socket.ts';
@@ -20,8 +20,6 @@ export interface RedisUrl {
 }
 
 const URL_PARTS = /^redis(s?)(\+sentinel)?:\/\/(?:([^/?#]*)@)?([^/?#]+)(.*)$/i;
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 export function parseRedisUrl(text: string, options: RedisOptions): RedisUrl {
   const { isTls, hosts, name, database, username, password } = split(text);

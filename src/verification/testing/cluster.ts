@@ -1,7 +1,7 @@
 import { randomInt, scryptSync } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { HASH_BYTES, hashPassword, scryptOptions, type PasswordHasher } from '../../common/password-hash.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -9,7 +9,7 @@ import { createPrng } from '../../base/prng.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import type { Dial } from '../../client/dial.ts';
 import type { Client, ConnectOptions } from '../../client/index.ts';
-import { checkNames, invalid } from '../../client/input.ts';
+import { checkNames } from '../../client/input.ts';
 import { openClient } from '../../client/open-client.ts';
 import { defaultKvOptions } from '../../state/options.ts';
 import { ClientPipe } from '../sim/client-pipe.ts';

@@ -6,7 +6,7 @@ import { LOAD_PREFIX } from '../../../api/export/own-keys.ts';
 import { textOf } from '../../../base/byte-strings.ts';
 import { counted } from '../../../base/counted.ts';
 import type { Client } from '../../../client/index.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import { recordValue } from '../../../state/format/records.ts';
 import { prefixRange } from '../../../state/format/namespaces.ts';
 import { readProbes, requireCommands, writeProbes } from '../command-permissions.ts';
@@ -36,8 +36,6 @@ export interface Survey extends Observation, Pick<Side, 'clock'> {
   /** By `performance.now`. */
   readonly atMs: number;
 }
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 /** Runs the checks that need no snapshot of kvraft. */
 export async function surveyTarget(target: Target, { overwrite }: RedisExportOptions): Promise<Survey> {

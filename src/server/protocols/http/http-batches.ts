@@ -1,11 +1,10 @@
-import type { KvraftError } from '../../../common/errors.ts';
+import { invalid, type KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { Fence, KeyOp } from '../../../api/ops.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { duration, keyBytes, version } from './http-json-fields.ts';
-import { invalid } from './http-key-requests.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import {
   flag,

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
+import { invalid } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
 import type { ChangeEvent } from '../../../state/format/change-event.ts';
@@ -10,7 +11,6 @@ import { ChangeStream, type EventPage, type StreamQuery, type StreamsHost } from
 import { ChangeSummaries } from './change-summaries.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { isAsked, valuesField } from './http-fields.ts';
-import { invalid } from './http-key-requests.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import type { ValueStyle } from './http-values.ts';
 

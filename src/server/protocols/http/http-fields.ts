@@ -1,8 +1,9 @@
 /** Query parameters and headers that several routes share. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Fence } from '../../../api/ops.ts';
+import { invalid } from '../../../common/errors.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
-import { invalid, isStale, ttlMsOf } from './http-key-requests.ts';
+import { isStale, ttlMsOf } from './http-key-requests.ts';
 import type { QueryField } from './http-route.ts';
 import type { ValueStyle } from './http-values.ts';
 

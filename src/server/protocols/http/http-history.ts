@@ -1,10 +1,11 @@
+import { invalid } from '../../../common/errors.ts';
 import { escapeBytes } from '../../listeners/escaped-bytes.ts';
 import type { KeyChange } from '../../../state/past/key-changes.ts';
 import type { RecordView } from '../../../state/format/records.ts';
 import { noHistory } from '../../service/watch/watch.ts';
 import { consistency, valuesField } from './http-fields.ts';
 import { checkKey } from './http-keys.ts';
-import { invalid, limitOf } from './http-key-requests.ts';
+import { limitOf } from './http-key-requests.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';
 import { list, optional, oneOf, orNull, record, text, whole } from './http-shapes.ts';
 import { storedFields, writtenValue, type ValueStyle } from './http-values.ts';

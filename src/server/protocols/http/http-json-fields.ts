@@ -1,6 +1,7 @@
 /** JSON body fields that several routes share. */
+import { invalid } from '../../../common/errors.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
-import { invalid, ttlMsOf } from './http-key-requests.ts';
+import { ttlMsOf } from './http-key-requests.ts';
 import { made, optional, text, whole, type Shape } from './http-shapes.ts';
 
 /** A key prefix, optionally percent-encoded as in a path. Unescaped characters are encoded as UTF-8. */

@@ -1,9 +1,7 @@
 /** Parses the query parameters of key requests. All parsers throw `INVALID_ARGUMENT` for invalid input. */
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid } from '../../../common/errors.ts';
 import { DURATION_RULE, parseDuration } from '../../../common/input/parse-duration.ts';
 import { unescapeBytes } from '../../listeners/escaped-bytes.ts';
-
-export const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 /** Parses a query string in which only `names` are allowed. */
 export function queryFields<Name extends string>(

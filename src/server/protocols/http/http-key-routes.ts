@@ -1,3 +1,4 @@
+import { invalid } from '../../../common/errors.ts';
 import {
   consistency,
   fenceHeader,
@@ -10,7 +11,7 @@ import {
   valuesField,
 } from './http-fields.ts';
 import { historyRoute } from './http-history.ts';
-import { invalid, limitOf } from './http-key-requests.ts';
+import { limitOf } from './http-key-requests.ts';
 import { HttpKeys } from './http-keys.ts';
 import { HttpLists, pageKeysMax, type ListQuery } from './http-lists.ts';
 import { route, type HttpRoute, type QueryField } from './http-route.ts';

@@ -3,8 +3,9 @@
  * a `POST` to any server that the browser can reach.
  */
 import { countOp } from '../../../api/counting.ts';
+import { invalid } from '../../../common/errors.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { changeOf, invalid, queryFields, ttlMsOf } from './http-key-requests.ts';
+import { changeOf, queryFields, ttlMsOf } from './http-key-requests.ts';
 import type { WriteOp } from '../../service/kv-service.ts';
 
 const fieldNames = ['by', 'ttl'] as const;

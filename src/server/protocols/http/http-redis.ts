@@ -7,7 +7,7 @@ import {
   parseAnswer,
   ReplyError,
 } from '../../../api/collections/commands.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
@@ -19,7 +19,6 @@ import { RedisReads } from '../redis-reads.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { consistency } from './http-fields.ts';
 import { version } from './http-json-fields.ts';
-import { invalid } from './http-key-requests.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import { list, optional, record, text, whole, type Shape } from './http-shapes.ts';
 import { read, write, type HttpStore } from './http-store.ts';

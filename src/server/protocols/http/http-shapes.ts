@@ -1,6 +1,6 @@
 /** Schemas for JSON requests and responses. One definition both validates a value and documents it. */
 import { describe } from '../../../common/describe.ts';
-import { invalid } from './http-key-requests.ts';
+import { invalid } from '../../../common/errors.ts';
 
 /** A JSON Schema (draft 2020-12). */
 export type Schema = Readonly<Record<string, unknown>>;

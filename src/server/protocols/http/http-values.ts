@@ -1,7 +1,7 @@
 /** The encoding of values in JSON. The field name (`value` or `base64`) identifies the encoding. */
 import { isUtf8 } from 'node:buffer';
 import { collectionTypes } from '../../../api/collections/commands.ts';
-import { invalid } from './http-key-requests.ts';
+import { invalid } from '../../../common/errors.ts';
 import { made, oneOf, optional, text, type Schema, type Shape } from './http-shapes.ts';
 
 export type ValueStyle = 'text' | 'base64';

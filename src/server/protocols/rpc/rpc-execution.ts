@@ -1,5 +1,5 @@
 import type { RpcCall, RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { readsBack } from '../../../api/operations.ts';
 import { isKeyOp } from '../../../api/ops.ts';
@@ -367,5 +367,3 @@ const forgotten = (): KvraftError =>
       outcome: 'unknown',
     },
   );
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);

@@ -102,8 +102,7 @@ export function attempt(call: Pick<Asked, 'fail'>, action: () => void): void {
   try {
     action();
   } catch (error) {
-    if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
-    call.fail(error);
+    failing(call)(error);
   }
 }
 

@@ -10,7 +10,7 @@ import {
 } from '../etcd-backend.ts';
 import { EtcdError, refusal } from '../etcd-error.ts';
 import type { Draft } from '../wire/message.ts';
-import { read } from './calling.ts';
+import { failing, read } from './calling.ts';
 
 type Endpoints = NonNullable<ServerEntry['at']>;
 type Peer = Omit<Endpoints, 'clients'>;
@@ -25,13 +25,7 @@ export const asyncMethod =
   <Request, Response>(run: (request: Request, call: Call<Response>) => Promise<Draft<Response>>) =>
   (request: Request, call: Call<Response>): void =>
     void run(request, call)
-      .then(
-        (response) => call.answer(response),
-        (error: unknown) => {
-          if (!(error instanceof EtcdError || error instanceof KvraftError)) throw error;
-          call.fail(error);
-        },
-      )
+      .then((response) => call.answer(response), failing(call))
       .catch((error: unknown) => call.principal.guard.fail(error));
 
 /** Changes the membership. etcd has no error texts for the refusals of kvraft's leader, so they keep their own. */
