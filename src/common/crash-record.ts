@@ -9,6 +9,7 @@
  */
 import fs from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
+import { orNull } from '../base/or-null.ts';
 import { PRIVATE_FILE } from '../base/private-files.ts';
 import { entryIndexOf, isPosition, type RequestPosition } from './fatal-request.ts';
 import { memoryLimitBytes } from './process-limits.ts';
@@ -153,12 +154,4 @@ function parse(text: string): Saved | null {
   return saved.fatal.every(([position, cause]) => isPosition(position) && typeof cause === 'string')
     ? saved
     : null;
-}
-
-function orNull<Result>(operation: () => Result): Result | null {
-  try {
-    return operation();
-  } catch {
-    return null;
-  }
 }

@@ -1,16 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { orNull } from '../base/or-null.ts';
 
 /* The resource limits that the operating system imposes on this process. */
 
 /** Reads a system file. Returns an empty string if the file is missing or unreadable. */
-function textOf(file: string): string {
-  try {
-    return readFileSync(file, 'latin1');
-  } catch {
-    return '';
-  }
-}
+const textOf = (file: string): string => orNull(() => readFileSync(file, 'latin1')) ?? '';
 
 /** The open-file limit of this process. Node.js has already raised it to the hard limit. */
 export const openFilesMax = (): number =>

@@ -2,6 +2,7 @@
  * What the command line, the console and the HTTP API share for sending Redis commands. As in the state machine, keys, arguments and
  * replies are strings with one byte per character. The modules of this directory also run in the browser.
  */
+import { utf8OrNull } from '../../base/utf8.ts';
 import { KvraftError } from '../../common/errors.ts';
 
 /** The log and the store hold a type as its index in this list, plus one. */
@@ -78,18 +79,13 @@ export type JsonRedisReply =
   | { readonly error: string }
   | readonly JsonRedisReply[];
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const isAscii = (text: string): boolean => !/[\x80-\uffff]/.test(text);
 
 export function toJson(bytes: string): JsonBytes {
   if (isAscii(bytes)) return bytes;
   const array = new Uint8Array(bytes.length);
   for (let at = 0; at < bytes.length; at++) array[at] = bytes.charCodeAt(at);
-  try {
-    return decoder.decode(array);
-  } catch {
-    return { base64: btoa(bytes) };
-  }
+  return utf8OrNull(array) ?? { base64: btoa(bytes) };
 }
 
 /** The number of arguments that one function call can safely take. */

@@ -2,6 +2,7 @@
  * Decodes the text files that users provide. A file is UTF-8, or UTF-16 if it starts with that byte order mark. Errors are
  * `INVALID_ARGUMENT` with the file name and the line number. Except for `files.ts`, this directory also runs in the browser.
  */
+import { orNull } from '../../base/or-null.ts';
 import { KvraftError } from '../errors.ts';
 import { limits } from '../limits.ts';
 
@@ -87,14 +88,8 @@ export function decodePart(name: string, number: number, bytes: Uint8Array, enco
   }
 }
 
-function isValid(bytes: Uint8Array, { label }: Encoding): boolean {
-  try {
-    new TextDecoder(label, { fatal: true }).decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
-}
+const isValid = (bytes: Uint8Array, { label }: Encoding): boolean =>
+  orNull(() => new TextDecoder(label, { fatal: true }).decode(bytes)) !== null;
 
 /** Splits a file of any size into lines, and decodes them strictly. */
 export async function* decodeLines(source: TextSource): AsyncGenerator<Line, undefined> {

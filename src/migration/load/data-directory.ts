@@ -1,6 +1,7 @@
 /** Finds the snapshot and the append-only file in a data directory of Redis, without knowing its configuration. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { orNull } from '../../base/or-null.ts';
 import { invalid } from '../../common/errors.ts';
 import { parseManifest } from '../aof/manifest.ts';
 
@@ -59,11 +60,7 @@ const pathsIn = (directory: string): string[] =>
 /** An error in a directory with the usual name counts, because ignoring it would select older data. Others can be `lost+found`. */
 function isAppendDirectory(path: string): boolean {
   if (basename(path) === 'appendonlydir') return true;
-  try {
-    return readdirSync(path).some((name) => PART.test(name));
-  } catch {
-    return false;
-  }
+  return orNull(() => readdirSync(path).some((name) => PART.test(name))) ?? false;
 }
 
 /** Of several files, this accepts the one with the default name, unless another has been modified later. */

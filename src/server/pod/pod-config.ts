@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -53,18 +54,14 @@ export class PodConfig {
   /** The servers in the saved configuration, or none if it is missing or damaged. */
   savedIds(): number[] {
     const { file, environment } = this.#options;
-    try {
-      return readConfig(file, { environment }).servers.map(({ id }) => id);
-    } catch {
-      return [];
-    }
+    return orNull(() => readConfig(file, { environment }).servers.map(({ id }) => id)) ?? [];
   }
 
   /** Saves the configuration with these servers, unless the file is current. Throws if the disk is full. */
   save(ids: readonly number[]): void {
     const { file } = this.#options;
     const text = this.#textWith(ids);
-    if (readIfPresent(file) === text) return;
+    if (orNull(() => readFileSync(file, 'utf8')) === text) return;
     // If a power failure emptied the file, the server could not start without the Kubernetes API.
     replaceFile(file, text, 0o644);
   }
@@ -74,13 +71,5 @@ export class PodConfig {
     const [ports] = (template as { readonly servers: readonly object[] }).servers;
     const servers = ids.map((id) => ({ ...ports, Id: id, Hostname: hostOf(id) }));
     return `${JSON.stringify({ ...template, servers }, null, 2)}\n`;
-  }
-}
-
-function readIfPresent(file: string): string | null {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch {
-    return null;
   }
 }

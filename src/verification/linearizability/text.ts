@@ -1,3 +1,6 @@
+import { bufferOf } from '../../base/buffer-of.ts';
+import { utf8OrNull } from '../../base/utf8.ts';
+
 /**
  * A key or value in a history: a string that represents bytes. Valid UTF-8 is stored as its text. Other bytes
  * are stored as a lone surrogate, which no valid text contains, followed by one character per byte. Two
@@ -7,16 +10,10 @@ export type Text = string;
 
 const RAW = '\ud800';
 const surrogates = /\p{Surrogate}/u;
-const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Encodes bytes as a `Text`. */
-export function textOfBytes(bytes: Uint8Array): Text {
-  try {
-    return strictDecoder.decode(bytes);
-  } catch {
-    return RAW + Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  }
-}
+export const textOfBytes = (bytes: Uint8Array): Text =>
+  utf8OrNull(bytes) ?? RAW + bufferOf(bytes).toString('latin1');
 
 /** Decodes a `Text` to its bytes. */
 export function bytesOfText(text: Text): Buffer {

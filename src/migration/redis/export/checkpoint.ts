@@ -1,5 +1,6 @@
 /** The one key that an export keeps in Redis. */
 import type { RedisReply } from '../../../api/collections/commands.ts';
+import { orNull } from '../../../base/or-null.ts';
 import type { WriteCount } from '../write-count.ts';
 
 /** In the lowest exported database. Its value is an `ExportCheckpoint` in JSON. */
@@ -29,10 +30,6 @@ export interface ExportCheckpoint extends ClusterPosition, WriteCount {
 }
 
 export function parseExportCheckpoint(reply: RedisReply | undefined): ExportCheckpoint | null {
-  try {
-    const parsed = JSON.parse(reply as string) as ExportCheckpoint | null;
-    return typeof parsed?.owner === 'string' ? parsed : null;
-  } catch {
-    return null;
-  }
+  const parsed = orNull(() => JSON.parse(reply as string) as ExportCheckpoint | null);
+  return typeof parsed?.owner === 'string' ? parsed : null;
 }

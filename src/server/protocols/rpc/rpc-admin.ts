@@ -1,5 +1,6 @@
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../../../api/rpc/rpc-requests.ts';
+import { orNull } from '../../../base/or-null.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { RpcCall, RpcServiceOptions } from './rpc-call.ts';
@@ -50,10 +51,6 @@ export class RpcAdmin {
 }
 
 function objectOf(json: string): object | null {
-  try {
-    const value: unknown = JSON.parse(json);
-    return typeof value === 'object' && !Array.isArray(value) ? value : null;
-  } catch {
-    return null;
-  }
+  const value = orNull((): unknown => JSON.parse(json));
+  return typeof value === 'object' && !Array.isArray(value) ? value : null;
 }

@@ -2,9 +2,9 @@
  * Keys are byte strings. The console and the HTTP API percent-encode them as `encodeURIComponent` does. Users
  * read and type them as `kvraft` prints them: as text, with backslash escapes for other bytes.
  */
+import { utf8OrNull } from '../../../base/utf8.ts';
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Decodes a key to one character per byte, so that strings sort in the store's order. */
 export const rawOf = (escaped: string): string =>
@@ -31,16 +31,12 @@ const shown = (character: string): string => signs[character] ?? `\\x${hexOf(cha
 
 /** Formats a key or prefix for display. */
 export function textOfKey(escaped: string): string {
-  try {
-    // Escape control characters, bidirectional overrides, and leading or trailing spaces.
-    return decoder
-      .decode(bytesOfKey(escaped))
-      .replaceAll(/[\p{Cc}\p{Bidi_Control}\\]|^\p{Z}+|\p{Z}+$/gu, (sign) =>
-        Array.from(rawBytes(encoder.encode(sign)), shown).join(''),
-      );
-  } catch {
-    return rawOf(escaped).replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, shown);
-  }
+  const text = utf8OrNull(bytesOfKey(escaped));
+  if (text === null) return rawOf(escaped).replaceAll(/[^\x20-\x5b\x5d-\x7e]/g, shown);
+  // Escape control characters, bidirectional overrides, and leading or trailing spaces.
+  return text.replaceAll(/[\p{Cc}\p{Bidi_Control}\\]|^\p{Z}+|\p{Z}+$/gu, (sign) =>
+    Array.from(rawBytes(encoder.encode(sign)), shown).join(''),
+  );
 }
 
 const controls: Readonly<Record<string, string>> = { '\\\\': '\\', '\\t': '\t', '\\n': '\n', '\\r': '\r' };

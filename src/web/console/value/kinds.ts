@@ -1,4 +1,5 @@
 /** Detects and formats the content type of a value. */
+import { orNull } from '../../../base/or-null.ts';
 
 /** The magic numbers of image formats, where null matches any byte. SVG is excluded because it can contain scripts. */
 const pictures: readonly (readonly [type: string, start: readonly (number | null)[]])[] = [
@@ -26,15 +27,8 @@ export function textOf(bytes: Uint8Array, isWhole: boolean): string | null {
   }
 }
 
-export function isJson(text: string): boolean {
-  if (!/^\s*[[{"]/.test(text)) return false;
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
+export const isJson = (text: string): boolean =>
+  /^\s*[[{"]/.test(text) && orNull((): unknown => JSON.parse(text)) !== null;
 
 export interface JsonToken {
   readonly text: string;
