@@ -11,6 +11,7 @@ import { endError, type CallOutcome, type EndCode, type PendingCall } from './pe
 export interface CallsOptions {
   readonly clock: Clock;
   readonly prng: Prng;
+  /** Returns the current connection, or null if there is none. */
   readonly link: () => Link | null;
   /** Called when a server returns a retryable error, before the request is retried. */
   readonly onRefusal: (error: KvraftError) => void;

@@ -1,11 +1,10 @@
-import { Stopwatch, type Clock, type Timer } from '../base/clock.ts';
+import { Stopwatch, type Timer } from '../base/clock.ts';
 import { KvraftError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { resultsBytes } from '../api/replies.ts';
-import type { Prng } from '../base/prng.ts';
 import { parseReply, type BatchVerdict, type OpResult } from '../api/rpc/rpc-replies.ts';
+import type { CallsOptions } from './calls.ts';
 import { backoffMs, timings } from './timings.ts';
-import type { Link } from './link.ts';
 import type { LinkReply } from './pending-requests.ts';
 import {
   SessionWindow,
@@ -23,15 +22,6 @@ const KEEP_ALIVES = 3;
 /** The maximum total size of the calls waiting to be sent. */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024;
 
-export interface SessionOptions {
-  readonly clock: Clock;
-  readonly prng: Prng;
-  /** Returns the current connection, or null if there is none. */
-  readonly link: () => Link | null;
-  /** Called when a server returns a retryable error, before the request is retried. */
-  readonly onRefusal: (error: KvraftError) => void;
-}
-
 interface BatchReply {
   readonly verdict: BatchVerdict;
   readonly results: readonly OpResult[];
@@ -46,7 +36,7 @@ interface BatchReply {
  * This also fences off abandoned numbers: a copy that is still in flight is not applied afterwards.
  */
 export class Session implements WriteSource {
-  readonly #options: SessionOptions;
+  readonly #options: CallsOptions;
   readonly #queue = new WriteQueue();
   /** The batches in flight, in sequence order. May include batches from an expired session. */
   readonly #batches = new Set<WriteBatch>();
@@ -74,7 +64,7 @@ export class Session implements WriteSource {
   /** The last retryable error, which explains why queued calls are waiting. */
   refusal: KvraftError | null = null;
 
-  constructor(options: SessionOptions) {
+  constructor(options: CallsOptions) {
     this.#options = options;
     this.#idle = new Stopwatch(options.clock);
   }

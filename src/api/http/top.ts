@@ -1,4 +1,5 @@
 /** The JSON of `/v1/cluster/top` and `/v1/cluster/slow`, which the server writes and the console and the command line read. */
+import type { MissingServer } from './usage.ts';
 
 /** The connections of one user that have the same protocol, host and name. */
 export interface ClientIdentity {
@@ -71,8 +72,8 @@ export interface Top {
   readonly clients: readonly ClientLoad[];
   /** The clients that had a request refused in the last ten minutes, whatever the period. Sorted by count. */
   readonly refusals: readonly ClientRefusals[];
-  /** The servers whose requests are missing. `why` completes a sentence that starts with the server's name. */
-  readonly silent: readonly { readonly server: number; readonly why: string }[];
+  /** The servers whose requests are missing. */
+  readonly silent: readonly MissingServer[];
 }
 
 /** What a row of `/v1/cluster/slow` says about its request, apart from the timing. For a batch, this is its slowest operation. */

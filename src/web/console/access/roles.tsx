@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
-import type { Access, Grants, KeyRange, Permission, Role } from '../../../api/http/access.ts';
+import type { RangeGrant } from '../../../api/access-change.ts';
+import type { Access, Grants, Permission, Role } from '../../../api/http/access.ts';
 import { trimName } from '../../../common/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Button, Field, Table, type Column } from '../../ui/index.ts';
@@ -16,13 +17,13 @@ const permissions: readonly (readonly [Permission, title: string])[] = [
   ['manage', 'Manage'],
 ];
 
-const rangeTitles: Readonly<Record<KeyRange['right'], string>> = {
+const rangeTitles: Readonly<Record<RangeGrant['right'], string>> = {
   read: 'Read',
   write: 'Write only',
   both: 'Read and write',
 };
 
-const Range = ({ range: { right, start, end } }: { readonly range: KeyRange }) => (
+const Range = ({ range: { right, start, end } }: { readonly range: RangeGrant }) => (
   <span class="permission">
     {rangeTitles[right]}: from {start === '' ? 'the first key' : <Prefix prefix={start} />} to{' '}
     {end === null ? (

@@ -1,3 +1,4 @@
+import { fromBase64 } from '../keys/key-text.ts';
 import { callJson } from './request.ts';
 import { freshOrStale, STALE } from './stale-reads.ts';
 
@@ -44,7 +45,7 @@ export interface RevisionPage {
 const encoder = new TextEncoder();
 
 function bytesOf({ value, base64 }: Written): Uint8Array<ArrayBuffer> | null {
-  if (base64 !== undefined) return Uint8Array.from(atob(base64), (sign) => sign.charCodeAt(0));
+  if (base64 !== undefined) return fromBase64(base64);
   return value === undefined ? null : new Uint8Array(encoder.encode(value));
 }
 

@@ -1,12 +1,13 @@
 import { useState } from 'preact/hooks';
 import type { SlowSubject } from '../../../api/http/top.ts';
+import type { MissingServer } from '../../../api/http/usage.ts';
 import { clockText, countText, spanText } from '../../ui/figures.ts';
 import { Icon, Table, type Column } from '../../ui/index.ts';
 import { sentence } from '../api/request.ts';
 import { useReport } from '../api/use-report.ts';
 import { InTerminal } from '../shell/command.tsx';
 import { LabLink } from '../shell/lab-link.tsx';
-import { SilentServers, type Silent } from '../shell/silent-servers.tsx';
+import { SilentServers } from '../shell/silent-servers.tsx';
 import { barColumn, Client, clientText, Fault, keyColumn, Operation } from './parts.tsx';
 import './slow.css';
 import { Waterfall, type Step } from './waterfall.tsx';
@@ -27,7 +28,7 @@ interface SlowRequest extends SlowSubject {
 
 interface ResponseBody {
   readonly requests: readonly SlowRequest[];
-  readonly silent: readonly Silent[];
+  readonly silent: readonly MissingServer[];
 }
 
 const POLL_INTERVAL_MS = 10_000;

@@ -5,7 +5,7 @@ import { entryFields } from '../../../api/export/entry-json.ts';
 import { checkSource, type CheckedSource, type LoadFormat } from '../../../api/export/load-formats.ts';
 import type { LineOperation } from '../../../api/export/load-line.ts';
 import type { Line } from '../../../common/input/text.ts';
-import { escapedOfBytes, rawOf } from './key-text.ts';
+import { escapedOfBytes, fromBase64, rawOf } from './key-text.ts';
 
 /** A value in the HTTP API's JSON, as text or base64. */
 interface ValueFields {
@@ -29,9 +29,6 @@ export interface Operation extends ValueFields {
   readonly ttl?: `${number}ms`;
   readonly flags?: number;
 }
-
-const fromBase64 = (text: string): Uint8Array =>
-  Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
 export function lineOf({ key, version, ttlMs: ttl, flags, value = '', base64 }: Exported): string {
   const entry = {

@@ -1,13 +1,14 @@
 import { signal, type Signal } from '@preact/signals';
 import type { ComponentChild } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
+import type { MissingServer } from '../../../api/http/usage.ts';
 import { Button, Notice, Table, type Column } from '../../ui/index.ts';
 import { spanText } from '../../ui/figures.ts';
 import { account } from '../api/account.ts';
 import { callJson, ApiError, textOfError } from '../api/request.ts';
 import { ServerName } from '../cluster/server-name.tsx';
 import { ObservedKey } from '../keys/key-name.tsx';
-import { SilentServers, type Silent } from '../shell/silent-servers.tsx';
+import { SilentServers } from '../shell/silent-servers.tsx';
 import { now, whileVisible } from '../shell/visible.ts';
 
 export type HolderKind = 'locks' | 'redis-locks' | 'leases' | 'sessions' | 'clients';
@@ -38,7 +39,7 @@ interface Holding extends Holder {
 interface ResponseBody {
   readonly rows: readonly Holding[];
   readonly next: string | null;
-  readonly silent: readonly Silent[];
+  readonly silent: readonly MissingServer[];
 }
 
 const POLL_INTERVAL_MS = 5_000;
@@ -132,7 +133,7 @@ const nothingOfOwn: Readonly<Record<HolderKind, string>> = {
 class HolderList {
   readonly rows: Signal<readonly Holding[] | null> = signal(null);
   readonly next = signal<string | null>(null);
-  readonly silent = signal<readonly Silent[]>([]);
+  readonly silent = signal<readonly MissingServer[]>([]);
   readonly fault = signal<unknown>(null);
   #rowsMin = PAGE_ROWS;
   readonly #what: HolderKind;
@@ -144,7 +145,7 @@ class HolderList {
   readonly load = async (signal?: AbortSignal): Promise<void> => {
     try {
       const rows: Holding[] = [];
-      const silent = new Map<number, Silent>();
+      const silent = new Map<number, MissingServer>();
       let next: string | null = '';
       while (next !== null && rows.length < this.#rowsMin) {
         const after: string = next === '' ? '' : `&after=${next}`;
