@@ -106,6 +106,11 @@ export class System {
     return this.pick(this.upServers);
   }
 
+  /** Returns a server that handles requests instead of redirecting them. */
+  async answering(): Promise<Server> {
+    return this.dialect.redirect === null ? this.anyServer() : this.leader();
+  }
+
   pick<T>(list: readonly T[]): T {
     const item = list[this.prng.below(list.length)];
     if (item === undefined) throw new Error('nothing to pick from');

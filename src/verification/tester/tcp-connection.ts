@@ -27,10 +27,12 @@ export class Connection {
   readonly #clock: Clock;
   readonly #reader: ReplyReader;
   readonly #replies: Reply[] = [];
+  readonly #timeoutMs: number;
   #closed = false;
   #wake = (): void => undefined;
 
-  private constructor(socket: Socket, clock: Clock, dialect: TextDialect) {
+  private constructor(socket: Socket, clock: Clock, dialect: TextDialect, timeoutMs: number) {
+    this.#timeoutMs = timeoutMs;
     this.#socket = socket;
     this.#clock = clock;
     this.#reader = new ReplyReader(dialect);
@@ -70,7 +72,7 @@ export class Connection {
       socket.once(tls === null ? 'connect' : 'secureConnect', () => {
         patience.cancel();
         socket.removeAllListeners('error');
-        resolve(new Connection(socket, clock, dialect));
+        resolve(new Connection(socket, clock, dialect, timeoutMs));
       });
     });
   }
@@ -98,8 +100,8 @@ export class Connection {
     this.#socket.end();
   }
 
-  /** Returns the next reply, or `silence` if none arrives within `timeoutMs`. */
-  answer(timeoutMs: number): Promise<ReplyOrLoss> {
+  /** Returns the next reply, or `silence` if none arrives within `timeoutMs`, which defaults to that of `open`. */
+  answer(timeoutMs = this.#timeoutMs): Promise<ReplyOrLoss> {
     const reply = this.#replies.shift();
     if (reply !== undefined) return Promise.resolve(reply);
     if (this.#closed) return Promise.resolve({ kind: 'closed' });

@@ -4,10 +4,14 @@ import type { MemcachedRequest } from './wire/memcached-requests.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 import type { Stat } from './memcached-stats.ts';
 
-const tooLarge = 'SERVER_ERROR object too large for cache';
 const pastQuota = 'SERVER_ERROR quota exceeded';
-const notNumeric = 'CLIENT_ERROR cannot increment or decrement non-numeric value';
-const wrongType = 'CLIENT_ERROR the key is a Redis collection';
+/** The replies that classic and meta commands have in common. */
+const faultLines: Partial<Record<OpStatus, string>> = {
+  'too-large': 'SERVER_ERROR object too large for cache',
+  'quota-exceeded': pastQuota,
+  'not-a-number': 'CLIENT_ERROR cannot increment or decrement non-numeric value',
+  'wrong-type': 'CLIENT_ERROR the key is a Redis collection',
+};
 /** The reply for a status that no operation of this protocol should produce. */
 const unforeseen = 'SERVER_ERROR not executed';
 
@@ -25,16 +29,8 @@ export function lineOf(kind: MemcachedRequest['kind'], { status, value }: WriteR
       return 'NOT_STORED';
     case 'version-mismatch':
       return 'EXISTS';
-    case 'too-large':
-      return tooLarge;
-    case 'quota-exceeded':
-      return pastQuota;
-    case 'not-a-number':
-      return notNumeric;
-    case 'wrong-type':
-      return wrongType;
     default:
-      return unforeseen;
+      return faultLines[status] ?? unforeseen;
   }
 }
 
@@ -56,16 +52,8 @@ export function metaCodeOf(kind: MemcachedRequest['kind'], isCas: boolean, statu
       return 'NS';
     case 'version-mismatch':
       return 'EX';
-    case 'too-large':
-      return tooLarge;
-    case 'quota-exceeded':
-      return pastQuota;
-    case 'not-a-number':
-      return notNumeric;
-    case 'wrong-type':
-      return wrongType;
     default:
-      return unforeseen;
+      return faultLines[status] ?? unforeseen;
   }
 }
 

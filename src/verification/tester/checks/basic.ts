@@ -177,22 +177,17 @@ export const basicChecks: readonly Check[] = [
     name: 'basic/one-connection',
     about: 'a connection stays open for any number of requests, including failed ones',
     async run(system) {
-      const server = system.dialect.redirect === null ? system.anyServer() : await system.leader();
-      const connection = await system.connect(server);
+      const connection = await system.connect(await system.answering());
       for (let i = 0; i < 20; i++) {
         const key = system.key();
         void connection.send(setRequest(key, 'v'));
-        expectAnswer('set', await connection.answer(system.options.patienceMs), 'ok');
+        expectAnswer('set', await connection.answer(), 'ok');
         void connection.send(casRequest(key, 0n, 'v'));
-        expectAnswer(
-          'cas with a wrong version',
-          await connection.answer(system.options.patienceMs),
-          'version',
-        );
+        expectAnswer('cas with a wrong version', await connection.answer(), 'version');
         void connection.send(deleteRequest(key));
-        expectAnswer('delete', await connection.answer(system.options.patienceMs), 'deleted');
+        expectAnswer('delete', await connection.answer(), 'deleted');
         void connection.send(getRequest(key));
-        expectAnswer('get', await connection.answer(system.options.patienceMs), 'not-found');
+        expectAnswer('get', await connection.answer(), 'not-found');
       }
     },
   },

@@ -5,9 +5,6 @@ import { getRequest, setRequest } from '../request.ts';
 import type { Server, System } from '../system.ts';
 import type { Connection } from '../tcp-connection.ts';
 
-const answering = (system: System): Promise<Server> | Server =>
-  system.dialect.redirect === null ? system.anyServer() : system.leader();
-
 const crlf = (line: string): string => `${line}\r\n`;
 
 /** Collects replies until the server falls silent or closes the connection. A required reply may take longer. */
@@ -43,10 +40,8 @@ async function survives(
   const next = await system.connect(server);
   void next.send(setRequest(key, 'sound'));
   void next.send(getRequest(key));
-  expectAnswer(`set on a new connection after ${name}`, await next.answer(system.options.patienceMs), 'ok');
-  expectAnswer(`get on a new connection after ${name}`, await next.answer(system.options.patienceMs), {
-    value: 'sound',
-  });
+  expectAnswer(`set on a new connection after ${name}`, await next.answer(), 'ok');
+  expectAnswer(`get on a new connection after ${name}`, await next.answer(), { value: 'sound' });
   system.drop(next);
   return said;
 }
@@ -83,18 +78,16 @@ export const inputChecks: readonly Check[] = [
     name: 'input/malformed',
     about: 'a malformed line returns an error and does not affect the next request',
     async run(system) {
-      const server = await answering(system);
+      const server = await system.answering();
       const key = system.key();
       await system.client(server).set(key, 'sound');
       const connection = await system.connect(server);
       for (const line of malformedLines) {
         void connection.send(crlf(line));
         const asked = JSON.stringify(line);
-        expectAnswer(asked, await connection.answer(system.options.patienceMs), 'malformed');
+        expectAnswer(asked, await connection.answer(), 'malformed');
         void connection.send(getRequest(key));
-        expectAnswer(`get after ${asked}`, await connection.answer(system.options.patienceMs), {
-          value: 'sound',
-        });
+        expectAnswer(`get after ${asked}`, await connection.answer(), { value: 'sound' });
       }
     },
   },
@@ -102,7 +95,7 @@ export const inputChecks: readonly Check[] = [
     name: 'input/blanks',
     about: 'empty lines are ignored; repeated spaces and bare LF line endings are accepted',
     async run(system) {
-      const connection = await system.connect(await answering(system));
+      const connection = await system.connect(await system.answering());
       const key = system.key();
       const steps = [
         [`\r\n\r\nset ${key} 0 3\r\none\r\n`, 'ok'],
@@ -116,7 +109,7 @@ export const inputChecks: readonly Check[] = [
       ] as const;
       for (const [input, expected] of steps) {
         void connection.send(input);
-        expectAnswer(JSON.stringify(input), await connection.answer(system.options.patienceMs), expected);
+        expectAnswer(JSON.stringify(input), await connection.answer(), expected);
       }
     },
   },
@@ -124,7 +117,7 @@ export const inputChecks: readonly Check[] = [
     name: 'input/oversized',
     about: 'oversized input is rejected or stored whole, and never parsed as other requests',
     async run(system) {
-      const server = await answering(system);
+      const server = await system.answering();
       const evil = system.key('evil');
       const inside = `set ${evil} 0 4\r\nevil\r\n`;
       const longKey = system.key() + 'k'.repeat(5_000);
@@ -155,7 +148,7 @@ export const inputChecks: readonly Check[] = [
     name: 'input/wrong-length',
     about: 'a value that does not match its declared length is rejected, and the excess is never executed',
     async run(system) {
-      const server = await answering(system);
+      const server = await system.answering();
       const evil = system.key('evil');
       const inside = `set ${evil} 0 4\r\nevil\r\n`;
       for (const difference of [-inside.length, -7, -3, -1, 1, 2]) {
@@ -179,7 +172,7 @@ export const inputChecks: readonly Check[] = [
     name: 'input/cut-off',
     about: 'a truncated request is not executed',
     async run(system) {
-      const server = await answering(system);
+      const server = await system.answering();
       const key = system.key();
       const whole = setRequest(key, 'x'.repeat(1_000)).toString('latin1');
       for (const length of [1, 3, 10, whole.length - 1_000, whole.length - 500, whole.length - 2]) {
@@ -196,7 +189,7 @@ export const inputChecks: readonly Check[] = [
     name: 'input/noise',
     about: 'random bytes and clients of other protocols do no harm',
     async run(system) {
-      const server = await answering(system);
+      const server = await system.answering();
       const inputs: [string, Buffer | string][] = [
         ['an HTTP request', 'GET / HTTP/1.1\r\nHost: localhost\r\nAccept: */*\r\n\r\n'],
         ['a TLS hello', Buffer.from(`16030100a5010000a10303${'5a'.repeat(160)}`, 'hex')],

@@ -1,12 +1,8 @@
 import type { Check } from '../check.ts';
 import { expectAnswer, expectThat, type Expected } from '../failure.ts';
 import { casRequest, deleteRequest, getRequest, setRequest } from '../request.ts';
-import type { Server, System } from '../system.ts';
+import type { System } from '../system.ts';
 import type { Connection } from '../tcp-connection.ts';
-
-/** Returns a server that handles requests instead of redirecting them. */
-const answering = (system: System): Promise<Server> | Server =>
-  system.dialect.redirect === null ? system.anyServer() : system.leader();
 
 interface Step {
   readonly request: Buffer;
@@ -33,10 +29,10 @@ function script(system: System, rounds: number): Step[] {
   return steps;
 }
 
-async function expectAll(system: System, connection: Connection, steps: readonly Step[]): Promise<void> {
+async function expectAll(connection: Connection, steps: readonly Step[]): Promise<void> {
   for (const [at, { request, expected }] of steps.entries()) {
     const asked = `reply ${at + 1} of ${steps.length}, to ${JSON.stringify(request.toString('latin1'))}`;
-    expectAnswer(asked, await connection.answer(system.options.patienceMs), expected);
+    expectAnswer(asked, await connection.answer(), expected);
   }
 }
 
@@ -62,20 +58,20 @@ export const orderChecks: readonly Check[] = [
     name: 'order/pipelined',
     about: 'pipelined requests are executed and answered in order',
     async run(system) {
-      const connection = await system.connect(await answering(system));
+      const connection = await system.connect(await system.answering());
       const steps = script(system, 25 * system.options.scale);
       void connection.send(join(steps));
-      await expectAll(system, connection, steps);
+      await expectAll(connection, steps);
     },
   },
   {
     name: 'order/byte-by-byte',
     about: 'requests are parsed correctly when sent one byte at a time',
     async run(system) {
-      const connection = await system.connect(await answering(system));
+      const connection = await system.connect(await system.answering());
       const steps = script(system, 3);
       const sent = sendChunks(system, connection, join(steps), () => 1);
-      await expectAll(system, connection, steps);
+      await expectAll(connection, steps);
       await sent;
     },
   },
@@ -83,13 +79,13 @@ export const orderChecks: readonly Check[] = [
     name: 'order/random-pieces',
     about: 'requests are parsed correctly however they are split into packets',
     async run(system) {
-      const server = await answering(system);
+      const server = await system.answering();
       for (let round = 0; round < 3 * system.options.scale; round++) {
         const connection = await system.connect(server);
         const steps = script(system, 8);
         const longest = 1 + system.prng.below(300);
         const sent = sendChunks(system, connection, join(steps), () => 1 + system.prng.below(longest));
-        await expectAll(system, connection, steps);
+        await expectAll(connection, steps);
         await sent;
       }
     },
@@ -98,7 +94,7 @@ export const orderChecks: readonly Check[] = [
     name: 'order/noreply',
     about: 'a noreply request is executed and gets no reply, even on error',
     async run(system) {
-      const connection = await system.connect(await answering(system));
+      const connection = await system.connect(await system.answering());
       const key = system.key();
       const quiet = { noreply: true };
       const steps: Step[] = [
@@ -117,12 +113,10 @@ export const orderChecks: readonly Check[] = [
         deleteRequest(key),
       ];
       void connection.send(Buffer.concat(stream));
-      await expectAll(system, connection, steps);
+      await expectAll(connection, steps);
       const version = await system.client().set(key, 'three');
       void connection.send(Buffer.concat([casRequest(key, version, 'four', quiet), getRequest(key)]));
-      expectAnswer('get after cas with noreply', await connection.answer(system.options.patienceMs), {
-        value: 'four',
-      });
+      expectAnswer('get after cas with noreply', await connection.answer(), { value: 'four' });
     },
   },
   {
@@ -138,7 +132,7 @@ export const orderChecks: readonly Check[] = [
           return (await client.get(key))?.toString('latin1') === 'quiet';
         });
         void connection.send('nonsense\r\n');
-        expectAnswer('the first reply', await connection.answer(system.options.patienceMs), 'malformed');
+        expectAnswer('the first reply', await connection.answer(), 'malformed');
       }
     },
   },
@@ -146,12 +140,12 @@ export const orderChecks: readonly Check[] = [
     name: 'order/half-closed',
     about: 'a client that half-closes its connection still receives all replies',
     async run(system) {
-      const connection = await system.connect(await answering(system));
+      const connection = await system.connect(await system.answering());
       const steps = script(system, 5);
       void connection.send(join(steps));
       connection.end();
-      await expectAll(system, connection, steps);
-      expectAnswer('after the last reply', await connection.answer(system.options.patienceMs), 'closed');
+      await expectAll(connection, steps);
+      expectAnswer('after the last reply', await connection.answer(), 'closed');
       expectThat(connection.rest.length === 0, 'extra bytes followed the last reply');
     },
   },

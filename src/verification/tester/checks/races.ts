@@ -18,12 +18,11 @@ async function contestants(system: System): Promise<Connection[]> {
 
 /** Sends a request on every connection at once and returns the replies in connection order. */
 async function race(
-  system: System,
   connections: readonly Connection[],
   request: (contestant: number) => Buffer,
 ): Promise<ReplyOrLoss[]> {
   for (const [at, connection] of connections.entries()) void connection.send(request(at));
-  return Promise.all(connections.map((connection) => connection.answer(system.options.patienceMs)));
+  return Promise.all(connections.map((connection) => connection.answer()));
 }
 
 function expectOneWinner(what: string, answers: readonly ReplyOrLoss[]): number {
@@ -47,9 +46,7 @@ export const raceChecks: readonly Check[] = [
       const key = system.key();
       let version = await client.set(key, 'start');
       for (let round = 0; round < 10 * system.options.scale; round++) {
-        const answers = await race(system, connections, (at) =>
-          casRequest(key, version, `${round} by ${at}`),
-        );
+        const answers = await race(connections, (at) => casRequest(key, version, `${round} by ${at}`));
         const winner = expectOneWinner('parallel cas', answers);
         await client.expect('get after the race', getRequest(key), { value: `${round} by ${winner}` });
         const answer = answers[winner];
@@ -66,7 +63,7 @@ export const raceChecks: readonly Check[] = [
       const client = system.client();
       for (let round = 0; round < 10 * system.options.scale; round++) {
         const key = system.key();
-        const answers = await race(system, connections, (at) => setRequest(key, `by ${at}`));
+        const answers = await race(connections, (at) => setRequest(key, `by ${at}`));
         const winner = expectOneWinner('parallel set', answers);
         await client.expect('get after the race', getRequest(key), { value: `by ${winner}` });
       }

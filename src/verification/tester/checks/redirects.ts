@@ -117,7 +117,7 @@ export const redirectChecks: readonly Check[] = [
         void connection.send(Buffer.concat(stream));
         const replies = ['redirect', 'malformed', 'redirect', 'malformed', 'redirect'] as const;
         for (const [at, expected] of replies.entries()) {
-          const answer = await connection.answer(system.options.patienceMs);
+          const answer = await connection.answer();
           const asked = `reply ${at + 1} from a follower`;
           if (expected === 'malformed') expectAnswer(asked, answer, expected);
           else
