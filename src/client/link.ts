@@ -1,4 +1,4 @@
-import type { LinkReply } from './pending-requests.ts';
+import { PendingRequests, type LinkReply, type PendingRequest } from './pending-requests.ts';
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import { errorCodes, KvraftError, messageOf, decoded, type ErrorCode } from '../common/errors.ts';
@@ -21,7 +21,6 @@ import { addressText } from './address.ts';
 import type { CredentialsProvider } from './credentials.ts';
 import type { ClientStream, Dial } from './dial.ts';
 import { Login } from './login.ts';
-import { PendingRequests, type PendingRequest } from './pending-requests.ts';
 import type { KnownServer } from './server-list.ts';
 import { timings } from './timings.ts';
 import { Liveness } from './liveness.ts';

@@ -4,13 +4,13 @@
  */
 import type { Send } from '../../api/collections/commands.ts';
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import { ageText } from '../../base/age-text.ts';
 import { redisOf } from '../../client/collections.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { silentReporter, type Reporter } from '../../common/reporter.ts';
 import { DatabaseMap } from '../database-map.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
-import { describeAge } from './data-age.ts';
 import { DataFile } from './data-file.ts';
 import { openKeys, type KeySource } from './key-source.ts';
 import { selectFiles } from './select-files.ts';
@@ -89,4 +89,20 @@ async function writeKeys(
   for await (const items of source.items()) await loader.add(items.filter(isLive));
   await loader.finish();
   return { keys: loader.keys, expired };
+}
+
+/** Call this after the files have been read. The modification time counts only for `areOriginals`, and only if the contents have none. */
+async function describeAge(
+  files: readonly DataFile[],
+  areOriginals: boolean,
+  nowMs: number,
+): Promise<string> {
+  const file = files.findLast(({ size }, at) => size > 0 || at === 0) as DataFile;
+  const ownMs = file.hasCommands ? file.timestampMs : await file.savedMs();
+  if (ownMs === null && !areOriginals) return 'the age of the data is unknown, because it has no timestamp';
+  const timeMs = ownMs ?? file.modifiedMs;
+  const time = new Date(timeMs).toISOString().replace(/\.\d+/, '');
+  const event =
+    ownMs === null ? 'its file was last modified' : file.hasCommands ? 'its last write was' : 'it was saved';
+  return `the data is ${ageText(Math.max(0, nowMs - timeMs))} old: ${event} at ${time}`;
 }

@@ -8,13 +8,13 @@ import {
   type KvService,
   type ReadOutcome,
   type ReadView,
+  type RequestSettings,
   type WriteOp,
   type WriteOutcome,
 } from '../service/kv-service.ts';
 import type { AfterAnswer, RequestHandler } from './request-handler.ts';
 import { OpGroup, type Planner, type RequestGroup, type RequestQueue } from './request-queue.ts';
 import type { TextRoute } from './redirects.ts';
-import type { RequestSettings } from '../service/kv-service.ts';
 
 const NO_OPS: readonly WriteOp[] = [];
 

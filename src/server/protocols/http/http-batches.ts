@@ -1,7 +1,7 @@
 import { invalid, type KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { Fence, KeyOp } from '../../../api/ops.ts';
-import type { WriteResult } from '../../service/kv-service.ts';
+import { Oversized, type WriteResult } from '../../service/kv-service.ts';
 import { batchFailureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { duration, keyBytes, version } from './http-json-fields.ts';
@@ -19,7 +19,6 @@ import {
 } from './http-shapes.ts';
 import { givenValue, valueFields } from './http-values.ts';
 import { deadlineOf, type HttpStore } from './http-store.ts';
-import { Oversized } from '../../service/kv-service.ts';
 
 const KIB = 1_024;
 
