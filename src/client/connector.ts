@@ -17,6 +17,7 @@ export interface ConnectorOptions {
   /** The expected cluster ID. If empty, the first cluster that responds is accepted. */
   readonly clusterId: string;
   readonly name?: string | undefined;
+  /** The source of the client's credentials, or null for an anonymous client. */
   readonly credentials: CredentialsProvider | null;
   readonly clock: Clock;
   readonly prng: Prng;

@@ -4,12 +4,10 @@ import { limits } from '../common/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import { rpcLimits } from '../api/rpc/rpc-limits.ts';
 import type { Op } from '../api/rpc/rpc-requests.ts';
-import { addressText, type ServerAddress } from './address.ts';
+import { addressText } from './address.ts';
 import { Calls, type CallDone, type CallRequest } from './calls.ts';
-import { Connector } from './connector.ts';
-import type { CredentialsProvider } from './credentials.ts';
+import { Connector, type ConnectorOptions } from './connector.ts';
 import type { Dial } from './dial.ts';
-import type { EmitEvent } from './events.ts';
 import type { Link } from './link.ts';
 import type { PendingCall } from './pending-call.ts';
 import type { ServerList } from './server-list.ts';
@@ -24,16 +22,8 @@ export interface ClientEnvironment {
   readonly dial: Dial;
 }
 
-export interface CoreOptions extends ClientEnvironment {
-  readonly servers: readonly ServerAddress[];
-  readonly learnServers: boolean;
-  /** The expected cluster ID. If empty, the first cluster that responds is accepted. */
-  readonly clusterId: string;
-  readonly name?: string | undefined;
+export interface CoreOptions extends Omit<ConnectorOptions, 'onLink' | 'onRefused'> {
   readonly connectTimeoutMs: number;
-  /** The source of the client's credentials, or null for an anonymous client. */
-  readonly credentials: CredentialsProvider | null;
-  readonly emit: EmitEvent;
 }
 
 /**
@@ -53,18 +43,10 @@ export class ClientCore {
   #isClosed = false;
 
   constructor(options: CoreOptions) {
-    const { servers, learnServers, clusterId, credentials, clock, prng, dial, emit } = options;
+    const { clock, prng, emit } = options;
     this.#options = options;
     this.#connector = new Connector({
-      servers,
-      learnServers,
-      clusterId,
-      name: options.name,
-      credentials,
-      clock,
-      prng,
-      dial,
-      emit,
+      ...options,
       onLink: () => this.#linked(),
       onRefused: () => this.#connected(this.#unreachable()),
     });

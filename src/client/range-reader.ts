@@ -6,14 +6,10 @@ import type { Range } from './client.ts';
 import type { Link } from './link.ts';
 import type { ClientParts } from './parts.ts';
 import type { PendingCall } from './pending-call.ts';
+import type { RangeBounds } from './selection.ts';
 import { promised } from './sender.ts';
 
-export interface RangeReaderOptions {
-  readonly start: string;
-  readonly end: string | null;
-  readonly reverse: boolean;
-  /** The maximum number of entries. */
-  readonly limit: number;
+export interface RangeReaderOptions extends RangeBounds {
   readonly stale: boolean;
   readonly keysOnly: boolean;
   readonly past?: Past;

@@ -22,11 +22,12 @@ export function pastOf(at: unknown): { readonly past?: Past } {
   return { past: { agoMs: Math.round(ago) } };
 }
 
-interface RangeBounds {
+export interface RangeBounds {
   readonly start: string;
   /** Null if the range has no upper bound. */
   readonly end: string | null;
   readonly reverse: boolean;
+  /** The maximum number of entries. */
   readonly limit: number;
 }
 

@@ -1,5 +1,4 @@
 /** The JSON of `/v1/access` and `/v1/me`, which the server writes and the console reads. */
-import type { QuotaLimits, RangeGrant } from '../access-change.ts';
 import type { EvictionPolicy } from '../eviction-policies.ts';
 
 export type Permission = 'read' | 'write' | 'manage';
@@ -47,12 +46,19 @@ export interface User {
   readonly tokens: readonly Token[];
 }
 
+/** A permission on the keys from `start` to `end` (exclusive, or null for no bound). Only etcd clients create these. */
+export interface KeyRange {
+  readonly right: 'read' | 'write' | 'both';
+  readonly start: string;
+  readonly end: string | null;
+}
+
 /** The prefixes on which a role has each permission. All keys and prefixes are percent-encoded. */
 export interface Grants {
   readonly read: readonly string[];
   readonly write: readonly string[];
   readonly manage: readonly string[];
-  readonly ranges: readonly RangeGrant[];
+  readonly ranges: readonly KeyRange[];
   /** True if the role allows taking backups. */
   readonly backup?: boolean | undefined;
   /** The Redis commands that the role's users cannot run. */
@@ -98,6 +104,13 @@ export interface Access {
   readonly quotas: readonly Quota[];
   /** The clients that connected to this server without credentials. */
   readonly unnamed: readonly { readonly address: string; readonly connections: number }[];
+}
+
+export interface QuotaLimits {
+  readonly keys?: number;
+  readonly bytes?: number;
+  readonly requests?: number;
+  readonly evict?: EvictionPolicy;
 }
 
 export type AccessChange =

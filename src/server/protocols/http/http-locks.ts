@@ -4,7 +4,7 @@ import { KvraftError } from '../../../common/errors.ts';
 import type { WriteOp, WriteResult, WriteTerms } from '../../service/kv-service.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { errorOf, read, write, type HttpStore } from './http-store.ts';
+import { deadlineOf, errorOf, read, write, type HttpStore } from './http-store.ts';
 
 export interface LockQuery {
   readonly key: string;
@@ -153,11 +153,11 @@ class Acquiring {
   #take(lease: number): void {
     const { key, value, ttlMs } = this.#query;
     const op = { op: 'set', key, value, flags: 0, ttlMs: 0, when: 'absent', lease } as const;
-    const { service, clock, settings } = this.#options;
+    const { service } = this.#options;
     const { principal } = this.#exchange;
     service.write(
       [op],
-      clock.monotonicMs() + settings.requestTimeoutMs,
+      deadlineOf(this.#options),
       (outcome) => {
         const refusal = errorOf(outcome);
         const [result] = outcome.ok ? outcome.results : [];
@@ -166,8 +166,7 @@ class Acquiring {
           return this.#exchange.answerJson({ token: result.version, lease, ttl: seconds(ttlMs) });
         }
         // The client is gone or did not get the lock, so revoke the lease. If that fails, the lease expires.
-        const deadlineMs = clock.monotonicMs() + settings.requestTimeoutMs;
-        service.write([{ op: 'lease-revoke', lease }], deadlineMs, () => undefined, principal);
+        service.write([{ op: 'lease-revoke', lease }], deadlineOf(this.#options), () => undefined, principal);
         if (refusal !== undefined) this.#exchange.fail(refusal);
         else if (result?.status === 'exists') this.#wait();
         else if (result?.status === 'lease-not-found') this.#grant();

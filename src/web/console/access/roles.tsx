@@ -1,6 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { RangeGrant } from '../../../api/access-change.ts';
-import type { Access, Grants, Permission, Role } from '../../../api/http/access.ts';
+import type { Access, Grants, KeyRange, Permission, Role } from '../../../api/http/access.ts';
 import { trimName } from '../../../common/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Button, Field, Table, type Column } from '../../ui/index.ts';
@@ -17,13 +16,13 @@ const permissions: readonly (readonly [Permission, title: string])[] = [
   ['manage', 'Manage'],
 ];
 
-const rangeTitles: Readonly<Record<RangeGrant['right'], string>> = {
+const rangeTitles: Readonly<Record<KeyRange['right'], string>> = {
   read: 'Read',
   write: 'Write only',
   both: 'Read and write',
 };
 
-const Range = ({ range: { right, start, end } }: { readonly range: RangeGrant }) => (
+const Range = ({ range: { right, start, end } }: { readonly range: KeyRange }) => (
   <span class="permission">
     {rangeTitles[right]}: from {start === '' ? 'the first key' : <Prefix prefix={start} />} to{' '}
     {end === null ? (

@@ -1,7 +1,6 @@
 import { useState } from 'preact/hooks';
-import type { QuotaLimits } from '../../../api/access-change.ts';
 import type { EvictionPolicy } from '../../../api/eviction-policies.ts';
-import type { Quota, Usage } from '../../../api/http/access.ts';
+import type { Quota, QuotaLimits, Usage } from '../../../api/http/access.ts';
 import { parseBytes } from '../../../common/input/parse-bytes.ts';
 import { trimWord } from '../../../common/input/words.ts';
 import { bytesText, countText } from '../../ui/figures.ts';

@@ -1,5 +1,4 @@
 import { KvraftError } from '../../../../common/errors.ts';
-import type { Principal } from '../../../service/access/principal.ts';
 import type {
   AccessRequest,
   PlannedRead,
@@ -16,13 +15,7 @@ import type { Draft, Message } from '../wire/message.ts';
 import { failureOf } from '../../../../api/wire/op-failures.ts';
 
 /** The part of a call that does not depend on its method. */
-export interface Asked {
-  readonly principal: Principal;
-  readonly deadlineMs: number;
-  /** See `Call`. */
-  readonly isStep?: boolean;
-  fail(error: EtcdError | KvraftError): void;
-}
+export type Asked = Pick<Call<never>, 'principal' | 'deadlineMs' | 'isStep' | 'fail'>;
 
 /** etcd's request timeout. It applies while no leader is known, if the configured timeout is longer. */
 const LEADERLESS_TIMEOUT_MS = 7_000;

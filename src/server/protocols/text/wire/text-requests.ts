@@ -18,14 +18,10 @@ export interface TextSetRequest {
   readonly noreply: boolean;
 }
 
-export interface TextCasRequest {
+export interface TextCasRequest extends Omit<TextSetRequest, 'kind'> {
   readonly kind: 'cas';
-  readonly key: TextKey;
-  readonly exptimeS: number;
   /** The version that the key must have. Any number up to 2^53 − 1 is valid, even one that no key ever has. */
   readonly version: number;
-  readonly value: Uint8Array;
-  readonly noreply: boolean;
 }
 
 export interface TextDeleteRequest {
