@@ -3,7 +3,7 @@
  * so that no two decoders can disagree. Keys have one byte per character.
  */
 import { assert } from '../base/assert.ts';
-import { KvraftError } from '../common/errors.ts';
+import { invalid, KvraftError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { PasswordHash } from '../common/password-hash.ts';
 import { isEvictionPolicy, type EvictionPolicy } from './eviction-policies.ts';
@@ -115,7 +115,7 @@ export const isQuotaChange = (change: AccessChange): change is QuotaChange => 'p
  */
 export function excessOf(change: AccessChange): KvraftError | null {
   for (const [what, size, max] of sizesOf(change))
-    if (size > max) return new KvraftError('INVALID_ARGUMENT', `too many ${what}: the limit is ${max}`);
+    if (size > max) return invalid(`too many ${what}: the limit is ${max}`);
   return null;
 }
 

@@ -1,4 +1,4 @@
-import { KvraftError } from '../common/errors.ts';
+import { invalid } from '../common/errors.ts';
 import type { IncrementOp } from './ops.ts';
 
 /**
@@ -8,7 +8,7 @@ import type { IncrementOp } from './ops.ts';
 export function countOp(key: string, by: unknown, ttlMs: number): IncrementOp {
   if (!Number.isSafeInteger(by)) {
     const message = `the counter increment must be an integer of magnitude at most ${Number.MAX_SAFE_INTEGER}, not ${String(by)}`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   const change = BigInt(by as number);
   const down = change < 0n;

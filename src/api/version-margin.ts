@@ -1,4 +1,4 @@
-import { KvraftError } from '../common/errors.ts';
+import { invalid } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 
 /**
@@ -13,8 +13,7 @@ const MARGIN_PER_MS = 1_000;
 export function versionAfter(version: number, takenAtMs: number, nowMs: number): number {
   const next = version + MARGIN + MARGIN_PER_MS * Math.max(0, Math.ceil(nowMs - takenAtMs));
   if (next <= limits.restoredVersionMax) return next;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
+  throw invalid(
     `no version numbers are left above the backup's version ${version}: copy its keys with kvraft export and kvraft load`,
   );
 }

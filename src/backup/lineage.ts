@@ -3,7 +3,7 @@
  * small hidden objects whose names say everything, so a listing is enough to read them.
  */
 import { MARGIN } from '../api/version-margin.ts';
-import { KvraftError } from '../common/errors.ts';
+import { invalid, type KvraftError } from '../common/errors.ts';
 import { markText } from './archive/timelines.ts';
 
 const RECORD = /^\.kvraft-(\w+)-(\d+)\.from-(\w+)$/;
@@ -146,8 +146,7 @@ export function replaces(later: KnownCluster, earlier: KnownCluster): boolean {
 
 export function ambiguous(ends: readonly Omit<Trace, 'isEncrypted'>[], prefix: string): KvraftError {
   const clusters = ends.map((end) => `${end.clusterId} until ${markText(end)}`).join(', and ');
-  return new KvraftError(
-    'INVALID_ARGUMENT',
+  return invalid(
     `${prefix || '.'} has backups of several clusters: ${clusters}; select one with --from-cluster`,
   );
 }

@@ -1,4 +1,4 @@
-import { KvraftError, messageOf } from '../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../common/errors.ts';
 import { decodeBlock, type BackupEntry } from '../state/backup/backup-block.ts';
 import {
   decompress,
@@ -98,5 +98,5 @@ async function checkMagic(source: ByteSource, name: string): Promise<void> {
     : isOfEtcd
       ? ': it is an etcd snapshot. Restore it into etcd, then run kvraft import etcd'
       : '';
-  throw new KvraftError('INVALID_ARGUMENT', `${name} is not a kvraft backup${hint}`);
+  throw invalid(`${name} is not a kvraft backup${hint}`);
 }

@@ -1,4 +1,4 @@
-import { KvraftError } from '../common/errors.ts';
+import { invalid, KvraftError } from '../common/errors.ts';
 import { withSourceFile } from '../common/source-file.ts';
 import { Archive, type ReplayOptions } from './archive/archive.ts';
 import { ownerOf, type ListedBackup } from './catalog.ts';
@@ -68,7 +68,7 @@ export async function withSource<T>(
       );
       id ??= file.head.id;
       if (file.head.id === id) return file;
-      throw new KvraftError('INVALID_ARGUMENT', `${name} was replaced after it was verified`);
+      throw invalid(`${name} was replaced after it was verified`);
     };
     return use({ name, isSelected, open, bytesRead: () => bytesRead });
   };
@@ -98,8 +98,7 @@ export async function withSource<T>(
   };
   try {
     if (isPointInTime && parseS3Url(location) === null && !isDirectory(location))
-      throw new KvraftError(
-        'INVALID_ARGUMENT',
+      throw invalid(
         `${options.skipEntry === undefined ? '--to and --from-cluster need' : '--skip-entry needs'} the directory of a continuous backup, and ${location} is not a directory`,
       );
     if (isPointInTime) return await useDirectory(await openStorage(location, signal));

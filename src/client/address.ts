@@ -1,4 +1,4 @@
-import { KvraftError } from '../common/errors.ts';
+import { invalid } from '../common/errors.ts';
 
 /** The host and port on which a server accepts clients. */
 export interface ServerAddress {
@@ -15,7 +15,7 @@ export function parseAddress(given: unknown): ServerAddress {
   if (host === '' || !Number.isInteger(port) || port < 1 || port > 65_535) {
     const text = typeof given === 'string' ? JSON.stringify(given) : String(given);
     const message = `invalid server address ${text}: expected host:port, such as localhost:8000`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   return { host, port };
 }

@@ -1,7 +1,7 @@
 /** Reads a continuous backup. */
 import { buffer } from 'node:stream/consumers';
 import type { Decrypter } from 'age-encryption';
-import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { hasCode, invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { entryIndexOf, skipReportLines, type RequestPosition } from '../../common/fatal-request.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
 import { DamagedBackup } from '../blocks.ts';
@@ -111,11 +111,7 @@ export class Archive {
     const { skipEntry = [], reporter } = options;
     const index = Math.min(...skipEntry.map(entryIndexOf));
     const snapshots = plan.snapshots.filter((snapshot) => snapshot.index < index);
-    if (snapshots.length === 0)
-      throw new KvraftError(
-        'INVALID_ARGUMENT',
-        `--skip-entry needs a snapshot from before log entry ${index}`,
-      );
+    if (snapshots.length === 0) throw invalid(`--skip-entry needs a snapshot from before log entry ${index}`);
     let state = await this.#run({ ...plan, snapshots }, options);
     if (state.overshotFrom !== null) {
       // The version lies inside a transaction. As in the history, it refers to the state before that transaction.
@@ -132,10 +128,7 @@ export class Archive {
     );
     if (missed !== undefined) {
       await state[Symbol.asyncDispose]();
-      throw new KvraftError(
-        'INVALID_ARGUMENT',
-        `--skip-entry ${missed}: the replayed log has no such request`,
-      );
+      throw invalid(`--skip-entry ${missed}: the replayed log has no such request`);
     }
     if (skipEntry.length > 0) for (const line of skipReportLines(skipReport)) reporter.notice(line);
     return state;

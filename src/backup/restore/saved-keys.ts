@@ -3,7 +3,7 @@ import { databaseOf, databasePrefix, DATABASES, REDIS_PREFIX } from '../../api/r
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { redisKeyOf, type CollectionType, type RedisKey } from '../../api/collections/commands.ts';
 import type { Source } from '../../api/collections/read.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { decodeRecord } from '../../state/format/records.ts';
@@ -113,7 +113,7 @@ function remainingMs(key: string, expiresAtMs: number, head: BackupHead): number
 function checkDestination(key: string, destination: string, type: CollectionType | undefined): void {
   const refuse = (fault: string): never => {
     const message = `--into would turn ${quoted(key)} into ${fault}; nothing was restored`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   };
   if (destination === '') refuse('an empty key');
   if (destination.length > limits.keyBytesCeiling)

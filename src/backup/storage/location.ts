@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { DirectoryStorage } from './directory.ts';
 import { chosenPartBytes } from './s3-parts.ts';
 import type { Storage } from './storage.ts';
@@ -17,8 +17,7 @@ export function parseS3Url(text: string): { readonly bucket: string; readonly ke
   const [, bucket, key = ''] = /^s3:\/\/([\w.-]+)(?:\/(.*))?$/is.exec(text) ?? [];
   if (bucket !== undefined) return { bucket, key };
   // The message omits the URL, which may contain a password.
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
+  throw invalid(
     'a backup location must be a path or s3://bucket/path; for a service other than Amazon S3, also set AWS_ENDPOINT_URL',
   );
 }
@@ -39,7 +38,7 @@ export async function openStorage(
   const url = parseS3Url(text);
   if (url === null) {
     if (isDirectory(text)) return new DirectoryStorage(text);
-    throw new KvraftError('INVALID_ARGUMENT', `${text} must be an existing directory, or s3://bucket/path`);
+    throw invalid(`${text} must be an existing directory, or s3://bucket/path`);
   }
   const [{ createS3Client }, { S3Storage }] = await Promise.all([
     import('./s3-client.ts'),

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { Client } from '../index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { Items, textOf, type Item } from './items.ts';
 
 export interface KeyvKvraftOptions {
@@ -125,8 +125,5 @@ const valueOf = (item: Item | null): string | undefined => (item === null ? unde
 
 function serialized(value: unknown): string {
   if (typeof value === 'string') return value;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    'Keyv passed an unserialized value to the store: keep its `serialize` option enabled',
-  );
+  throw invalid('Keyv passed an unserialized value to the store: keep its `serialize` option enabled');
 }

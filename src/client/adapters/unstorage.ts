@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { Client } from '../index.ts';
 import { headOf, Items, textOf, type Item, type ItemChange } from './items.ts';
 
@@ -57,10 +57,7 @@ export function kvraftDriver(options: KvraftDriverOptions): KvraftDriver {
   const prefix = base === '' ? '' : `${base.replace(/:+$/, '')}:`;
   const inner = (key: string): string => `${prefix}${key}`;
   if ((options.ttl ?? 0) < 0)
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      'the default ttl must not be negative: omit it for items that never expire',
-    );
+    throw invalid('the default ttl must not be negative: omit it for items that never expire');
   const items = new Items(client);
   const put = (key: string, value: string | Uint8Array, own?: ItemOptions): ItemChange => ({
     name: inner(key),
@@ -139,5 +136,5 @@ function metaOf(item: Item | null): { ttl?: number; version: number } | null {
 function rawBytes(value: unknown): string | Uint8Array {
   if (typeof value === 'string' || value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
-  throw new KvraftError('INVALID_ARGUMENT', 'a raw value must be a string, a Uint8Array or an ArrayBuffer');
+  throw invalid('a raw value must be a string, a Uint8Array or an ArrayBuffer');
 }

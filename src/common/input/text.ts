@@ -3,7 +3,7 @@
  * `INVALID_ARGUMENT` with the file name and the line number. Except for `files.ts`, this directory also runs in the browser.
  */
 import { orNull } from '../../base/or-null.ts';
-import { KvraftError } from '../errors.ts';
+import { invalid, type KvraftError } from '../errors.ts';
 import { limits } from '../limits.ts';
 
 /**
@@ -50,7 +50,7 @@ export interface Encoding {
 }
 
 export const lineError = (name: string, number: number, reason: string): KvraftError =>
-  new KvraftError('INVALID_ARGUMENT', `${name}:${number}: ${reason}`);
+  invalid(`${name}:${number}: ${reason}`);
 
 /** Why text has U+FFFD, which lenient decoders put in place of invalid bytes. */
 export const NOT_UTF_8 =

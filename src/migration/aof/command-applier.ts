@@ -3,7 +3,7 @@ import { DATABASES, ReplyError, type RedisKey } from '../../api/collections/comm
 import { rowBytes } from '../../api/collections/read.ts';
 import type { Loss } from '../../api/redis/rdb/items.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { keysOf, rightOf } from '../../state/redis/command.ts';
 import { rowOf } from '../../state/redis/table.ts';
@@ -79,7 +79,7 @@ export class CommandApplier {
     if (name === 'select') this.#selected = databaseIn(args[1]);
     else if (name === 'swapdb') this.#swap(databaseIn(args[1]), databaseIn(args[2]));
     else if (name === 'function') this.#addFunction(args);
-    else if (name === 'eval' || name === 'evalsha') throw new KvraftError('INVALID_ARGUMENT', SCRIPTS);
+    else if (name === 'eval' || name === 'evalsha') throw invalid(SCRIPTS);
     else if (name === 'hpexpireat') this.#loseFieldTtl(args);
     else if (name === 'hsetex') this.#addWrite('hset', this.#asHset(args));
     else if (name !== 'hpersist') this.#addWrite(name, args);
@@ -192,5 +192,5 @@ function unsupported([name = '']: Args, reason?: string): Cause {
 
 function databaseIn(text = ''): number {
   if (/^\d{1,10}$/.test(text)) return Number(text);
-  throw new KvraftError('INVALID_ARGUMENT', 'a command names an invalid database');
+  throw invalid('a command names an invalid database');
 }

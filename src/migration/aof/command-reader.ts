@@ -2,7 +2,7 @@
  * Parses the commands of an append-only file as they arrive. Each is a RESP array of strings. A line between them that starts with `#`
  * is an annotation, such as the timestamp `#TS:1700000000`. A crash can leave an incomplete command or MULTI block at the end.
  */
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 
 type Args = readonly string[];
 
@@ -113,8 +113,7 @@ export class CommandReader {
   }
 
   #damaged(reason: string): never {
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
+    throw invalid(
       `the commands are damaged at byte ${this.#bufferOffset + this.#at}: ${reason}; the first ${this.completeOffset} bytes are intact`,
     );
   }

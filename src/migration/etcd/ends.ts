@@ -1,6 +1,6 @@
 /** The two ends of a copy between etcd and kvraft, and their checks before anything is copied. */
 import { pause } from '../../base/retry.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { grpcCode } from '../../server/protocols/etcd/etcd-error.ts';
 import { EtcdClient, refusalOf } from './etcd-client.ts';
@@ -38,7 +38,7 @@ export async function refuseItself(
   const { clusterId } = await identityOf(kvraft, probing);
   if (clusterId !== identity.clusterId || clusterId === 0) return identity;
   const message = `${etcd.endpoint} and ${kvraft.endpoint} are the same cluster: pass the etcd endpoints as the argument, and kvraft's with ${probing.flag}`;
-  throw new KvraftError('INVALID_ARGUMENT', message);
+  throw invalid(message);
 }
 
 async function identityOf(client: EtcdClient, { diagnose, reporter }: Probing): Promise<Identity> {

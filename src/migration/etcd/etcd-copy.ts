@@ -2,7 +2,7 @@
  * Copies data from etcd to kvraft. Both sides use the etcd protocol, so leases keep their IDs and clients can
  * continue to use them.
  */
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
 import { grpcCode } from '../../server/protocols/etcd/etcd-error.ts';
@@ -104,7 +104,7 @@ export class EtcdCopy {
 
   /** `count` is the number of matching keys in etcd. */
   refuseToEmpty(count: number): void {
-    if (this.#options.deletesOthers && count === 0) throw new KvraftError('INVALID_ARGUMENT', NOTHING_THERE);
+    if (this.#options.deletesOthers && count === 0) throw invalid(NOTHING_THERE);
   }
 
   /** Copies all keys at a single revision. `onBegin` is awaited before the first write. */

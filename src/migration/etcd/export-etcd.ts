@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { LOAD_PREFIX } from '../../api/export/own-keys.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { revisionOf } from '../../server/protocols/etcd/etcd-backend.ts';
@@ -106,10 +106,7 @@ function refuseNames(existing: EtcdAccess, access: EtcdAccess): void {
 }
 
 const notEmpty = (what: string): KvraftError =>
-  new KvraftError(
-    'INVALID_ARGUMENT',
-    `etcd already has ${what}: use an empty etcd, or --overwrite to write to it anyway`,
-  );
+  invalid(`etcd already has ${what}: use an empty etcd, or --overwrite to write to it anyway`);
 
 async function download(kvraft: EtcdClient, state: SavedState, signal: AbortSignal): Promise<void> {
   await kvraft.retry(async () => {

@@ -1,6 +1,6 @@
 /** `kvraft import etcd`: the steps of an import, and what it reports. */
 import { counted } from '../../base/counted.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { KeyNames } from '../key-names.ts';
@@ -89,7 +89,7 @@ export async function importEtcd(
       signal,
     );
   }
-  if (copy.tooLarge.count > 0) throw new KvraftError('INVALID_ARGUMENT', tooLargeText(copy));
+  if (copy.tooLarge.count > 0) throw invalid(tooLargeText(copy));
 }
 
 interface Running extends Ends {

@@ -1,5 +1,5 @@
 /** Checks permissions before a copy changes anything. Both etcd and kvraft answer these requests only with a quorum. */
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { readAccess } from './access-copy.ts';
 import { refusalOf, unlessRefused, type EtcdClient } from './etcd-client.ts';
 import { rangeOfPrefix } from './etcd-keys.ts';
@@ -10,7 +10,7 @@ async function advising<T>(request: Promise<T>, what: string, advice: string): P
     return await request;
   } catch (error) {
     if (refusalOf(error)?.message.includes('permission denied') !== true) throw error;
-    throw new KvraftError('INVALID_ARGUMENT', `cannot ${what} (${messageOf(error)}): ${advice}`);
+    throw invalid(`cannot ${what} (${messageOf(error)}): ${advice}`);
   }
 }
 

@@ -2,7 +2,7 @@
 import { basename } from 'node:path';
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
 import { counted } from '../../base/counted.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { AofReplay } from '../aof/replay.ts';
 import type { DataFile } from './data-file.ts';
@@ -88,8 +88,7 @@ async function replayFiles(replay: AofReplay, files: readonly DataFile[], setup:
     await inFile(file, files, () => replay.addFile(file.read({ ...setup, nowMs: 0, onRead: progress.add })));
     if (file.tornBytes === 0) continue;
     const fault = `${file.name} ends with an incomplete command or transaction`;
-    if (file !== files.at(-1))
-      throw new KvraftError('INVALID_ARGUMENT', `${fault}, but is not the last file`);
+    if (file !== files.at(-1)) throw invalid(`${fault}, but is not the last file`);
     setup.reporter.warn(`${fault}; like Redis, the load ignores its last ${counted(file.tornBytes, 'byte')}`);
   }
 }

@@ -1,5 +1,5 @@
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import type { DatabaseMap } from '../database-map.ts';
 import { Losses } from '../rdb/losses.ts';
 
@@ -27,8 +27,7 @@ export class Survey {
       const target = map.targetOf(database);
       const other = sources.get(target);
       if (other !== undefined)
-        throw new KvraftError(
-          'INVALID_ARGUMENT',
+        throw invalid(
           `databases ${other} and ${database} would both go to database ${target}: add --map-db ${target}:<another database>`,
         );
       sources.set(target, database);
@@ -36,6 +35,6 @@ export class Survey {
     const lines = this.#losses.lines();
     if (lines.length === 0 || skipUnsupported) return lines.map((line) => `not supported: ${line}`);
     const head = 'kvraft cannot represent the following; use --skip-unsupported to load the rest';
-    throw new KvraftError('INVALID_ARGUMENT', [head, ...lines].join('\n  '));
+    throw invalid([head, ...lines].join('\n  '));
   }
 }

@@ -8,7 +8,7 @@ import { takeBackup } from '../../backup/take.ts';
 import type { FileTarget } from '../../backup/target.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Client } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
 import { outlineOf } from '../../state/redis/value-rows.ts';
 import { SavedState } from '../saved-state.ts';
@@ -117,8 +117,7 @@ async function* chunksOf(
 /** A server that does not validate the file would load the wrong form, and fail only when it reads the entry. */
 function requirePortable({ type, name, rows }: SavedPart): void {
   if (type !== 'stream' || !rows.some((row) => row.some(dependsOnForm))) return;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
+  throw invalid(
     `versions of Redis encode an entry of the stream ${JSON.stringify(decodeUtf8(name))} differently: ` +
       'add --rdb-listpacks padded for Redis up to 7.2, or --rdb-listpacks compact for Redis 8.8, Valkey 9.1 and later; ' +
       'for another version, use the one that its redis-check-rdb accepts',

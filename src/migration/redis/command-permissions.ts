@@ -1,6 +1,6 @@
 /** The commands that a copy can send to Redis, for checking its permissions beforehand. Each has the fewest valid arguments. */
 import { ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 
 const onKey =
   (lines: string) =>
@@ -25,8 +25,7 @@ export function requireCommands(commands: Commands, replies: readonly RedisReply
     return reply instanceof ReplyError && /^NOPERM .*to run the/.test(reply.message);
   });
   if (denied.length > 0)
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
+    throw invalid(
       `the Redis user is not allowed to run ${[...new Set(denied.map(([name]) => name))].join(', ')}: give it ${rules}`,
     );
 }

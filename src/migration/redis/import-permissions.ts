@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { call, DATABASES, ReplyError, type Send } from '../../api/collections/commands.ts';
 import { START } from '../../api/collections/read.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { KeyNames } from '../key-names.ts';
 import { readProbes, requireCommands } from './command-permissions.ts';
 import { scanKeys, type Side } from './key-reader.ts';
@@ -33,10 +33,7 @@ export async function requireAllKeys(
         if (replies[at] instanceof ReplyError) denied.add(Buffer.from(name, 'latin1'));
     });
   if (denied.count > 0)
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      `the Redis user is not allowed to read ${denied.text}: give it the key pattern ~*`,
-    );
+    throw invalid(`the Redis user is not allowed to read ${denied.text}: give it the key pattern ~*`);
 }
 
 /** Tries one key of each database in kvraft. Renaming a key to itself needs the permission to write it, and has no effect. */

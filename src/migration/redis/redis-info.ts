@@ -1,6 +1,6 @@
 /** Reads INFO. Redis and Valkey have different names for some fields. */
 import { call, DATABASES, type Send } from '../../api/collections/commands.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 
 /** The databases of kvraft. */
 export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
@@ -38,15 +38,11 @@ export function parseInfo(text: string): RedisInfo {
 export function refuseUnlessStandalone({ fields }: RedisInfo): void {
   const mode = fields.get('redis_mode') ?? fields.get('server_mode');
   if (mode === 'sentinel')
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
+    throw invalid(
       `the URL names a Sentinel: use redis+sentinel://<host>:<port>/${/^name=([^,]+)/.exec(fields.get('master0') ?? '')?.[1] ?? '<master name>'}`,
     );
   if (mode === 'cluster' || fields.get('cluster_enabled') === '1')
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      'the URL must name a standalone Redis, not a Redis Cluster node',
-    );
+    throw invalid('the URL must name a standalone Redis, not a Redis Cluster node');
 }
 
 export function refuseIfStale(info: RedisInfo): void {

@@ -1,11 +1,10 @@
 /** The client's side of RESP2. Text has one byte per character. */
 import { ReplyError, type RedisReply } from '../../api/collections/commands.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, type KvraftError } from '../../common/errors.ts';
 
 const LINE_BYTES_MAX = 64 * 1_024;
 
-const malformed = (): KvraftError =>
-  new KvraftError('INVALID_ARGUMENT', 'the server does not speak the Redis protocol');
+const malformed = (): KvraftError => invalid('the server does not speak the Redis protocol');
 
 export function encodeCommand(args: readonly string[]): string {
   let text = `*${args.length}\r\n`;

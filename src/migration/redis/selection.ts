@@ -1,7 +1,7 @@
 /** The databases of an import. All code of the import uses the numbers of Redis, and `translating` converts them for kvraft. */
 import { DATABASES, type Send } from '../../api/collections/commands.ts';
 import type { RedisAccess } from '../../client/collections.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { DatabaseMap } from '../database-map.ts';
 import { ALL_DATABASES } from './redis-info.ts';
 
@@ -19,12 +19,9 @@ export class Selection {
     for (const database of ALL_DATABASES) {
       const obstacle = this.obstacleTo(database);
       if (chosen?.includes(database) === true && obstacle !== null)
-        throw new KvraftError('INVALID_ARGUMENT', `cannot import database ${database}, because ${obstacle}`);
+        throw invalid(`cannot import database ${database}, because ${obstacle}`);
       if (!this.wants(database) && map.targetOf(database) !== database)
-        throw new KvraftError(
-          'INVALID_ARGUMENT',
-          `--map-db names database ${database}, which is not imported`,
-        );
+        throw invalid(`--map-db names database ${database}, which is not imported`);
     }
   }
 

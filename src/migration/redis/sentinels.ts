@@ -2,7 +2,7 @@
 import { ReplyError, type RedisReply } from '../../api/collections/commands.ts';
 import { pairsOf } from '../../api/collections/read.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { askOnce, type RedisEndpoint } from './redis-socket.ts';
 import { isTransient } from './transient.ts';
 
@@ -38,7 +38,7 @@ export async function askSentinel(sentinel: RedisEndpoint, name: string): Promis
   const [state, address, quorum] = replies as [RedisReply, RedisReply, RedisReply];
   for (const reply of [state, address])
     if (reply instanceof ReplyError)
-      throw new KvraftError('INVALID_ARGUMENT', `Sentinel at ${sentinel.address}: ${explain(reply, name)}`);
+      throw invalid(`Sentinel at ${sentinel.address}: ${explain(reply, name)}`);
   const fields = new Map(pairsOf(state as string[]));
   const [host, port] = address as [string, string];
   const flags = fields.get('flags') ?? '';

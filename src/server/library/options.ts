@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import { defaultReplicaOptions, type ReplicaOptions } from '../../replication/replica/options.ts';
@@ -146,10 +146,7 @@ export function parseOptions(options: object): ReplicaConfig {
 /** Throws `INVALID_ARGUMENT` if `options` is not an object. */
 export function checkGiven(options: unknown): void {
   if (typeof options === 'object' && options !== null) return;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    'openReplica requires an object with id, servers, dataDir and stateMachine',
-  );
+  throw invalid('openReplica requires an object with id, servers, dataDir and stateMachine');
 }
 
 /**
@@ -163,8 +160,7 @@ export function checkStateMachine(machine: unknown): void {
   const half =
     has('nextDeadlineMs') === has('expire') ? undefined : 'both nextDeadlineMs and expire, or neither';
   const lacks = missing ?? half;
-  if (lacks !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `openReplica: stateMachine: must have ${lacks}`);
+  if (lacks !== undefined) throw invalid(`openReplica: stateMachine: must have ${lacks}`);
 }
 
 /**
@@ -175,6 +171,5 @@ export function checkLogger(logger: unknown): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find(
     (name) => typeof methods?.[name] !== 'function',
   );
-  if (missing !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `openReplica: logger: must have ${missing}`);
+  if (missing !== undefined) throw invalid(`openReplica: logger: must have ${missing}`);
 }

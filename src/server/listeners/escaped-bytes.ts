@@ -1,9 +1,9 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 
 /** Percent-decodes a path or query component into bytes, one per character. Throws `INVALID_ARGUMENT`. */
 export function unescapeBytes(text: string): string {
   if (/%(?![0-9a-f]{2})/i.test(text)) {
-    throw new KvraftError('INVALID_ARGUMENT', '% must be followed by two hexadecimal digits');
+    throw invalid('% must be followed by two hexadecimal digits');
   }
   return text.replaceAll(/%(..)/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
 }

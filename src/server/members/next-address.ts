@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import { listenerName, type ListenerConfig } from '../config/listeners.ts';
 import { FIRST_PORTS } from '../config/plain-config.ts';
@@ -39,7 +39,7 @@ export function movedEndpoints(
   const at = known?.at ?? known?.to;
   if (at === undefined) {
     const ids = addresses.map(({ id }) => id).join(', ');
-    throw new KvraftError('INVALID_ARGUMENT', `the cluster has no server ${server}; its servers are ${ids}`);
+    throw invalid(`the cluster has no server ${server}; its servers are ${ids}`);
   }
   const [first = '', ...others] = at.clients;
   const nameOf = (client: string): string => client.replace(/:\d+$/, '');

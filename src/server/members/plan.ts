@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import type { KnownAddress } from '../status/member-status.ts';
 import { describeTolerance, describeToleranceWith } from '../status/resilience.ts';
 import { isSameEndpoints, portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
@@ -98,7 +98,7 @@ function refuseUnwritable(server: number, { refusals }: PresentMembers): void {
   const refusal = refusals.get(server) ?? '';
   if (refusal === '') return;
   const message = `server ${server} cannot become the leader while it rejects writes: ${refusal}`;
-  throw new KvraftError('INVALID_ARGUMENT', message);
+  throw invalid(message);
 }
 
 function planRemoval(server: number, { addresses, voters, isSecure }: PresentMembers): ChangePlan {
@@ -141,10 +141,10 @@ function stopAdvice(server: number, addresses: readonly KnownAddress[]): string 
 function refuseTaken(server: number, endpoints: ServerEndpoints, addresses: readonly KnownAddress[]): void {
   const ports = [endpoints.logPort, ...endpoints.clients.map(portOf)];
   const twice = ports.find((port, at) => ports.indexOf(port) < at);
-  if (twice !== undefined) throw new KvraftError('INVALID_ARGUMENT', `port ${twice} is specified twice`);
+  if (twice !== undefined) throw invalid(`port ${twice} is specified twice`);
   const others = addresses.map(({ id, at, to }) => [id, [at, to]] as const);
   const taken = takenBy(server, endpoints, others);
-  if (taken !== null) throw new KvraftError('INVALID_ARGUMENT', taken);
+  if (taken !== null) throw invalid(taken);
 }
 
 /** The advice for a move to the same address. The operator may be trying to replace a server that has lost its data. */

@@ -1,5 +1,5 @@
 /** Redis commands that arrive through RPC or HTTP. They always run as a MULTI block, so none of them blocks. */
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, type KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { oversizedValue, type Command } from '../../state/redis/command.ts';
 import { IMPORT, isImportCommand } from '../../api/redis/import.ts';
@@ -11,13 +11,12 @@ import { Oversized, type KvService } from '../service/kv-service.ts';
 /** Returns an error unless the request is a block of data commands. This also keeps out the commands that only servers send. */
 export function blockFault(request: RedisRequest | null, valueBytesMax = Infinity): KvraftError | null {
   if (request?.watched?.length !== 0 || request.resp !== 2)
-    return new KvraftError('INVALID_ARGUMENT', 'expected a block of Redis commands without watched keys');
+    return invalid('expected a block of Redis commands without watched keys');
   if (requestBytes(request) > limits.redisLoggedBytesMax)
     return new Oversized('requestSize', `the commands exceed ${limits.redisLoggedBytesMax} bytes`);
   for (const args of request.commands) {
     const found = findCommand(args);
-    if (found instanceof RedisError)
-      return new KvraftError('INVALID_ARGUMENT', found.message.replace(/^ERR /, ''));
+    if (found instanceof RedisError) return invalid(found.message.replace(/^ERR /, ''));
     const bytes = found === null ? undefined : oversizedValue(found, args, valueBytesMax);
     if (bytes !== undefined)
       return new Oversized(
@@ -26,14 +25,11 @@ export function blockFault(request: RedisRequest | null, valueBytesMax = Infinit
         args[1],
       );
     if (request.at !== undefined && (found?.access !== 'read' || found.keys.first === 0))
-      return new KvraftError(
-        'INVALID_ARGUMENT',
-        'only commands that read named keys can run at an earlier version',
-      );
+      return invalid('only commands that read named keys can run at an earlier version');
     if (found !== null || (args === request.commands[0] && isImportCommand(args))) continue;
     const name = JSON.stringify(args[0]?.slice(0, 64) ?? '');
     const message = `${name} is not a data command: connection and server commands require a RedisPort`;
-    return new KvraftError('INVALID_ARGUMENT', message);
+    return invalid(message);
   }
   for (const { key } of namedKeys(request))
     if (key.length > limits.keyBytesCeiling)

@@ -1,5 +1,5 @@
 import type { Past } from '../../api/rpc/rpc-requests.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { releaseOf, supports } from '../../common/releases.ts';
 import { timeBase } from '../../state/format/records.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
@@ -29,5 +29,5 @@ function versionAtClockTime(timeMs: number, machine: KvStateMachine, stampMs: nu
   const aheadMs = timeMs - stampMs - (machine.epochMs ?? Infinity);
   if (aheadMs <= AHEAD_MS_MAX) return machine.versionAt(timeMs, timeBase.wall);
   const message = `that time is ${Math.round(aheadMs / 1_000)} s in the future by the cluster's clock: check its date and time zone`;
-  throw new KvraftError('INVALID_ARGUMENT', message);
+  throw invalid(message);
 }

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { Budget, type Limit } from './budget.ts';
 import { diagnose, replay } from './diagnosis.ts';
 import { modelNames, type History, type ModelName, type Operation } from './history.ts';
@@ -140,7 +140,7 @@ function refuseUnknownKinds(operations: readonly Operation[], model: ModelName):
     const isKnown = kinds[kind].models.includes(model);
     const what = isKnown ? `${kind} with conditions or versions` : kind;
     const message = `the ${model} model does not support ${what} (key ${showText(key)}, ${clientName(client)})`;
-    throw new KvraftError('INVALID_ARGUMENT', `${message}; check each model's operations separately`);
+    throw invalid(`${message}; check each model's operations separately`);
   }
 }
 

@@ -1,4 +1,4 @@
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import {
   allowFields,
   asClient,
@@ -42,7 +42,7 @@ export class HistoryReader {
       else this.#operations.push(readOperation(fields));
       this.#started = true;
     } catch (error) {
-      throw new KvraftError('INVALID_ARGUMENT', `line ${this.#lineNumber}: ${messageOf(error)}`);
+      throw invalid(`line ${this.#lineNumber}: ${messageOf(error)}`);
     }
   }
 
@@ -62,7 +62,7 @@ export function parseHistory(file: Uint8Array): History {
     try {
       line = decoder.decode(file.subarray(start, end));
     } catch {
-      throw new KvraftError('INVALID_ARGUMENT', `line ${number}: not UTF-8`);
+      throw invalid(`line ${number}: not UTF-8`);
     }
     reader.line(line);
     start = end + 1;

@@ -3,7 +3,7 @@ import { DATABASES } from '../../../api/collections/commands.ts';
 import { ClusterFeed } from '../../../backup/archive/cluster-feed.ts';
 import { reconnecting, type Connector } from '../../../backup/servers.ts';
 import type { Client } from '../../../client/index.ts';
-import { KvraftError, messageOf } from '../../../common/errors.ts';
+import { invalid, messageOf } from '../../../common/errors.ts';
 import type { Reporter } from '../../../common/reporter.ts';
 import type { RedisConnection } from '../redis-connection.ts';
 import { ALL_DATABASES } from '../redis-info.ts';
@@ -35,7 +35,7 @@ export async function exportRedis(
 ): Promise<void> {
   const databases = options.db ?? (connection.database === null ? ALL_DATABASES : [connection.database]);
   if (databases.some((database) => database >= DATABASES))
-    throw new KvraftError('INVALID_ARGUMENT', `kvraft has only the databases 0 to ${DATABASES - 1}`);
+    throw invalid(`kvraft has only the databases 0 to ${DATABASES - 1}`);
   const target = new Target(connection, databases, options.shared === true, run.reporter);
   try {
     await exportTo(target, options, run);

@@ -3,7 +3,7 @@ import { retry, type Attempt } from '../../../base/retry.ts';
 import type { ImportStatus } from '../../../api/redis/import.ts';
 import { counted } from '../../../base/counted.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
-import { KvraftError, messageOf } from '../../../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../../../common/errors.ts';
 import { Spool } from '../../spool.ts';
 import { databaseSizes, ImportTarget, isSessionLost, requireLiveImport } from '../import-target.ts';
 import { clockShiftMs, sideOf, timeOn } from '../key-reader.ts';
@@ -74,8 +74,7 @@ export async function follow(
 function refuseOtherMap({ databaseMap = '' }: Checkpoint, wanted: string): void {
   if (databaseMap === wanted) return;
   const flags = databaseMap === '' ? 'no --map-db' : databaseMap.replace(/^|,/g, ' --map-db ').trim();
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
+  throw invalid(
     `an import with ${flags} is incomplete: resume it with the same mapping, or end it with --detach`,
   );
 }
@@ -86,8 +85,7 @@ async function refuseToOverwrite(
 ): Promise<void> {
   const keys = (await databaseSizes(send, databases)).reduce((sum, size) => sum + size);
   if (keys === 0 || (existing === 'replace' && deleteOthers)) return;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
+  throw invalid(
     `--follow replaces whole databases, and kvraft has ${counted(keys, 'key')} in them: import into others with --map-db, leave them out with --db, or add --existing replace --delete-others`,
   );
 }

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid } from '../../../common/errors.ts';
 
 /** The version of a key, or null if the key does not exist. */
 export type KeyState = number | null;
@@ -29,7 +29,7 @@ function checkTags(name: string, field = '*'): void {
   const isList = items.every((item) => ['', '""'].includes(item.trim())) && field.includes('"');
   if (isList || field.trim() === '*') return;
   const message = `${name} must be * or a list of quoted versions as in ETag, not ${field}`;
-  throw new KvraftError('INVALID_ARGUMENT', message);
+  throw invalid(message);
 }
 
 /** The preconditions of a request (RFC 9110, section 13). */

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import { CLIENT_NAME_RULE, isClientName } from '../../../common/client-name.ts';
-import { KvraftError, messageOf, type ErrorCode } from '../../../common/errors.ts';
+import { invalid, KvraftError, messageOf, type ErrorCode } from '../../../common/errors.ts';
 import { parseJson } from '../../../common/json.ts';
 import { Oversized, RateExceeded } from '../../service/kv-service.ts';
 import type { Principal } from '../../service/access/principal.ts';
@@ -98,9 +98,7 @@ export class HttpExchange implements HttpSender {
         if (principal instanceof KvraftError) return this.fail(principal);
         const name = this.headers['kvraft-client-name'] ?? '';
         if (name !== '' && !isClientName(name))
-          return this.fail(
-            new KvraftError('INVALID_ARGUMENT', `Kvraft-Client-Name must have ${CLIENT_NAME_RULE}`),
-          );
+          return this.fail(invalid(`Kvraft-Client-Name must have ${CLIENT_NAME_RULE}`));
         // Behind a proxy, the previous request of this connection may have come from another client.
         principal.clientName = name;
         this.#principal = principal;
@@ -114,7 +112,7 @@ export class HttpExchange implements HttpSender {
   /** Responds with 405 and the methods that the path supports. */
   refuseMethod(methods: readonly string[]): void {
     const allowed = methods.join(', ');
-    this.fail(new KvraftError('INVALID_ARGUMENT', `${this.path} supports only ${allowed}`), 405, {
+    this.fail(invalid(`${this.path} supports only ${allowed}`), 405, {
       Allow: allowed,
     });
   }
@@ -123,7 +121,7 @@ export class HttpExchange implements HttpSender {
   isForThisServer(): boolean {
     if (this.hosts === null || this.hosts.has(this.host)) return true;
     const message = `unknown host ${this.host}; if it is a name of this server, add it to httpHosts in the configuration`;
-    this.fail(new KvraftError('INVALID_ARGUMENT', message), 421);
+    this.fail(invalid(message), 421);
     return false;
   }
 
@@ -166,15 +164,12 @@ export class HttpExchange implements HttpSender {
     const { headers } = this;
     const { 'content-encoding': coding = 'identity', 'transfer-encoding': transfer = 'chunked' } = headers;
     if (headers['content-range'] !== undefined) {
-      this.fail(new KvraftError('INVALID_ARGUMENT', 'Content-Range is not supported: send the whole value'));
+      this.fail(invalid('Content-Range is not supported: send the whole value'));
     } else if (coding.toLowerCase() !== 'identity') {
       const message = `Content-Encoding ${coding} is not supported: values are stored exactly as sent`;
-      this.fail(new KvraftError('INVALID_ARGUMENT', message), 415, { 'Accept-Encoding': 'identity' });
+      this.fail(invalid(message), 415, { 'Accept-Encoding': 'identity' });
     } else if (transfer.toLowerCase() !== 'chunked') {
-      this.fail(
-        new KvraftError('INVALID_ARGUMENT', `Transfer-Encoding must be chunked, not ${transfer}`),
-        501,
-      );
+      this.fail(invalid(`Transfer-Encoding must be chunked, not ${transfer}`), 501);
     } else {
       return true;
     }
@@ -200,7 +195,7 @@ export class HttpExchange implements HttpSender {
     if (!/^application\/json *(;|$)/i.test(type) || coding !== 'identity') {
       const message =
         'the body must be JSON, with Content-Type: application/json and without Content-Encoding';
-      return this.fail(new KvraftError('INVALID_ARGUMENT', message), 415);
+      return this.fail(invalid(message), 415);
     }
     this.receive(bytesMax, (body) => done(jsonOf(body)), `the body exceeds the limit of ${bytesMax} bytes`);
   }
@@ -284,7 +279,7 @@ export class HttpExchange implements HttpSender {
 }
 
 function jsonOf(body: Buffer): unknown {
-  if (!isUtf8(body)) throw new KvraftError('INVALID_ARGUMENT', 'the body is not valid JSON: invalid UTF-8');
+  if (!isUtf8(body)) throw invalid('the body is not valid JSON: invalid UTF-8');
   try {
     return parseJson(body.toString('utf8'));
   } catch (cause) {

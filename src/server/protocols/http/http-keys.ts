@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { When } from '../../../api/ops.ts';
 import { typeOfMarks } from '../../../api/type-marks.ts';
@@ -108,10 +108,7 @@ export class HttpKeys {
  */
 export function checkKey(key: string, bytesMax: number = limits.keyBytesCeiling): void {
   if (key === '') {
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      'a key must not be empty; to list keys, use /v1/keys without a trailing slash',
-    );
+    throw invalid('a key must not be empty; to list keys, use /v1/keys without a trailing slash');
   }
   if (key.length > bytesMax)
     throw new Oversized('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`, key);

@@ -1,6 +1,6 @@
 import { assert } from '../../../base/assert.ts';
 import type { Timer } from '../../../base/clock.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import type { WriteOp, WriteResult, WriteTerms } from '../../service/kv-service.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -63,7 +63,7 @@ export class HttpLocks {
         `the value of the lock is too large: the limit is ${valueBytesMax} bytes`,
       );
     if (query.key === '' || query.key.length > keyBytesMax)
-      throw new KvraftError('INVALID_ARGUMENT', `a lock name must have 1 to ${keyBytesMax} bytes`);
+      throw invalid(`a lock name must have 1 to ${keyBytesMax} bytes`);
     new Acquiring(this, this.#options, query, exchange).begin();
   }
 

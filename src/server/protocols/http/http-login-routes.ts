@@ -1,5 +1,5 @@
 import type { Credentials } from '../../../api/wire/credentials.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid } from '../../../common/errors.ts';
 import type { HttpLogins } from './http-logins.ts';
 import { route, type HttpRoute } from './http-route.ts';
 import { flag, list, oneOf, optional, orNull, record, text, type ShapeOf } from './http-shapes.ts';
@@ -24,7 +24,7 @@ const loginBody = record({ user: optional(text), password: optional(text), token
 function credentialsOf({ user, password, token }: ShapeOf<typeof loginBody>): Credentials {
   if (token === undefined && user !== undefined && password !== undefined) return { user, password };
   if (token !== undefined && user === undefined && password === undefined) return { token };
-  throw new KvraftError('INVALID_ARGUMENT', 'the body must have either "user" and "password", or "token"');
+  throw invalid('the body must have either "user" and "password", or "token"');
 }
 
 /** The routes for browser logins. */

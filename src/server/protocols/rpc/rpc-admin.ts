@@ -1,7 +1,7 @@
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
 import type { RpcRequest } from '../../../api/rpc/rpc-requests.ts';
 import { orNull } from '../../../base/or-null.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { RpcCall, RpcServiceOptions } from './rpc-call.ts';
 
@@ -23,8 +23,7 @@ export class RpcAdmin {
       return call.fail(
         new KvraftError('UNSUPPORTED_VERSION', 'this server takes no administrative requests'),
       );
-    if (request === null)
-      return call.fail(new KvraftError('INVALID_ARGUMENT', 'the request must be a JSON object'));
+    if (request === null) return call.fail(invalid('the request must be a JSON object'));
     if (this.#running !== null) {
       const message = 'this connection already has an administrative request in progress';
       return call.fail(new KvraftError('OVERLOADED', message, { retryable: true }));

@@ -1,5 +1,5 @@
 import { asBytes } from '../../../base/byte-strings.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { PacedWork } from '../../listeners/paced-work.ts';
@@ -237,10 +237,7 @@ export class RpcReads {
   #get(id: number, request: GetRequest, view: ReadView): Buffer {
     const { keys } = request;
     if (keys.length > rpcLimits.keysMax) {
-      throw new KvraftError(
-        'INVALID_ARGUMENT',
-        `a read can have at most ${rpcLimits.keysMax} keys, not ${keys.length}`,
-      );
+      throw invalid(`a read can have at most ${rpcLimits.keysMax} keys, not ${keys.length}`);
     }
     let bytes = 0;
     const at = this.#versionOf(request, view);

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { supports } from '../../../common/releases.ts';
 import type { ManagingCommand } from '../../../state/commands.ts';
@@ -26,7 +26,7 @@ export function restore(service: KvService, principal: Principal, call: RpcCall,
         : 0;
   if (version > limits.restoredVersionMax) {
     const message = `version ${version} is too high: the limit is ${limits.restoredVersionMax}`;
-    return call.fail(new KvraftError('INVALID_ARGUMENT', message));
+    return call.fail(invalid(message));
   }
   if (request.type === 'backup-note' && !supports(service.store.release, 'backupNotes'))
     return call.answer(encodeReply.done(call.id));
@@ -93,8 +93,7 @@ function refusalOf(reply: Reply, release: number): KvraftError {
     case 'no-restore':
       return new KvraftError('NOT_FOUND', 'no restore of this backup is in progress');
     default: {
-      if (supports(release, 'backups'))
-        return new KvraftError('INVALID_ARGUMENT', `the cluster refused the request: ${reply.status}`);
+      if (supports(release, 'backups')) return invalid(`the cluster refused the request: ${reply.status}`);
       const message = 'the cluster version is 1, which does not support backups: finish the upgrade';
       return new KvraftError('UNSUPPORTED_VERSION', message);
     }
