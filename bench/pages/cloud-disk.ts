@@ -28,7 +28,7 @@ const versus = (peer: Store) => ({ own: 'kvraft-redis', peer, peerLabel: labels[
 const valkey = versus('valkey-async');
 const set = { label: 'SET', row: 'cloud-set', key: 'perSecond' };
 
-export const cloudRates: readonly Comparison[] = [
+const cloudRates: readonly Comparison[] = [
   { ...set, ...valkey },
   { ...set, ...versus('valkey') },
   { ...set, ...versus('kvrocks') },
@@ -36,12 +36,15 @@ export const cloudRates: readonly Comparison[] = [
   { ...valkey, label: 'BullMQ jobs processed', row: 'cloud-bullmq', key: 'processedPerSecond' },
 ];
 
+/** The README shows SET beside both kinds of Valkey, and the slower half of a queue. */
+export const cloudSummary = cloudRates.filter(
+  ({ peer, key }) => peer !== 'kvrocks' && key !== 'addedPerSecond',
+);
+
 const ordinary = { ...valkey, row: 'cloud-ordinary' };
 
 export const ordinaryCosts: readonly Comparison[] = [
   { ...ordinary, label: 'Median SET, ms', key: 'setP50Ms' },
-  { ...ordinary, label: 'Median GET, ms', key: 'getP50Ms' },
-  { ...ordinary, label: 'Median GET with `leaseReads`, ms', key: 'getP50Ms', own: 'kvraft-leases' },
   { ...ordinary, label: 'CPU of all servers, % of a core', key: 'cpuPercent' },
 ];
 

@@ -46,11 +46,8 @@ const etcdRates: readonly Comparison[] = [
 
 const hasWaitingSet = (run: Run): boolean => roundsOf(run, waitingSet.row).length > 0;
 
-export const localRates = (run: Run): Comparison[] => [
-  ...(hasWaitingSet(run) ? [waitingSet] : []),
-  ...redisRates,
-  ...etcdRates,
-];
+/** The README shows only one SET, because the two rows use different clients and cannot be compared. */
+export const localRates = (run: Run): Comparison[] => [hasWaitingSet(run) ? waitingSet : set, get, put];
 
 /** The CPU time that belongs to a rate: `leaderCpuUs` for `perSecond`, `addedLeaderCpuUs` for `addedPerSecond`. */
 function cpuUs(run: Run, { row, key }: Comparison, system: SystemName, role: 'Leader' | 'Follower'): number {
@@ -109,7 +106,7 @@ export const jobsPerSecondText = (run: Run): string => capacityCells(run, added,
 const capacityTable = (run: Run): string =>
   markdown([
     ['Operations per second', 'Measured, all on one machine', 'Estimated, one core for the leader'],
-    ['Redis writes (SET)', ...capacityCells(run, set)],
+    ['Redis writes (SET with EX)', ...capacityCells(run, set)],
     ['Redis reads (GET)', ...capacityCells(run, get)],
     ['BullMQ jobs, added and processed', ...capacityCells(run, added, processed)],
     ['etcd writes (Put)', ...capacityCells(run, put)],

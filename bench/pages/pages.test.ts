@@ -125,7 +125,7 @@ test('the README shows both disks and both kinds of Valkey, and says that one di
     '| SET | 100 | Valkey with `WAITAOF`: 200 | 0.50 |',
     '| SET | 1,000 | Valkey: 2,000 | 0.50 |',
     '| SET | 1,000 | Valkey with `WAITAOF`: 500 | 2.00 |',
-    '| Median GET with `leaseReads`, ms | 0.10 | Valkey: 0.40 | 0.25 |',
+    '| Median SET, ms | 2.0 | Valkey: 4.0 | 1.00 |',
     'about 750 BullMQ jobs',
   );
 });

@@ -1,6 +1,6 @@
 /** The generated sections of docs/performance.md and the README. A part that the record lacks is left out. */
 import { markdown } from '../report/table.ts';
-import { cloudRates, cloudSection, ordinaryCosts } from './cloud-disk.ts';
+import { cloudSection, cloudSummary, ordinaryCosts } from './cloud-disk.ts';
 import { failoverSection } from './failover.ts';
 import { comparisonLine, versionIn, type Comparison } from './figures.ts';
 import { jobsPerSecondText, localRates, localSection } from './local-disk.ts';
@@ -24,7 +24,7 @@ export function readmeSection({ local, cloud }: Runs): string {
   if (local === undefined) return '';
   const lines = [
     ...group(local, 'Local disk, per second', localRates(local)),
-    ...(cloud ? group(cloud, 'Cloud disk, per second', cloudRates) : []),
+    ...(cloud ? group(cloud, 'Cloud disk, per second', cloudSummary) : []),
     ...(cloud ? group(cloud, 'Cloud disk, at 1,000 requests/s', ordinaryCosts) : []),
   ];
   const simulation = cloud
