@@ -256,9 +256,7 @@ export class FakeServer implements Replicator<Reply>, StateHolder {
     return this.isIsolated ? null : this.#cluster.leaderId;
   }
 
-  get logTimeMs(): number {
-    return this.#cluster.scheduler.nowMs;
-  }
+  readonly logTime = { nowMs: (): number => Math.floor(this.#cluster.scheduler.nowMs), isCurrent: true };
 
   status(): EngineStatus {
     const { clusterId, machine } = this.#cluster;

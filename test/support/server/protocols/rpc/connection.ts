@@ -60,9 +60,7 @@ export class HeldReplicator implements Replicator<Reply>, StateHolder {
     return 1;
   }
 
-  get logTimeMs(): number {
-    return this.#stampMs;
-  }
+  readonly logTime = { nowMs: (): number => this.#stampMs, isCurrent: true };
 
   status(): EngineStatus {
     const { clusterId, machine } = this;

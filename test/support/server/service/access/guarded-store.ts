@@ -146,6 +146,8 @@ export class GuardedStore implements Replicator<Reply> {
     return this.#stampMs;
   }
 
+  readonly logTime = { nowMs: (): number => this.logTimeMs, isCurrent: true };
+
   /** The value of a key as text, or null if the key does not exist. */
   valueOf(key: string): string | null {
     const record = this.machine.get(key);
