@@ -1,12 +1,13 @@
-// `npm test [-- --smoke | --long | --full] [--pass <name>] [--since <commit>] [part of a path…]`: installs, builds and
-// runs one tier of tests (scripts/tests/tiers.mjs). Without a tier, parts of a path select among all test files.
+// `npm test [-- --smoke | --long | --full] [--pass <name>] [--shard <n>/<count>] [--since <commit>] [--record] [part of a path…]`:
+// installs, builds and runs one tier of tests (scripts/tests/tiers.mjs). Without a tier, parts of a path select among all test files.
 import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { affectedBy, changedSince } from './tests/affected.mjs';
+import { estimateOf, lanesOf, record } from './tests/durations.mjs';
 import { cleanCommit, Journal } from './tests/journal.mjs';
 import { runPass, summarize } from './tests/pass.mjs';
 import { passesNamed, prepare, refuse } from './tests/selection.mjs';
-import { FULL_MINUTES_MAX, tiers } from './tests/tiers.mjs';
+import { FULL_MINUTES_MAX, jobsOf, testFiles, tiers } from './tests/tiers.mjs';
 
 const root = join(import.meta.dirname, '..');
 
@@ -17,7 +18,9 @@ const { values, positionals: words } = parseArgs({
     long: flag,
     full: flag,
     pass: text,
+    shard: text,
     since: text,
+    record: flag,
     list: flag,
     restart: flag,
     'allow-skips': flag,
@@ -29,6 +32,10 @@ const wanted = passesNamed(tier.passes, values.pass);
 // The quick tests install no programs, so they can only be required to be complete in CI, which does that first.
 const allowsSkips = values['allow-skips'] ?? (tier.setup === undefined && process.env.CI !== 'true');
 const changes = values.since === undefined ? null : changedSince(values.since);
+
+const [shard, shards] = (values.shard ?? '1/1').split('/').map(Number);
+if (!(Number.isInteger(shard) && Number.isInteger(shards) && shard >= 1 && shard <= shards))
+  refuse(`--shard takes a number and a count, such as 2/3, but not ${String(values.shard)}`);
 
 const isReleaseCheck =
   tier === tiers.full && words.length === 0 && changes === null && !allowsSkips && !values.list;
@@ -45,18 +52,27 @@ if (!wanted.some(({ includes }) => matching.some(includes)))
   refuse(`no test file matches ${words.join(' ')}`);
 const files = changes === null ? matching : affectedBy(changes, matching);
 const passes = wanted.filter(({ includes }) => files.some(includes));
+const filesOf = (pass) =>
+  lanesOf(pass, jobsOf(files.filter(pass.includes)), shards)
+    [shard - 1].jobs.flatMap((job) => job.files)
+    .sort();
 
 if (passes.length === 0) console.log(`the changes since ${String(values.since)} affect no test of this tier`);
 else if (values.list)
-  for (const { name, includes } of passes)
-    for (const file of files.filter(includes)) console.log(`${name} ${file}`);
+  for (const pass of passes) {
+    for (const file of filesOf(pass)) console.log(`${pass.name} ${file}`);
+    console.error(`${pass.name}: ${estimateOf(pass, jobsOf(filesOf(pass)))}`);
+  }
 else {
   const journal = isReleaseCheck ? new Journal(root, commit) : undefined;
   if (values.restart) journal?.clear();
   const options = { allowsSkips, journal, isVerbose: words.length > 0 };
-  const results = [];
-  for (const pass of passes) results.push(...(await runPass(pass, files, options)).results);
-  if (!summarize(results)) process.exitCode = 1;
+  const byPass = new Map();
+  for (const pass of passes) byPass.set(pass, (await runPass(pass, filesOf(pass), options)).results);
+  // The journal requires an unchanged checkout until the last job has ended.
+  if (values.record)
+    for (const [pass, results] of byPass) record(pass, jobsOf(testFiles().filter(pass.includes)), results);
+  if (!summarize([...byPass.values()].flat())) process.exitCode = 1;
   if (journal !== undefined) printTimes(journal);
 }
 

@@ -11,11 +11,28 @@ permissions:
 jobs:
   tests:
     runs-on: ubuntu-24.04
-    # The release check, and each pass of the soak.
+    # Each pass of the release check, and each pass of the soak.
     strategy:
       fail-fast: false
       matrix:
-        pass: [full, simulations, clusters, timing, upgrades, production-size, fresh-seeds, search]
+        run:
+          - test:full -- --pass deployed
+          - test:full -- --pass client-threads
+          - test:full -- --pass simulations
+          - test:full -- --pass clusters --shard 1/3
+          - test:full -- --pass clusters --shard 2/3
+          - test:full -- --pass clusters --shard 3/3
+          - test:full -- --pass timing
+          - test:full -- --pass upgrades
+          - test:full -- --pass production-size
+          - soak -- --pass simulations --minutes 320
+          - soak -- --pass clusters --minutes 320
+          - soak -- --pass timing --minutes 320
+          - soak -- --pass upgrades --minutes 320
+          - soak -- --pass production-size --minutes 320
+          # Only these two passes always use all their time.
+          - soak -- --pass fresh-seeds --minutes 60
+          - soak -- --pass search --minutes 60
     timeout-minutes: 360
     container:
       # The setup installs Debian packages. The tests of a full disk mount small file systems.
@@ -37,16 +54,10 @@ jobs:
             ~/.npm
             ~/.cache/kvraft/releases
           key: full-${{ hashFiles('**/package-lock.json', 'test/support/released.ts') }}
-      - if: matrix.pass == 'full'
-        run: npm run test:full
-      - if: matrix.pass == 'full' && !cancelled()
+      - run: npm run ${{ matrix.run }}
+      - if: startsWith(matrix.run, 'test:full') && !cancelled()
         uses: actions/upload-artifact@v4
         with:
-          name: test-results
+          name: test-results-${{ strategy.job-index }}
           path: .build/test-results
           include-hidden-files: true
-      - if: matrix.pass != 'full'
-        run: npm run soak -- --pass ${{ matrix.pass }} --minutes "$MINUTES"
-        env:
-          # Only these two passes always use all their time.
-          MINUTES: ${{ (matrix.pass == 'fresh-seeds' || matrix.pass == 'search') && 60 || 320 }}

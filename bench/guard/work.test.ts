@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { GuardCluster, type Sabotage } from './guard-cluster.ts';
 import { workOf, type Pattern, type Work } from './patterns.ts';
 import { oneAtATime, readTwice, syncTwice, withoutKeys, writeTwice } from './sabotage.test-support.ts';
+import { largeCase } from '#test/support/full.js';
 
 interface Guard {
   readonly name: string;
@@ -137,7 +138,7 @@ test('the same pattern causes exactly the same work', () => {
 
 const kinds = (lines: readonly string[]): string[] => lines.map((line) => line.slice(0, line.indexOf(':')));
 
-test('the guard detects missing group commit', () => {
+test('the guard detects missing group commit', largeCase, () => {
   const found = kinds(exceeded(writesOfMany, { service: oneAtATime }));
   assert.ok(
     found.includes('entries') && found.includes('leaderSyncs') && found.includes('messages'),
@@ -159,7 +160,7 @@ test('the guard detects an extra read barrier', () => {
   assert.deepEqual(kinds(exceeded(reads, { service: readTwice })), ['messages', 'messageBytes']);
 });
 
-test('the guard detects watches that are polled on every change', () => {
+test('the guard detects watches that are polled on every change', largeCase, () => {
   const found = kinds(exceeded(writesBesideWatches, { onKeyChange: withoutKeys }));
   assert.deepEqual(found, ['watchReads']);
 });

@@ -9,7 +9,7 @@ const root = join(import.meta.dirname, '..', '..');
 
 /** The reasons for a skip that no installation can remove. */
 const EXPECTED_SKIP =
-  /^(only in the (full tests|soak)|test name does not match|this Node\.js has no |this machine has no network)/;
+  /^(only in the ((long|full) tests|soak)|test name does not match|this Node\.js has no |this machine has no network)/;
 
 /**
  * Returns the module that runs a job's files. In a group, a first test keeps the run open until all files are loaded: some
@@ -58,7 +58,14 @@ export async function runJob(job, pass, { timeoutMs, allowsSkips, onOutput }) {
   await once(supervisor, 'close');
 
   const seconds = Math.round((performance.now() - startedMs) / 100) / 10;
-  const { passed = 0, failures = [], skips = [], hasTimedOut = false, cpuSeconds = null } = report ?? {};
+  const {
+    passed = 0,
+    failures = [],
+    skips = [],
+    slowTests = [],
+    hasTimedOut = false,
+    cpuSeconds = null,
+  } = report ?? {};
   const missing = skips
     .filter(({ reason }) => !EXPECTED_SKIP.test(reason))
     .map(({ name, file, reason }) => `skipped: ${name} (${file}): ${reason}`);
@@ -68,5 +75,15 @@ export async function runJob(job, pass, { timeoutMs, allowsSkips, onOutput }) {
   else if (passed + failures.length + (only ? missing : skips).length === 0 && !hasTimedOut)
     problems.push('no test ran');
   const notices = allowsSkips ? missing : [];
-  return { ...job, passed, skipped: skips.length, problems, notices, hasTimedOut, seconds, cpuSeconds };
+  return {
+    ...job,
+    passed,
+    skipped: skips.length,
+    problems,
+    notices,
+    hasTimedOut,
+    seconds,
+    cpuSeconds,
+    slowTests,
+  };
 }

@@ -1,8 +1,9 @@
 // Runs the jobs of a pass (scripts/tests/tiers.mjs), and prints their results.
+import { longestFirst } from './durations.mjs';
 import { runJob } from './job.mjs';
 import { jobsOf } from './tiers.mjs';
 
-const SLOWEST_JOBS = 10;
+const SLOWEST_SHOWN = 10;
 
 /** The name of a pass, and the variables that are needed to repeat it. */
 function describe({ name, env = {} }) {
@@ -18,7 +19,7 @@ const timed = ({ seconds, name }) => `${seconds.toFixed(1).padStart(8)} s  ${nam
  */
 export async function runPass(pass, files, { allowsSkips, isVerbose, journal, deadlineMs = Infinity }) {
   const { concurrency, timeoutMinutes = 15 } = pass;
-  const jobs = jobsOf(files.filter(pass.includes));
+  const jobs = longestFirst(pass, jobsOf(files.filter(pass.includes)));
   const results = jobs.flatMap((job) => journal?.find(pass, job) ?? []);
   const hasNoResult = (job) => results.every(({ name }) => name !== job.name);
   const queue = jobs.filter(hasNoResult);
@@ -54,14 +55,21 @@ export async function runPass(pass, files, { allowsSkips, isVerbose, journal, de
 
 /** Prints the summary of a run. Returns whether all jobs have passed. */
 export function summarize(results) {
-  console.log('\nslowest jobs:');
-  for (const result of results.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_JOBS))
-    console.log(timed(result));
+  for (const [what, all] of Object.entries({
+    jobs: results,
+    tests: results.flatMap(({ slowTests }) => slowTests),
+  })) {
+    if (all.length > 0) console.log(`\nslowest ${what}:`);
+    for (const each of all.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN))
+      console.log(timed(each));
+  }
   for (const { pass, name, notices, problems } of results) {
     for (const notice of notices) console.log(notice);
     if (problems.length > 0) console.log([`FAILED: ${name} (${pass})`, ...problems].join('\n  '));
   }
   const sum = (count) => results.reduce((total, result) => total + count(result), 0);
+  const cpuSeconds = sum((result) => result.cpuSeconds ?? 0);
+  if (cpuSeconds > 0) console.log(`\nprocessor time: ${cpuSeconds.toFixed(0)} s`);
   const failed = sum(({ problems }) => problems.length);
   console.log(
     `${sum(({ passed }) => passed)} passed, ${failed} failed, ${sum(({ skipped }) => skipped)} skipped`,

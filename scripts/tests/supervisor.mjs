@@ -7,7 +7,7 @@ import { cleanUp, temporaryDirectory } from './isolation.mjs';
 import { format } from './output.mjs';
 
 const { module, isOnDisk, timeoutMs, only } = JSON.parse(process.argv[2]);
-const result = { passed: 0, failures: [], skips: [], hasTimedOut: false };
+const result = { passed: 0, failures: [], skips: [], slowTests: [], hasTimedOut: false };
 const directory = temporaryDirectory(isOnDisk);
 const stop = new AbortController();
 
@@ -34,8 +34,11 @@ async function* recorded(events) {
     else if (type === 'test:pass' && data.skip !== undefined)
       result.skips.push({ ...test(), reason: data.skip === true ? 'no reason given' : data.skip });
     // A module without tests is reported as a test that has the module's name.
-    else if (type === 'test:pass' && data.details.type !== 'suite' && !data.name.endsWith(module))
+    else if (type === 'test:pass' && data.details.type !== 'suite' && !data.name.endsWith(module)) {
       result.passed++;
+      const seconds = data.details.duration_ms / 1_000;
+      if (seconds >= 1) result.slowTests.push({ name: `${data.name} (${test().file})`, seconds });
+    }
     yield event;
   }
 }

@@ -21,22 +21,7 @@ const SLOW_IN_GATE = [
   'dist/test/released/stored-latest.slow.test.js',
 ];
 
-/** The longest files of their passes. If one of them started late, it would still run when all others have finished. */
-const STARTS_FIRST = [
-  'dist/test/process/cluster/damage.slow.test.js',
-  'dist/test/process/cluster/memory-limits.slow.test.js',
-  'dist/test/process/packaging/image.slow.test.js',
-  'dist/test/process/packaging/image-redis.slow.test.js',
-  'dist/test/process/packaging/package.slow.test.js',
-  'dist/test/released/interfaces.slow.test.js',
-  'dist/test/third-party/redis/round-trip.slow.test.js',
-  'dist/verification/sim/sim.slow.test.js',
-  'dist/test/process/access/policy-matrix.slow.test.js',
-  'dist/test/released/stored.slow.test.js',
-  'dist/test/released/stored-latest.slow.test.js',
-];
-
-/** The slow tests that the `deployed` pass runs besides those of the gate, because they depend on the runtime and its threads. */
+/** The slow tests that depend on the runtime and its threads. They also run on the image's Node.js, with and without client threads. */
 const SLOW_WHEN_DEPLOYED = [
   'dist/test/process/cluster/basics.slow.test.js',
   'dist/test/process/protocols/client-threads.slow.test.js',
@@ -60,32 +45,17 @@ const PRODUCTION_SIZE = [
 ];
 
 /** Every file that is named above. A test checks that they exist, because a renamed one would silently leave its pass. */
-export const NAMED_FILES = [
-  ...SLOW_IN_GATE,
-  ...STARTS_FIRST,
-  ...SLOW_WHEN_DEPLOYED,
-  ...NEEDS_MACHINE,
-  ...PRODUCTION_SIZE,
-];
+export const NAMED_FILES = [...SLOW_IN_GATE, ...SLOW_WHEN_DEPLOYED, ...NEEDS_MACHINE, ...PRODUCTION_SIZE];
 
-/** Parts of a layer whose quick tests take long enough for a process of their own. The first match applies. */
-const LARGE_AREAS = [
-  'dist/client/adapters',
-  'dist/server/protocols/etcd',
-  'dist/server/protocols/redis',
-  'dist/server/protocols',
-  'dist/state/redis',
-];
-
-/** The quick tests of a layer share a process. With one for each directory, loading and compiling take a quarter of the time. */
-const areaOf = (file) =>
-  LARGE_AREAS.find((area) => file.startsWith(`${area}/`)) ?? file.split('/', 2).join('/');
+/** The quick tests of a layer share a process, because loading and compiling its code costs more than most of its tests. */
+const layerOf = (file) => file.split('/', 2).join('/');
 
 const isSlow = (file) => file.endsWith('.slow.test.js');
 const isSmoke = (file) => file.startsWith('dist/test/smoke/');
 const isQuick = (file) => !isSlow(file) && !isSmoke(file);
 const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
 export const isOutsideSrc = (file) => /^dist\/(test|bench)\//.test(file);
+const isReleased = (file) => file.startsWith('dist/test/released/');
 const isUpgrade = (file) => file.startsWith('dist/test/released/mixed/');
 const textOf = (file) => readFileSync(join(root, file), 'utf8');
 const contains = (file, text) => textOf(file).includes(text);
@@ -96,14 +66,15 @@ const runsAlone = (file) => contains(file, 'useProductionTimeouts(') || NEEDS_MA
 /** Whether a file imports one of these switches of test/support/full.ts. */
 const imports = (file, switches) =>
   new RegExp(`\\b(${switches.join('|')})\\b[^\\n]*/full\\.js`).test(textOf(file));
+const shrinksInQuick = (file) => imports(file, ['sample', 'largeCase']);
 const growsInFull = (file) => imports(file, ['full', 'byTier']) || isUpgrade(file);
 const growsInSoak = (file) => imports(file, ['soak', 'byTier']) || isUpgrade(file);
 
-/** Quick unit tests share a process with their area. Every other file has its own. */
+/** Quick unit tests share a process with their layer. Every other file has its own. */
 export function jobsOf(files) {
   const jobs = new Map();
-  for (const file of new Set([...STARTS_FIRST.filter((first) => files.includes(first)), ...files])) {
-    const name = (!isOutsideSrc(file) && isQuick(file) ? areaOf(file) : file).replace(
+  for (const file of files) {
+    const name = (!file.startsWith('dist/test/') && isQuick(file) ? layerOf(file) : file).replace(
       /^dist\/|\.test\.js$/g,
       '',
     );
@@ -149,12 +120,12 @@ export const FULL_MINUTES_MAX = 90;
 /** `setup` is the scope of scripts/setup.mjs that a tier needs. */
 export const tiers = {
   any: { passes: byKind(() => true, { timeoutMinutes: SOAK.timeoutMinutes }) },
-  quick: { passes: [{ name: 'quick', concurrency: 3, includes: isQuick }] },
+  quick: { passes: [{ name: 'quick', concurrency: 3, includes: isQuick, env: { KVRAFT_TEST_QUICK: '1' } }] },
   smoke: {
     setup: 'gate',
     passes: [{ name: 'smoke', concurrency: 3, includes: isInSmokeTier, isOnDisk: true }],
   },
-  long: { setup: 'all', passes: byKind(isSlow) },
+  long: { setup: 'all', passes: byKind((file) => isSlow(file) || shrinksInQuick(file)) },
   full: {
     setup: 'all',
     passes: [
@@ -162,6 +133,15 @@ export const tiers = {
         name: 'deployed',
         concurrency: 3,
         includes: (file) => isQuick(file) || isInSmokeTier(file) || SLOW_WHEN_DEPLOYED.includes(file),
+        isOnDisk: true,
+        node: imageNode(),
+      },
+      {
+        name: 'client-threads',
+        concurrency: 3,
+        includes: (file) =>
+          (isInSmokeTier(file) && isOutsideSrc(file) && !isReleased(file)) ||
+          SLOW_WHEN_DEPLOYED.includes(file),
         isOnDisk: true,
         node: imageNode(),
         env: { KVRAFT_TEST_CLIENT_THREADS: '2' },

@@ -10,7 +10,7 @@ import {
   MemoryLocation,
   type RunningArchiver,
 } from '#test/support/backup-world.js';
-import { byTier } from '#test/support/full.js';
+import { byTier, largeCase, sample } from '#test/support/full.js';
 import { createPrng, type Prng } from '../base/prng.ts';
 import { Archive } from './archive/archive.ts';
 import { endOf, planFor, select, type PointSelection } from './archive/selection.ts';
@@ -161,7 +161,9 @@ class Model {
 test('every restore gives the requested state or names a cause, whatever two clusters do in one location', async (t) => {
   const given = process.env['KVRAFT_TEST_SEED'];
   const seeds =
-    given === undefined ? Array.from({ length: byTier(5, 40, 300) }, (_, at) => at + 1) : [Number(given)];
+    given === undefined
+      ? Array.from({ length: byTier(sample(5), 40, 300) }, (_, at) => at + 1)
+      : [Number(given)];
   const seen = new Set<string>();
   for (const seed of seeds) {
     const model = new Model(createPrng(seed));
@@ -214,33 +216,37 @@ test('a cluster frees the expired objects of its ancestor only after that has be
   );
 });
 
-test('a pass stays short while nothing can be deleted, and frees everything once it can', async () => {
-  const location = new MemoryLocation();
-  const id = { clusterId: 'a', timeline: '00000000' };
-  const COUNT = 40_000;
-  for (let index = 1; index <= COUNT; index++) {
-    const mark = { index, term: 1, version: index, timeMs: index * 1_000 };
-    location.objects.set(objectName(id, mark, index - 1, false), Buffer.of());
-    if (index % 1_000 === 0) location.objects.set(objectName(id, mark, null, false), Buffer.of());
-  }
-  const pass = async () => {
-    Object.assign(location.counts, { listed: 0, removals: 0 });
-    const retention = { cutoffMs: (COUNT - 500) * 1_000 };
-    return (await collect(location, { clusterId: 'a', retention, nowMs: COUNT * 1_000, signal })).leftovers;
-  };
-  location.isLocked = () => true;
-  assert.ok((await pass()).objects > COUNT - 2_000);
-  assert.equal((await pass()).cause, 'it is locked');
-  assert.ok(
-    location.counts.listed < 12_000 && location.counts.removals <= 100,
-    JSON.stringify(location.counts),
-  );
-  const periods = async () => (await location.periods()).map(({ start, end }) => [start.index, end.index]);
-  assert.deepEqual(await periods(), [[COUNT - 1_000, COUNT]]);
-  location.isLocked = () => false;
-  assert.equal((await pass()).objects, 0);
-  assert.deepEqual([location.objects.size, await periods()], [1_002, [[COUNT - 1_000, COUNT]]]);
-});
+test(
+  'a pass stays short while nothing can be deleted, and frees everything once it can',
+  largeCase,
+  async () => {
+    const location = new MemoryLocation();
+    const id = { clusterId: 'a', timeline: '00000000' };
+    const COUNT = 40_000;
+    for (let index = 1; index <= COUNT; index++) {
+      const mark = { index, term: 1, version: index, timeMs: index * 1_000 };
+      location.objects.set(objectName(id, mark, index - 1, false), Buffer.of());
+      if (index % 1_000 === 0) location.objects.set(objectName(id, mark, null, false), Buffer.of());
+    }
+    const pass = async () => {
+      Object.assign(location.counts, { listed: 0, removals: 0 });
+      const retention = { cutoffMs: (COUNT - 500) * 1_000 };
+      return (await collect(location, { clusterId: 'a', retention, nowMs: COUNT * 1_000, signal })).leftovers;
+    };
+    location.isLocked = () => true;
+    assert.ok((await pass()).objects > COUNT - 2_000);
+    assert.equal((await pass()).cause, 'it is locked');
+    assert.ok(
+      location.counts.listed < 12_000 && location.counts.removals <= 100,
+      JSON.stringify(location.counts),
+    );
+    const periods = async () => (await location.periods()).map(({ start, end }) => [start.index, end.index]);
+    assert.deepEqual(await periods(), [[COUNT - 1_000, COUNT]]);
+    location.isLocked = () => false;
+    assert.equal((await pass()).objects, 0);
+    assert.deepEqual([location.objects.size, await periods()], [1_002, [[COUNT - 1_000, COUNT]]]);
+  },
+);
 
 test('single backups belong to their clusters, and stay encrypted', async () => {
   const location = new MemoryLocation();

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Gaps } from './gaps.ts';
+import { sample } from '#test/support/full.js';
 
 const VALUE = Uint8Array.of(1);
 const KEYS = 300;
@@ -78,7 +79,7 @@ test('a scan misses no live key, and a repeated scan skips few tombstones, under
       assert.ok(deletions <= 16 * (living + 1), `${deletions} tombstones for ${living} keys`);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  fc.assert(property, { seed: 1, numRuns: sample(200) });
 });
 
 test('all gaps are discarded once new keys have split them too often', () => {

@@ -7,9 +7,9 @@ import { parseReply, type RpcWatchPage } from '../api/rpc/rpc-replies.ts';
 import type { ClientCore } from './core.ts';
 import { FakeCluster, type FakeServer } from '#test/support/client/fake-cluster.js';
 import { Script, type ScriptedCall } from '#test/support/client/script.js';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const SEEDS = soak ? 2_000 : 60;
+const SEEDS = soak ? 2_000 : sample(60);
 const STEPS = 60;
 
 /** Two clients append tokens to one key and a third watches it, while random faults are injected. */

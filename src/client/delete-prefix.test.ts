@@ -6,8 +6,9 @@ import { startTestCluster } from '../verification/testing/index.ts';
 import { deletePrefix } from './delete-prefix.ts';
 import type { Client, RangeOptions } from './index.ts';
 import type { Bytes } from './options.ts';
+import { largeCase } from '#test/support/full.js';
 
-test('deletePrefix deletes all matching keys and has no range open while deleting', async () => {
+test('deletePrefix deletes all matching keys and has no range open while deleting', largeCase, async () => {
   const cluster = await startTestCluster({ servers: 1 });
   try {
     const client = await cluster.client();

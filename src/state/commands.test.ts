@@ -12,6 +12,7 @@ import { allOps, keyOps } from '#test/support/state/op-arbitraries.js';
 import { isKeyOp } from '../api/ops.ts';
 import { bytes, open, run, set } from '#test/support/state/kv.js';
 import { encodeTransaction } from '../api/transaction-codec.ts';
+import { sample } from '#test/support/full.js';
 
 const packr = new Packr({ useRecords: false });
 const uint = fc.maxSafeNat();
@@ -298,7 +299,7 @@ test('apply never throws, and malformed bytes change nothing', () => {
     run(fresh, { command: 'register' }, 0);
     if (fresh.apply(garbage, 0).status === 'malformed') assert.equal(fresh.stateHash(), before);
   });
-  fc.assert(property, { seed: 3, numRuns: 3_000 });
+  fc.assert(property, { seed: 3, numRuns: sample(3_000) });
 });
 
 test('stored values do not alias the bytes of the command', () => {

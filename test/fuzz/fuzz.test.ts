@@ -9,7 +9,7 @@ import { memcachedProtocol } from './memcached.ts';
 import { protocols } from './protocols.ts';
 import { textProtocol } from './text.ts';
 import { usersProtocol } from './users.ts';
-import { soak } from '../support/full.ts';
+import { sample, soak } from '../support/full.ts';
 
 const seed = 1;
 
@@ -26,7 +26,7 @@ const samples: Readonly<Record<string, number>> = {
 };
 
 for (const protocol of protocols) {
-  const inputs = (samples[protocol.name] ?? 500) * (soak ? 50 : 1);
+  const inputs = sample(samples[protocol.name] ?? 500) * (soak ? 50 : 1);
   test(`${protocol.name} passes ${inputs} random inputs`, async () => {
     const failure = await fuzz(protocol, { inputs, seed });
     assert.equal(failure?.error, undefined, `seed ${failure?.seed}`);

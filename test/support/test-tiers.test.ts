@@ -6,11 +6,12 @@ import { pathToFileURL } from 'node:url';
 import { parse } from 'yaml';
 import { root } from './root.ts';
 
-type Pass = { name: string; includes: (file: string) => boolean; env?: object };
+type Pass = { name: string; includes: (file: string) => boolean; env?: object; node?: string };
 
 const script = (name: string) => import(pathToFileURL(join(root, 'scripts', 'tests', name)).href);
 const { NAMED_FILES, soakPasses, testFiles, tiers } = await script('tiers.mjs');
 const { affectedBy, AREAS } = await script('affected.mjs');
+const { lanesOf, longestFirst } = await script('durations.mjs');
 const passes: Pass[] = tiers.full.passes;
 const files: string[] = testFiles();
 
@@ -46,9 +47,38 @@ test('every file and area that the runner names exists', () => {
   for (const path of [...NAMED_FILES, ...Object.keys(AREAS)]) assert.ok(existsSync(join(root, path)), path);
 });
 
-test('the daily workflow runs every pass of the soak', () => {
+test('the daily workflow runs every pass of the full tier and of the soak, with all its shards', () => {
   const { jobs } = parse(readFileSync(join(root, '.github', 'workflows', 'daily.yml'), 'utf8'));
-  assert.deepEqual(jobs.tests.strategy.matrix.pass, ['full', ...soakPasses.map(({ name }: Pass) => name)]);
+  const runs: string[] = jobs.tests.strategy.matrix.run.map((run: string) =>
+    run.replace(/ --minutes \d+$/, ''),
+  );
+  const shardsOf = (name: string) => (name === 'clusters' ? [1, 2, 3].map((n) => ` --shard ${n}/3`) : ['']);
+  assert.deepEqual(runs, [
+    ...passes.flatMap(({ name }) => shardsOf(name).map((shard) => `test:full -- --pass ${name}${shard}`)),
+    ...soakPasses.map(({ name }: Pass) => `soak -- --pass ${name}`),
+  ]);
+});
+
+test('the longest recorded job starts first, and shards share all jobs evenly', () => {
+  const [pass] = tiers.quick.passes;
+  const { quick } = JSON.parse(readFileSync(join(root, 'scripts', 'tests', 'durations.json'), 'utf8'));
+  const jobs = Object.keys(quick).map((name) => ({ name }));
+  const longest = Math.max(...Object.values<number>(quick));
+  assert.equal(quick[longestFirst(pass, jobs)[0].name], longest);
+  const lanes: { jobs: object[]; seconds: number }[] = lanesOf(pass, jobs, 3);
+  assert.deepEqual(new Set(lanes.flatMap((lane) => lane.jobs)), new Set(jobs));
+  assert.equal(lanes.flatMap((lane) => lane.jobs).length, jobs.length);
+  const seconds = lanes.map((lane) => lane.seconds);
+  assert.ok(Math.max(...seconds) - Math.min(...seconds) <= longest);
+});
+
+test("the image's Node.js runs the gate with default settings", () => {
+  const onImage = passes.filter(({ node, env }) => node !== undefined && env === undefined);
+  for (const file of [tiers.quick, tiers.smoke].flatMap((tier) => files.filter(tier.passes[0].includes)))
+    assert.ok(
+      onImage.some(({ includes }) => includes(file)),
+      file,
+    );
 });
 
 test('a change selects the tests that import it, run it or read it', () => {

@@ -9,6 +9,7 @@ import { readInventory } from '../inventory.ts';
 import { decodeObject } from './object-format.ts';
 import { select } from './selection.ts';
 import { chainAfter, missingAfter } from './timelines.ts';
+import { sample } from '#test/support/full.js';
 
 /** Checks that the stored entries of all periods are those of the log. */
 async function assertStoredLog({ location, log }: MemoryCluster): Promise<void> {
@@ -20,7 +21,7 @@ async function assertStoredLog({ location, log }: MemoryCluster): Promise<void> 
 }
 
 test('two archivers keep the whole retention period restorable through restarts and failures', async () => {
-  for (let seed = 1; seed <= 5; seed++) {
+  for (let seed = 1; seed <= sample(5); seed++) {
     const prng = createPrng(seed);
     const world = new MemoryCluster();
     const steps = [world.start(), world.start()];

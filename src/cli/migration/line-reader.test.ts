@@ -8,6 +8,7 @@ import { createPrng } from '../../base/prng.ts';
 import type { Line } from '../../common/input/text.ts';
 import { readLines } from './line-reader.ts';
 import type { SourceFile } from '../../common/source-file.ts';
+import { largeCase } from '#test/support/full.js';
 
 let directory: string;
 before(() => {
@@ -45,18 +46,22 @@ test("reading from a line's end offset returns the following lines", async () =>
   }
 });
 
-test('a line can hold the largest value fully escaped, but a much longer line is rejected', async () => {
-  const file = sourceFile('long');
-  const bytes = 6 * limits.valueBytesCeiling;
-  writeFileSync(file.path, '');
-  truncateSync(file.path, bytes);
-  assert.equal((await readLines(file, 0, 1).next()).value?.text.length, bytes);
-  truncateSync(file.path, 2 * bytes);
-  await assert.rejects(readLines(file, 0, 1).next(), {
-    code: 'INVALID_ARGUMENT',
-    message: 'long:1: the line is longer than any entry',
-  });
-});
+test(
+  'a line can hold the largest value fully escaped, but a much longer line is rejected',
+  largeCase,
+  async () => {
+    const file = sourceFile('long');
+    const bytes = 6 * limits.valueBytesCeiling;
+    writeFileSync(file.path, '');
+    truncateSync(file.path, bytes);
+    assert.equal((await readLines(file, 0, 1).next()).value?.text.length, bytes);
+    truncateSync(file.path, 2 * bytes);
+    await assert.rejects(readLines(file, 0, 1).next(), {
+      code: 'INVALID_ARGUMENT',
+      message: 'long:1: the line is longer than any entry',
+    });
+  },
+);
 
 test('a last line that was cut inside a character can be skipped', async () => {
   const file = sourceFile('cut');

@@ -8,6 +8,7 @@ import type { Client } from '../../client/index.ts';
 import { startTestCluster, type TestCluster } from '../../verification/testing/index.ts';
 import { loadFile, type LoadResult } from './load-file.ts';
 import { entryJson } from '../keys/output.ts';
+import { largeCase } from '#test/support/full.js';
 
 let directory: string;
 let cluster: TestCluster;
@@ -50,7 +51,7 @@ test('exported keys are loaded with their flags, and leased keys get a TTL', asy
   assert.deepEqual([packed?.string(), packed?.flags, packed?.ttl], ['x', 2 ** 31, null]);
 });
 
-test('a batch with too many appends to a large value is split', async () => {
+test('a batch with too many appends to a large value is split', largeCase, async () => {
   const value = 'x'.repeat(100_000);
   await client.put('log', value);
   const tails = Array.from({ length: 700 }, (_, i) => `${i};`);
@@ -72,15 +73,19 @@ test('deleting a key above the absolute size limit fails with TOO_LARGE', async 
   await assert.rejects(client.delete('k'.repeat(limits.keyBytesCeiling + 1)), { code: 'TOO_LARGE' });
 });
 
-test('an oversized value is reported with its line number, after the preceding lines are loaded', async () => {
-  const long = 'x'.repeat(limits.valueBytesCeiling + 1);
-  await assert.rejects(load({ key: 'short', value: 'x' }, { key: 'long', value: long }), {
-    code: 'TOO_LARGE',
-    message:
-      /lines\.jsonl:2: a value of 16777217 bytes exceeds the limit of 16777216; .*loaded up to line 1$/,
-  });
-  assert.equal((await client.get('short'))?.string(), 'x');
-});
+test(
+  'an oversized value is reported with its line number, after the preceding lines are loaded',
+  largeCase,
+  async () => {
+    const long = 'x'.repeat(limits.valueBytesCeiling + 1);
+    await assert.rejects(load({ key: 'short', value: 'x' }, { key: 'long', value: long }), {
+      code: 'TOO_LARGE',
+      message:
+        /lines\.jsonl:2: a value of 16777217 bytes exceeds the limit of 16777216; .*loaded up to line 1$/,
+    });
+    assert.equal((await client.get('short'))?.string(), 'x');
+  },
+);
 
 test('an interruption during validation fails with ABORTED', async () => {
   await assert.rejects(loadUnder(AbortSignal.abort(), { key: 'k', value: 'v' }), { code: 'ABORTED' });
@@ -115,7 +120,7 @@ test('files with a byte order mark and CRLF are loaded', async () => {
   }
 });
 
-test('a load of a one-line dump resumes after the last batch that was applied', async () => {
+test('a load of a one-line dump resumes after the last batch that was applied', largeCase, async () => {
   const base64 = (text: string): string => Buffer.from(text).toString('base64');
   const kvs = Array.from({ length: 1_200 }, (_, i) => ({
     key: base64(`dump/${i}`),

@@ -3,6 +3,7 @@ import { after, test } from 'node:test';
 import { Keyv } from 'keyv';
 import { startTestCluster } from '../../verification/testing/index.ts';
 import { KeyvKvraft } from './keyv.ts';
+import { largeCase } from '#test/support/full.js';
 
 /* The tests with Keyv 6 are in test/third-party/installed, because it installs without warnings only on Node.js 22. */
 
@@ -27,7 +28,7 @@ test('Keyv 5 iterates over a namespace', async () => {
   ]);
 });
 
-test('Keyv can write, read and delete more entries than fit in one batch', async () => {
+test('Keyv can write, read and delete more entries than fit in one batch', largeCase, async () => {
   const keyv = new Keyv({ store: new KeyvKvraft(client), namespace: 'many', throwOnErrors: true });
   const keys = Array.from({ length: 5_000 }, (_, i) => `${i}`);
   await keyv.setMany(keys.map((key) => ({ key, value: Number(key) })));

@@ -4,6 +4,7 @@ import { KvraftError } from '../../common/errors.ts';
 import type { BatchOperation, Client } from '../index.ts';
 import { startTestCluster } from '../../verification/testing/index.ts';
 import { readMany, writeMany } from './many.ts';
+import { largeCase } from '#test/support/full.js';
 
 const put = (key: string, value: string): BatchOperation => ({ op: 'put', key, value });
 const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `key-${i}`);
@@ -31,7 +32,7 @@ test('too many keys or operations for one call are split into several calls, in 
   assert.deepEqual(calls, [2_500, 2_500, 2_500, 2_500]);
 });
 
-test('values that together exceed the size limit are split into several calls', async () => {
+test('values that together exceed the size limit are split into several calls', largeCase, async () => {
   const cluster = await startTestCluster({ servers: 1 });
   try {
     // The server shares this process, and 20 MiB can take longer than the default timeout on a busy machine.

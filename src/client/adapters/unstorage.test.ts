@@ -4,12 +4,13 @@ import { setImmediate } from 'node:timers/promises';
 import { KvraftError, type Client } from '../index.ts';
 import { startTestCluster } from '../../verification/testing/index.ts';
 import { kvraftDriver } from './unstorage.ts';
+import { largeCase } from '#test/support/full.js';
 
 const cluster = await startTestCluster({ servers: 1 });
 const client = await cluster.client();
 after(() => cluster.close());
 
-test('the driver writes and reads more items than fit in one batch', async () => {
+test('the driver writes and reads more items than fit in one batch', largeCase, async () => {
   const driver = kvraftDriver({ client, base: 'many' });
   const items = Array.from({ length: 5_000 }, (_, i) => ({ key: `${i}`, value: `value ${i}` }));
   await driver.setItems(items);

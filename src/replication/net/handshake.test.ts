@@ -25,6 +25,7 @@ import {
 import { pack, unpack } from '../../common/msgpack.ts';
 import { netLimits } from './net-limits.ts';
 import type { PeerIdentity } from './transport.ts';
+import { sample } from '#test/support/full.js';
 
 const CLUSTER = '0123456789abcdef0123456789abcdef';
 
@@ -197,9 +198,9 @@ test('random and mutated bytes never throw anything but the protocol error', () 
         }
       }
     }),
-    { seed: 3, numRuns: 2_000 },
+    { seed: 3, numRuns: sample(2_000) },
   );
-  assert.ok(failures > 1_000, 'most inputs are invalid');
+  assert.ok(failures > sample(1_000), 'most inputs are invalid');
 });
 
 test('a refusal reason is truncated, and its control characters are replaced', () => {

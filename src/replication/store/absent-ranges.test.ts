@@ -3,9 +3,10 @@ import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { AbsentRanges } from './absent-ranges.ts';
 import { LAST_KEY } from './keys.ts';
+import { sample } from '#test/support/full.js';
 
 test('the ranges hold every key of a recent miss, and never a key that exists', () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= sample(20); seed++) {
     const prng = createPrng(seed);
     const draw = (): string => `k${prng.below(5_000)}`;
     const keys = [...new Set(Array.from({ length: 50 * seed }, draw))].sort();

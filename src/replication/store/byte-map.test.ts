@@ -5,6 +5,7 @@ import { Slabs } from '../../base/slabs.ts';
 import { ByteMap, keyOf, chunkIndexOf, referenceTo, startOf, valueOf } from './byte-map.ts';
 import { hashKey } from '../../base/key-hash.ts';
 import { bytes, text } from '#test/support/replication/store/store.js';
+import { sample } from '#test/support/full.js';
 
 type Hash = (key: string) => number;
 
@@ -70,7 +71,7 @@ for (const [name, hash] of Object.entries<Hash>({
       }
       for (const [view, value] of views) assert.equal(text(view), value, 'returned views never change');
     });
-    fc.assert(run, { numRuns: 50, seed: 1 });
+    fc.assert(run, { numRuns: sample(50), seed: 1 });
   });
 }
 

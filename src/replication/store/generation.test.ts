@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { encodeRecord } from '../../state/format/records.ts';
 import { Generation } from './generation.ts';
 import { bytes, text } from '#test/support/replication/store/store.js';
+import { largeCase, sample } from '#test/support/full.js';
 
 v8.setFlagsFromString('--expose-gc');
 const collectGarbage = vm.runInNewContext('gc') as () => void;
@@ -30,20 +31,24 @@ function measure(entries: number, make: (i: number) => Uint8Array | null): numbe
   return generation.bytes / taken;
 }
 
-test('the size estimate of a generation is close to its real memory use, for all value sizes', () => {
-  const record = (bytes: number) => (version: number) =>
-    encodeRecord({ version, flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array(bytes) });
-  const shares = [
-    measure(30_000, record(10)),
-    measure(30_000, record(100)),
-    measure(10_000, record(1_000)),
-    measure(1_000, record(20_000)),
-    measure(30_000, () => null),
-  ];
-  // A fifth of the memory may be in a partly filled slab.
-  for (const share of shares)
-    assert(share > 0.55 && share < 1.4, shares.map((each) => each.toFixed(2)).join(' '));
-});
+test(
+  'the size estimate of a generation is close to its real memory use, for all value sizes',
+  largeCase,
+  () => {
+    const record = (bytes: number) => (version: number) =>
+      encodeRecord({ version, flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array(bytes) });
+    const shares = [
+      measure(30_000, record(10)),
+      measure(30_000, record(100)),
+      measure(10_000, record(1_000)),
+      measure(1_000, record(20_000)),
+      measure(30_000, () => null),
+    ];
+    // A fifth of the memory may be in a partly filled slab.
+    for (const share of shares)
+      assert(share > 0.55 && share < 1.4, shares.map((each) => each.toFixed(2)).join(' '));
+  },
+);
 
 test('replaced values use no more memory than live ones, whether small or large', () => {
   const generation = new Generation();
@@ -117,7 +122,7 @@ test('a scan returns the entries in order, for any sequence of writes, scans and
       }
     });
   });
-  fc.assert(run, { numRuns: 300, seed: 1 });
+  fc.assert(run, { numRuns: sample(300), seed: 1 });
 });
 
 test('only scanned namespaces are kept sorted, and only for a few generations after the last scan', () => {

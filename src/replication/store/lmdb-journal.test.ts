@@ -24,6 +24,7 @@ import {
   realClock,
 } from '#test/support/replication/store/store.js';
 import type { Store } from './store.ts';
+import { largeCase } from '#test/support/full.js';
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'kvraft-journal-'));
 after(() => fs.rmSync(root, { recursive: true }));
@@ -145,28 +146,32 @@ test('a journal written over a longer one ignores the leftover bytes', () => {
 
 const ROUNDS_MAX = 200;
 
-test('each snapshot taken during a large write shows the state at exactly one position', async () => {
-  const store = open(newDirectory());
-  const states = new Map<number, [string, string][]>();
-  // A fast write may finish between two snapshots, so repeat until one is observed in progress.
-  let wasSeen = false;
-  for (let index = 1; index <= 3 || !wasSeen; index++) {
-    assert.ok(index <= ROUNDS_MAX, 'a write is observed in progress');
-    for (let key = 0; key < 6_000; key++) {
-      const name = `k${String((key * 7 + index) % 10_000).padStart(5, '0')}`;
-      if (key % 10 === 0) store.delete(name);
-      else store.put(name, bytes(`${index}:${key}`));
+test(
+  'each snapshot taken during a large write shows the state at exactly one position',
+  largeCase,
+  async () => {
+    const store = open(newDirectory());
+    const states = new Map<number, [string, string][]>();
+    // A fast write may finish between two snapshots, so repeat until one is observed in progress.
+    let wasSeen = false;
+    for (let index = 1; index <= 3 || !wasSeen; index++) {
+      assert.ok(index <= ROUNDS_MAX, 'a write is observed in progress');
+      for (let key = 0; key < 6_000; key++) {
+        const name = `k${String((key * 7 + index) % 10_000).padStart(5, '0')}`;
+        if (key % 10 === 0) store.delete(name);
+        else store.put(name, bytes(`${index}:${key}`));
+      }
+      store.advance(at(index));
+      states.set(index, contents(store));
+      store.setLogDurable(index);
+      store.checkpoint();
+      while (store.durablePosition.index < index) {
+        const { index: shownIndex, entries } = shown(store);
+        assert.deepEqual(entries, states.get(shownIndex) ?? []);
+        wasSeen ||= shownIndex === index;
+        await new Promise((resolve) => setImmediate(resolve));
+      }
     }
-    store.advance(at(index));
-    states.set(index, contents(store));
-    store.setLogDurable(index);
-    store.checkpoint();
-    while (store.durablePosition.index < index) {
-      const { index: shownIndex, entries } = shown(store);
-      assert.deepEqual(entries, states.get(shownIndex) ?? []);
-      wasSeen ||= shownIndex === index;
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-  }
-  assert.equal(await close(store), null);
-});
+    assert.equal(await close(store), null);
+  },
+);

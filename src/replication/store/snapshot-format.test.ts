@@ -7,6 +7,7 @@ import { POSITION_KEY } from './keys.ts';
 import { SnapshotDecoder, SnapshotEncoder } from './snapshot-format.ts';
 import { at, bytes } from '#test/support/replication/store/store.js';
 import type { StateKey } from './store.ts';
+import { largeCase } from '#test/support/full.js';
 
 type Pair = [StateKey, Uint8Array];
 
@@ -105,20 +106,24 @@ test('an oversized frame is rejected before memory is allocated for it', () => {
   assert.throws(() => decode([header]), { code: 'PROTOCOL', message: /frame of \d+ bytes/ });
 });
 
-test('an entry of any size, also one that no message holds, is sent in chunks of a bounded size', () => {
-  // The frame of the first entry alone has 17 bytes besides the value.
-  const exact = [limits.snapshotChunkBytesMax - 17, 2 * limits.snapshotChunkBytesMax - 17];
-  for (const size of [...exact.flatMap((each) => [each - 1, each, each + 1]), limits.frameBytesMax + 1]) {
-    const value = Buffer.alloc(size, 'a pattern of 23 letters');
-    const chunks = encode([['ka', value], pair('kb', 'after')]);
-    for (const { length } of chunks)
-      assert.ok(length > 0 && length <= limits.snapshotChunkBytesMax, `${length} bytes`);
-    const { pairs, complete } = decode(chunks);
-    assert.ok(complete);
-    assert.ok(value.equals(pairs[0]![1]), `a value of ${size} bytes`);
-    assert.deepEqual(pairs.slice(1), [pair('kb', 'after')]);
-  }
-});
+test(
+  'an entry of any size, also one that no message holds, is sent in chunks of a bounded size',
+  largeCase,
+  () => {
+    // The frame of the first entry alone has 17 bytes besides the value.
+    const exact = [limits.snapshotChunkBytesMax - 17, 2 * limits.snapshotChunkBytesMax - 17];
+    for (const size of [...exact.flatMap((each) => [each - 1, each, each + 1]), limits.frameBytesMax + 1]) {
+      const value = Buffer.alloc(size, 'a pattern of 23 letters');
+      const chunks = encode([['ka', value], pair('kb', 'after')]);
+      for (const { length } of chunks)
+        assert.ok(length > 0 && length <= limits.snapshotChunkBytesMax, `${length} bytes`);
+      const { pairs, complete } = decode(chunks);
+      assert.ok(complete);
+      assert.ok(value.equals(pairs[0]![1]), `a value of ${size} bytes`);
+      assert.deepEqual(pairs.slice(1), [pair('kb', 'after')]);
+    }
+  },
+);
 
 test('snapshot chunks are close to the requested size for any values', () => {
   const pairs = fc.uniqueArray(

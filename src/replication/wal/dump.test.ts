@@ -9,6 +9,7 @@ import {
   hardState,
   imageVfs,
 } from '#test/support/replication/wal/wal-bench.js';
+import { largeCase } from '#test/support/full.js';
 
 const PATH = `${DIRECTORY}/0000000001.wal`;
 
@@ -75,7 +76,7 @@ test('the dump shows damage together with the surrounding records', () => {
   assert.match(lines.at(-1)!, /^not usable: data\/log\/0000000001\.wal, byte 728: .*hard-state says/);
 });
 
-test('a log can be dumped however it is damaged', () => {
+test('a log can be dumped however it is damaged', largeCase, () => {
   const image = recorded().disk.image();
   for (const [name, file] of image) {
     for (let at = 0; at < file.length; at += 7) {

@@ -3,9 +3,10 @@ import { test } from 'node:test';
 import { entry, hardState, WalBench } from '#test/support/replication/wal/wal-bench.js';
 import { ENTRY_BYTES } from '../raft/raft-log.ts';
 import type { Entry } from '../raft/types.ts';
+import { sample } from '#test/support/full.js';
 
 test('any range of the log is read back after appends, conflicts, compactions, resets and restarts', () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= sample(10); seed++) {
     const bench = new WalBench({ seed, segmentBytes: 200_000 });
     const { prng } = bench;
     let log: Entry[] = [];

@@ -11,6 +11,7 @@ import {
 } from '#test/support/replication/wal/wal-bench.js';
 import { SEGMENT_HEADER_BYTES } from './format.ts';
 import { DiskFile } from '#dist/verification/sim/disk-file.js';
+import { sample } from '#test/support/full.js';
 
 const segmentFiles = (bench: WalBench): string[] =>
   [...bench.disk.image().keys()].filter((path) => path.endsWith('.wal')).sort();
@@ -301,7 +302,7 @@ test('the first write to a block covers all of it, and the padding never reaches
 });
 
 test('the limit of the segments can change at any time, without losing an entry', () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= sample(10); seed++) {
     const bench = new WalBench({ seed, segmentBytes: 65_536 });
     for (let index = 1; index <= 100; index++) {
       bench.append([entry(index, 1, 'x'.repeat(bench.prng.below(6_000)))]);

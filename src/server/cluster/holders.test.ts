@@ -10,6 +10,7 @@ import { CounterTimes } from './counter-times.ts';
 import { Holders, type KindOfHolding } from './holders.ts';
 import { NO_PRESENCE } from './presence.ts';
 import { visibleRequests, type ExplainedRequest } from './slow-requests.ts';
+import { sample } from '#test/support/full.js';
 
 const USER = 7;
 const permissions = new Permissions([{ read: ['m/', 'queue/a'], write: [], manage: [] }]);
@@ -87,7 +88,8 @@ test('pages and cursors of holders do not depend on unreadable keys', async () =
       [100, 30],
     );
   }
-  for (let seed = 1; seed <= 4; seed++) assert.deepEqual(await pagesOf(seed), expected, `seed ${seed}`);
+  for (let seed = 1; seed <= sample(4); seed++)
+    assert.deepEqual(await pagesOf(seed), expected, `seed ${seed}`);
 });
 
 test('the list of slow requests does not depend on requests for unreadable keys', () => {

@@ -6,6 +6,7 @@ import { MachineService } from '#test/support/server/service/machine-service.js'
 import { EPOCH_MS, Redis } from '#test/support/state/redis/redis.js';
 import { Permissions } from '../../state/access/permissions.ts';
 import { findLocks, guessRedisLocks } from './locks.ts';
+import { largeCase } from '#test/support/full.js';
 
 const START = { lease: 0, key: '' };
 
@@ -83,23 +84,27 @@ test('a paged scan finds a few locks among many leased keys', async () => {
   );
 });
 
-test('readable Redis strings that expire and are named like a lock are possible locks', async () => {
-  const redis = new Redis();
-  for (let at = 0; at < 2_500; at++) redis.call('SET', `cache:${at}`, 'v', 'PX', 1_000);
-  redis.call('SET', 'locks:report', 'v', 'NX', 'PX', 30_000);
-  redis.call('SET', 'bull:mail:7:lock', 'v', 'PX', 20_000);
-  redis.call('SET', 'jobLock', 'v', 'PXAT', EPOCH_MS + 25_000);
-  for (const name of ['blocked:ada', 'clock', 'locks:released']) redis.call('SET', name, 'v', 'PX', 10_000);
-  redis.call('DEL', 'locks:released');
-  redis.call('SET', 'locks:count', '1');
-  redis.block(['SADD locks:names a', 'PEXPIRE locks:names 10000']);
-  const found = async (limit: number, permissions: Permissions | null): Promise<string[]> =>
-    (await guessRedisLocks(redis.opened.machine, nodeClock, limit, permissions)).map(({ key }) => key);
-  const all = ['redis/0/bull:mail:7:lock', 'redis/0/jobLock', 'redis/0/locks:report'];
-  assert.deepEqual(await found(100, null), all);
-  assert.deepEqual(await found(1, null), all.slice(0, 1));
-  assert.deepEqual(
-    await found(1, new Permissions([{ read: ['redis/0/locks:'], write: [], manage: [] }])),
-    all.slice(2),
-  );
-});
+test(
+  'readable Redis strings that expire and are named like a lock are possible locks',
+  largeCase,
+  async () => {
+    const redis = new Redis();
+    for (let at = 0; at < 2_500; at++) redis.call('SET', `cache:${at}`, 'v', 'PX', 1_000);
+    redis.call('SET', 'locks:report', 'v', 'NX', 'PX', 30_000);
+    redis.call('SET', 'bull:mail:7:lock', 'v', 'PX', 20_000);
+    redis.call('SET', 'jobLock', 'v', 'PXAT', EPOCH_MS + 25_000);
+    for (const name of ['blocked:ada', 'clock', 'locks:released']) redis.call('SET', name, 'v', 'PX', 10_000);
+    redis.call('DEL', 'locks:released');
+    redis.call('SET', 'locks:count', '1');
+    redis.block(['SADD locks:names a', 'PEXPIRE locks:names 10000']);
+    const found = async (limit: number, permissions: Permissions | null): Promise<string[]> =>
+      (await guessRedisLocks(redis.opened.machine, nodeClock, limit, permissions)).map(({ key }) => key);
+    const all = ['redis/0/bull:mail:7:lock', 'redis/0/jobLock', 'redis/0/locks:report'];
+    assert.deepEqual(await found(100, null), all);
+    assert.deepEqual(await found(1, null), all.slice(0, 1));
+    assert.deepEqual(
+      await found(1, new Permissions([{ read: ['redis/0/locks:'], write: [], manage: [] }])),
+      all.slice(2),
+    );
+  },
+);

@@ -4,9 +4,9 @@ import { test } from 'node:test';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { allProtocols, type AllProtocols } from '#test/support/all-protocols.js';
 import { setOp } from '#test/support/policy/rpc.js';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const SEEDS = soak ? 50 : 2;
+const SEEDS = soak ? 50 : sample(2);
 const STEPS = 500;
 const NAMES = ['a', 'b', 'c'];
 /** The model counts time in ticks. A tick is much longer than the log time that the requests themselves take. */

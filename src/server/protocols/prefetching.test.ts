@@ -14,6 +14,7 @@ import { allProtocols, type AllProtocols } from '#test/support/all-protocols.js'
 import { ColdPrefetcher } from '#test/support/replication/store/prefetch.js';
 import { at } from '#test/support/replication/store/store.js';
 import { set } from '#test/support/state/kv.js';
+import { largeCase } from '#test/support/full.js';
 
 async function start(t: TestContext) {
   const directory = fs.mkdtempSync(`${os.tmpdir()}/kvraft-prefetching-`);
@@ -83,23 +84,27 @@ test('point reads of all protocols find small and large values in memory', async
   }
 });
 
-test('reads of large collections and strings find their pages in memory, and are counted once', async (t) => {
-  const { call, flush, machine, prefetcher } = await start(t);
-  const numbers = Array.from({ length: 5_000 }, (_, number) => String(number));
-  await call('HSET', 'hash', ...numbers.flatMap((number) => [`field-${number}`, number.padEnd(100)]));
-  await call('ZADD', 'scores', ...numbers.flatMap((number) => [number, `member-${number}`]));
-  await call('SET', 'string', 'x');
-  await call('SETRANGE', 'string', '1', 'x'.repeat(200_000));
-  await flush();
-  const { hits } = machine.redis.keyStatistics;
-  assert.match(await call('HGET', 'hash', 'field-1234'), /1234 /);
-  assert.match(await call('ZRANK', 'scores', 'member-4321'), /4321/);
-  assert.ok((await call('GET', 'string')).includes('x'.repeat(200_001)));
-  // A long request reports its progress by looking up a key that never exists.
-  const blocked = prefetcher.blocked.filter((read) => !('key' in read) || read.key !== namespaces.redis);
-  assert.deepEqual(blocked, []);
-  assert.equal(machine.redis.keyStatistics.hits, hits + 3);
-});
+test(
+  'reads of large collections and strings find their pages in memory, and are counted once',
+  largeCase,
+  async (t) => {
+    const { call, flush, machine, prefetcher } = await start(t);
+    const numbers = Array.from({ length: 5_000 }, (_, number) => String(number));
+    await call('HSET', 'hash', ...numbers.flatMap((number) => [`field-${number}`, number.padEnd(100)]));
+    await call('ZADD', 'scores', ...numbers.flatMap((number) => [number, `member-${number}`]));
+    await call('SET', 'string', 'x');
+    await call('SETRANGE', 'string', '1', 'x'.repeat(200_000));
+    await flush();
+    const { hits } = machine.redis.keyStatistics;
+    assert.match(await call('HGET', 'hash', 'field-1234'), /1234 /);
+    assert.match(await call('ZRANK', 'scores', 'member-4321'), /4321/);
+    assert.ok((await call('GET', 'string')).includes('x'.repeat(200_001)));
+    // A long request reports its progress by looking up a key that never exists.
+    const blocked = prefetcher.blocked.filter((read) => !('key' in read) || read.key !== namespaces.redis);
+    assert.deepEqual(blocked, []);
+    assert.equal(machine.redis.keyStatistics.hits, hits + 3);
+  },
+);
 
 test('a read that waits for the disk delays only its own connection, which keeps its order', async (t) => {
   const { call, flush, fetcher, redis, text } = await start(t);

@@ -9,6 +9,7 @@ import { IMPORT } from '../../api/redis/import.ts';
 import { createPrng } from '../../base/prng.ts';
 import { decodeCommand, encodeCommand } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
+import { largeCase, sample } from '#test/support/full.js';
 
 const CACHE = 'redis/0/c:';
 
@@ -63,16 +64,20 @@ function exactLruHitRate(draws: readonly number[], size: number): number {
   return hits / draws.length;
 }
 
-test('the hit rate is close to that of an exact LRU, even if the popular keys are neighbors', () => {
-  const draws = Array.from({ length: 12_000 }, zipf(createPrng(1), 6_000));
-  const rateOf = (evict: QuotaLimits['evict']): number => {
-    const cache = new Cache({ keys: 600, evict });
-    return draws.filter((rank) => cache.use(String(rank).padStart(5, '0'))).length / draws.length;
-  };
-  const exact = exactLruHitRate(draws, 600);
-  const [lru, lfu, random] = [rateOf('allkeys-lru'), rateOf('volatile-lfu'), rateOf('allkeys-random')];
-  assert(lru > exact - 0.015 && lfu > exact && random < exact - 0.03, String([exact, lru, lfu, random]));
-});
+test(
+  'the hit rate is close to that of an exact LRU, even if the popular keys are neighbors',
+  largeCase,
+  () => {
+    const draws = Array.from({ length: 12_000 }, zipf(createPrng(1), 6_000));
+    const rateOf = (evict: QuotaLimits['evict']): number => {
+      const cache = new Cache({ keys: 600, evict });
+      return draws.filter((rank) => cache.use(String(rank).padStart(5, '0'))).length / draws.length;
+    };
+    const exact = exactLruHitRate(draws, 600);
+    const [lru, lfu, random] = [rateOf('allkeys-lru'), rateOf('volatile-lfu'), rateOf('allkeys-random')];
+    assert(lru > exact - 0.015 && lfu > exact && random < exact - 0.03, String([exact, lru, lfu, random]));
+  },
+);
 
 test('a new leader does not start with the popular keys at the beginning', () => {
   const cache = new Cache({ keys: 2_000, evict: 'allkeys-lru' });
@@ -207,7 +212,7 @@ test('an eviction is a keyspace event, and frees the pages of a collection', () 
   assert.equal(cache.machine.quotas.find(CACHE)?.eviction?.evicted, 1);
 });
 
-for (let seed = 1; seed <= 6; seed++)
+for (let seed = 1; seed <= sample(6); seed++)
   test(`replicas agree, and only evictable keys disappear, seed ${seed}`, (t) => {
     const prng = createPrng(seed);
     const options = { purgedRecordsMax: 7, evictionHeadroom: { keys: 5, bytes: 200 } };

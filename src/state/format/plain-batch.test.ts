@@ -6,6 +6,7 @@ import { decodeCommand, encodeCommand } from '../commands.ts';
 import { open, run, set } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';
 import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './plain-batch.ts';
+import { sample } from '#test/support/full.js';
 
 const uint = fc.oneof(fc.maxSafeNat(), fc.nat(300), fc.constant(Number.MAX_SAFE_INTEGER));
 const bytes = (max: number): fc.Arbitrary<Buffer> =>
@@ -105,7 +106,7 @@ test('a plain batch that is truncated or has trailing bytes is rejected', () => 
     }
     assert.equal(decodePlainBatch(Buffer.concat([encoded, Buffer.of(0)])), null);
   });
-  fc.assert(property, { seed: 2, numRuns: 100 });
+  fc.assert(property, { seed: 2, numRuns: sample(100) });
 });
 
 /** A batch has exactly one encoding, so whatever decodes must encode back to the same bytes. */
@@ -134,7 +135,7 @@ test('flipping any bit yields either another valid batch or a rejection', () => 
       if (decodesToItselfOrNothing(flipped)) others++;
     }
   });
-  fc.assert(property, { seed: 3, numRuns: 8 });
+  fc.assert(property, { seed: 3, numRuns: sample(8) });
   assert.ok(others > 0);
 });
 

@@ -8,6 +8,7 @@ import { Client, open, remove, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine/machine.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { CheckedFile } from './checked-file.ts';
+import { largeCase } from '#test/support/full.js';
 
 const KEYS = 50;
 /** Small enough that the history has several files, and large enough that startup does not read all of them. */
@@ -41,42 +42,46 @@ function readAt(machine: KvStateMachine, at: number): string | null {
   }
 }
 
-test('a damaged history file is detected by the state check and never produces a wrong result', () => {
-  const storage = saved();
-  checkState(storage);
-  const sound = open({}, storage.copy(), limits).machine;
-  const chunks = [...storage.range({ start: FILES, end: `${FILES}\xff` })].map(([key]) => key);
-  assert.ok(new Set(chunks.map((key) => key.split('/')[0])).size >= 3, 'there are several files');
-  const prng = createPrng(1);
-  let refused = 0;
-  for (const chunk of chunks) {
-    const damaged = storage.copy();
-    const bytes = Buffer.from(damaged.get(chunk) as Uint8Array);
-    const offset = prng.below(bytes.length);
-    bytes.writeUInt8(bytes.readUInt8(offset) ^ (1 << prng.below(8)), offset);
-    damaged.put(chunk, bytes);
-    assert.throws(() => checkState(damaged.copy()), {
-      code: 'STORE_DAMAGED',
-      message: /^history file [\da-f]{10} is damaged from byte \d+ to \d+/,
-    });
-    let machine: KvStateMachine;
-    try {
-      ({ machine } = open({}, damaged, limits));
-    } catch (error) {
-      assert.ok(error instanceof KvraftError && error.code === 'STORE_DAMAGED');
-      refused++;
-      continue;
+test(
+  'a damaged history file is detected by the state check and never produces a wrong result',
+  largeCase,
+  () => {
+    const storage = saved();
+    checkState(storage);
+    const sound = open({}, storage.copy(), limits).machine;
+    const chunks = [...storage.range({ start: FILES, end: `${FILES}\xff` })].map(([key]) => key);
+    assert.ok(new Set(chunks.map((key) => key.split('/')[0])).size >= 3, 'there are several files');
+    const prng = createPrng(1);
+    let refused = 0;
+    for (const chunk of chunks) {
+      const damaged = storage.copy();
+      const bytes = Buffer.from(damaged.get(chunk) as Uint8Array);
+      const offset = prng.below(bytes.length);
+      bytes.writeUInt8(bytes.readUInt8(offset) ^ (1 << prng.below(8)), offset);
+      damaged.put(chunk, bytes);
+      assert.throws(() => checkState(damaged.copy()), {
+        code: 'STORE_DAMAGED',
+        message: /^history file [\da-f]{10} is damaged from byte \d+ to \d+/,
+      });
+      let machine: KvStateMachine;
+      try {
+        ({ machine } = open({}, damaged, limits));
+      } catch (error) {
+        assert.ok(error instanceof KvraftError && error.code === 'STORE_DAMAGED');
+        refused++;
+        continue;
+      }
+      for (let at = sound.oldestVersion; at < sound.version; at += 397) {
+        const found = readAt(machine, at);
+        if (found !== null) assert.equal(found, readAt(sound, at), `version ${at}`);
+      }
     }
-    for (let at = sound.oldestVersion; at < sound.version; at += 397) {
-      const found = readAt(machine, at);
-      if (found !== null) assert.equal(found, readAt(sound, at), `version ${at}`);
-    }
-  }
-  assert.ok(
-    refused > 0 && refused < chunks.length,
-    `${refused} of ${chunks.length} were rejected at startup`,
-  );
-});
+    assert.ok(
+      refused > 0 && refused < chunks.length,
+      `${refused} of ${chunks.length} were rejected at startup`,
+    );
+  },
+);
 
 test('a missing history file is reported as damage unless it is the oldest', () => {
   const storage = saved();

@@ -7,9 +7,9 @@ import type { KvStateMachine } from '../machine/machine.ts';
 import { NaiveModel } from '#test/support/state/naive-model.js';
 import type { Op } from '../../api/ops.ts';
 import type { RecordView } from '../format/records.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const runs = soak ? 5_000 : 150;
+const runs = soak ? 5_000 : sample(150);
 
 const keys = ['a', 'ab', 'b', 'b\x00', 'b\x00c', 'common-1', 'common-2', 'common-21', 'z\xff', 'z\xff\xff'];
 const key = fc.constantFrom(...keys);

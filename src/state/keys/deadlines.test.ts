@@ -6,6 +6,7 @@ import { type AccessChange } from '../../api/access-change.ts';
 import type { ManagingCommand } from '../commands.ts';
 import { bytes, expire, open, register, run, type Opened } from '#test/support/state/kv.js';
 import { allOps, keyOps, type OpParts } from '#test/support/state/op-arbitraries.js';
+import { sample } from '#test/support/full.js';
 
 const options = { expiredKeysMax: 2, purgedRecordsMax: 2 };
 const backup = '0'.repeat(32);
@@ -113,6 +114,6 @@ test('the cached next deadline always equals a freshly computed one', () => {
       before = next;
     }
   });
-  fc.assert(property, { seed: 7, numRuns: 150 });
-  assert(changes > 1_000, `the deadline changed only ${changes} times`);
+  fc.assert(property, { seed: 7, numRuns: sample(150) });
+  assert(changes > sample(1_000), `the deadline changed only ${changes} times`);
 });

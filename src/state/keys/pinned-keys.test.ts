@@ -10,6 +10,7 @@ import { allOps } from '#test/support/state/op-arbitraries.js';
 import { type KeyPin, PinnedKeys } from './pinned-keys.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import { prefixEnd } from '../../api/transaction.ts';
+import { sample } from '#test/support/full.js';
 
 const all: RangeQuery = { start: '', end: null, limit: 1_000, bytesMax: 1e9 };
 
@@ -194,5 +195,5 @@ test('any number of pins, created and released in any order, each show the keys 
     for (const { pin } of pins) pin.end('enough');
     assert.equal(machine.pinned.bytes, 0);
   });
-  fc.assert(property, { seed: 31, numRuns: 150 });
+  fc.assert(property, { seed: 31, numRuns: sample(150) });
 });

@@ -8,7 +8,7 @@ import { ChangeLog } from './change-log.ts';
 import { countChanges } from './change-segment.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { decodeRecord, encodeRecord } from '../format/records.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
 interface ModelEvent {
   readonly version: number;
@@ -140,7 +140,7 @@ function run(seed: number): void {
 }
 
 test('the change log matches an array model across random saves and reloads', () => {
-  for (let seed = 1; seed <= (soak ? 2_000 : 60); seed++) {
+  for (let seed = 1; seed <= (soak ? 2_000 : sample(60)); seed++) {
     try {
       run(seed);
     } catch (error) {

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { ChangeQueue } from './change-queue.ts';
 import { decodeSegment } from './change-segment.ts';
+import { largeCase } from '#test/support/full.js';
 
 const KIB = 1024;
 
@@ -68,7 +69,7 @@ test('the buffers of dropped and trimmed chunks are reused', (t) => {
   assert(fillAndDrop(100, 40 * KIB) <= 101, 'one buffer each, of the right size');
 });
 
-test('buffer overhead is at most a third plus three chunks, for any change sizes', () => {
+test('buffer overhead is at most a third plus three chunks, for any change sizes', largeCase, () => {
   const sizes = [0, 100, 10 * KIB, 17 * KIB, 33 * KIB, 63 * KIB, 65 * KIB, 200 * KIB];
   const prng = createPrng(3);
   for (let round = 0; round < 40; round++) {

@@ -13,6 +13,7 @@ import {
   type Opened,
 } from '#test/support/state/kv.js';
 import { hasHistory, historyOf, recordKey, type KeyHistory } from '../format/records.ts';
+import { sample } from '#test/support/full.js';
 
 const records = ({ storage }: Opened): [string, Uint8Array][] =>
   [...storage.range({ start: recordKey(''), end: 'l' })].map(([key, record]) => [key.slice(1), record]);
@@ -134,5 +135,5 @@ test('records written by one atomic batch carry the version of its last change',
     run(opened.machine, { command: 'expire' }, 1);
     checkSaved(opened);
   });
-  fc.assert(property, { seed: 31, numRuns: 300 });
+  fc.assert(property, { seed: 31, numRuns: sample(300) });
 });

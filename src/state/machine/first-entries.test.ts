@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { createPrng } from '../../base/prng.ts';
 import { FirstEntries } from '../format/expiry.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
+import { sample } from '#test/support/full.js';
 
 const RANGE = { start: 'x', end: 'y' };
 const entryOf = (number: number): string => `x${String(number).padStart(5, '0')}`;
@@ -53,7 +54,7 @@ test('the cached first entries match a sorted list under random additions and re
   const prng = createPrng(1);
   const model = new Set<number>();
   let from = 0;
-  for (let step = 0; step < 30_000; step++) {
+  for (let step = 0; step < sample(30_000); step++) {
     const number = prng.below(10_000);
     // Alternate between phases in which the index grows and shrinks.
     if (prng.chance(step % 10_000 < 5_000 ? 0.9 : 0.1)) {

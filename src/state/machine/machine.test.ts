@@ -9,6 +9,7 @@ import { allOps, keyOps } from '#test/support/state/op-arbitraries.js';
 import { MemoryStorage } from '../values/memory-storage.ts';
 import { namespaces } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
+import { sample } from '#test/support/full.js';
 
 /** Small enough that every limit is reached within a few dozen commands. */
 const options: Partial<KvOptions> = {
@@ -118,7 +119,7 @@ test('replicas that save and restart at different points return the same replies
       assert.deepEqual(observe(restarting.machine, stampMs), seen);
     }
   });
-  fc.assert(property, { seed: 8, numRuns: 60 });
+  fc.assert(property, { seed: 8, numRuns: sample(60) });
 });
 
 test('the incremental hash matches the stored state after every command', () => {
@@ -131,7 +132,7 @@ test('the incremental hash matches the stored state after every command', () => 
       checkSaved(opened);
     }
   });
-  fc.assert(property, { seed: 9, numRuns: 60 });
+  fc.assert(property, { seed: 9, numRuns: sample(60) });
 });
 
 test('the random logs cover every reply and result status', () => {

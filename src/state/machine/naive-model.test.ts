@@ -12,9 +12,9 @@ import { tooNew } from '../../api/operations.ts';
 import type { KvOptions } from '../options.ts';
 import type { OpResult } from '../../api/replies.ts';
 import { encodeResult } from '../../api/transaction-codec.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const runs = soak ? 20_000 : 400;
+const runs = soak ? 20_000 : sample(400);
 
 /** Purges in small batches, and otherwise avoids limits that the model does not implement. */
 const options: Partial<KvOptions> = { purgedRecordsMax: 2, sessionTtlMs: 1e12 };

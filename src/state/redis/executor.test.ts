@@ -15,6 +15,7 @@ import {
   replyOf,
   type Parsed,
 } from '#test/support/state/redis/redis.js';
+import { largeCase, sample } from '#test/support/full.js';
 
 const numbers = (count: number, width = 0): string[] =>
   Array.from({ length: count }, (_, i) => String(i).padEnd(width, '.'));
@@ -212,7 +213,7 @@ test('a plain SET has the same reply and effect as one in a MULTI block', () => 
       }
     },
   );
-  fc.assert(property, { seed: 47, numRuns: 100 });
+  fc.assert(property, { seed: 47, numRuns: sample(100) });
 });
 
 test('a batch stores each page once, even if it deletes other collections in between', (t) => {
@@ -237,7 +238,7 @@ test('a stream caps its counter within a batch as it does between batches', () =
   assertSameInBatches([lines.map((line) => redis.opOf({ commands: [line.split(' ')] }))]);
 });
 
-test('copies of a large element count toward the work limit', () => {
+test('copies of a large element count toward the work limit', largeCase, () => {
   const redis = new Redis();
   const large = 'x'.repeat(1_000_000);
   redis.send({
@@ -260,7 +261,7 @@ test('reading a large element again, and parsing a number that is out of range, 
     assertError(redis.block(new Array<string>(4_000).fill(line)), /work limit/);
 });
 
-test('commands are charged for work that grows faster than their arguments', () => {
+test('commands are charged for work that grows faster than their arguments', largeCase, () => {
   const large = 'x'.repeat(1_000_000);
   const times = <T>(count: number, item: T): T[] => new Array<T>(count).fill(item);
   const manyKeys = ['mset', ...numbers(1_000).flatMap((key) => [key, 'v'])];

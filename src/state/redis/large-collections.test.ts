@@ -8,6 +8,7 @@ import { checkState } from '../saved/check-state.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { collectionOfPage, isWholePage, PageStore } from '../pages/pages.ts';
 import { livePages } from './saved-pages.ts';
+import { largeCase } from '#test/support/full.js';
 
 const SIZE = 1_200;
 /** A few of these fill a leaf, so the trees have three levels. */
@@ -113,34 +114,38 @@ const BULK_COMMANDS = [
   'XGROUP DELCONSUMER s g c; XGROUP DELCONSUMER s g d; XPENDING s g - + 1000; XGROUP DESTROY s g',
 ];
 
-test('requests that outgrow their working set have the results of release 3, and leave no pages behind', () => {
-  const [old, current] = [new Redis({}, 3), new Redis({ workingSetBytes: 64 * 1024 })];
-  for (const redis of [old, current]) {
-    redis.call('ZADD', 'z', ...range(600, (at) => [at % 7, member(at)]).flat());
-    redis.call('SADD', 'a', ...range(600, (at) => member(at + 200)));
-    redis.call('SADD', 'b', ...range(600, (at) => member(at + 400)));
-    redis.call('SADD', 'small', 1, 2, 3);
-    redis.call('RPUSH', 'l', ...range(900, (at) => member(at % 3)));
-    redis.block([...range(600, (at) => `XADD s ${at + 1} f v`), 'XGROUP CREATE s g 0']);
-    redis.block(
-      range(6, (at) => `XREADGROUP GROUP g ${'cde'[at % 3]} COUNT ${at % 3 === 1 ? 2 : 140} STREAMS s >`),
-    );
-  }
-  for (const command of BULK_COMMANDS.flatMap((line) => ['DEL out', ...line.split('; ')])) {
-    const reply = current.call(...command.split(' '));
-    assert(!(reply instanceof Error), command);
-    assert.deepEqual(reply, old.call(...command.split(' ')), command);
-  }
-  current.settle();
-  const { stored } = current;
-  const aborted =
-    "redis.call('lrem', 'l', 0, ARGV[1]) redis.call('copy', 'a', 'out') return {string.rep('x', 2^30)}";
-  assert(current.call('EVAL', aborted, 0, member(0)) instanceof Error);
-  assert.deepEqual(current.stored, stored);
-  checkSaved(current.opened);
-});
+test(
+  'requests that outgrow their working set have the results of release 3, and leave no pages behind',
+  largeCase,
+  () => {
+    const [old, current] = [new Redis({}, 3), new Redis({ workingSetBytes: 64 * 1024 })];
+    for (const redis of [old, current]) {
+      redis.call('ZADD', 'z', ...range(600, (at) => [at % 7, member(at)]).flat());
+      redis.call('SADD', 'a', ...range(600, (at) => member(at + 200)));
+      redis.call('SADD', 'b', ...range(600, (at) => member(at + 400)));
+      redis.call('SADD', 'small', 1, 2, 3);
+      redis.call('RPUSH', 'l', ...range(900, (at) => member(at % 3)));
+      redis.block([...range(600, (at) => `XADD s ${at + 1} f v`), 'XGROUP CREATE s g 0']);
+      redis.block(
+        range(6, (at) => `XREADGROUP GROUP g ${'cde'[at % 3]} COUNT ${at % 3 === 1 ? 2 : 140} STREAMS s >`),
+      );
+    }
+    for (const command of BULK_COMMANDS.flatMap((line) => ['DEL out', ...line.split('; ')])) {
+      const reply = current.call(...command.split(' '));
+      assert(!(reply instanceof Error), command);
+      assert.deepEqual(reply, old.call(...command.split(' ')), command);
+    }
+    current.settle();
+    const { stored } = current;
+    const aborted =
+      "redis.call('lrem', 'l', 0, ARGV[1]) redis.call('copy', 'a', 'out') return {string.rep('x', 2^30)}";
+    assert(current.call('EVAL', aborted, 0, member(0)) instanceof Error);
+    assert.deepEqual(current.stored, stored);
+    checkSaved(current.opened);
+  },
+);
 
-test('a collection above the memory limit can be copied and sorted, but not without end', (t) => {
+test('a collection above the memory limit can be copied and sorted, but not without end', largeCase, (t) => {
   const redis = new Redis({ workingSetBytes: 64 * 1024 });
   fill(redis);
   redis.call('SADD', 'set', ...range(SIZE, element));

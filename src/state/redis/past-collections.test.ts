@@ -8,10 +8,10 @@ import { Redis } from '#test/support/state/redis/redis.js';
 import { EntryLog } from '../format/entry-log.ts';
 import { getSaved } from '../history/saved-history.ts';
 import { bytesOf } from '../history/segment.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
 const MIB = 1024 * 1024;
-const SEEDS = soak ? 200 : 4;
+const SEEDS = soak ? 200 : sample(4);
 
 const read = ({ opened }: Redis, line: string, at?: number): string =>
   opened.machine.redis
@@ -82,7 +82,7 @@ test('each earlier collection is exact, and is refused only if it is large and w
       }
     }
   }
-  assert(counts.exact > 500 && counts.refused > 50, JSON.stringify(counts));
+  assert(counts.exact > sample(500) && counts.refused > sample(50), JSON.stringify(counts));
 });
 
 test('edits from before the upgrade are not mistaken for an unchanged collection', () => {

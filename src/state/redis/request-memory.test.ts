@@ -5,6 +5,7 @@ import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 import { encodeCommand } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
+import { largeCase } from '#test/support/full.js';
 
 const MIB = 2 ** 20;
 const SETTING = 'redisRequestMemoryBytesMax';
@@ -53,7 +54,7 @@ test('an earlier cluster version has no limit, and refuses to set one', () => {
   assert.equal(redis.opened.machine.settings[SETTING], Number.MAX_SAFE_INTEGER);
 });
 
-test('every way to use much memory is refused, and changes nothing', () => {
+test('every way to use much memory is refused, and changes nothing', largeCase, () => {
   const redis = small();
   for (let at = 0; at < 16; at++) {
     redis.call('set', `v${at}`, String(at).padEnd(MIB, '.'));
@@ -88,7 +89,7 @@ test('every way to use much memory is refused, and changes nothing', () => {
   assert.equal(redis.opened.machine.version, version);
 });
 
-test('what a request no longer needs does not count', () => {
+test('what a request no longer needs does not count', largeCase, () => {
   const redis = small();
   for (let at = 0; at < 32; at++) {
     redis.call('set', `v${at}`, String(at).padEnd(MIB, '.'));

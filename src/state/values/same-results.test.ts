@@ -6,9 +6,9 @@ import { bytes, checkSaved, Client, deleteFrom, expire, open, run, set } from '#
 import type { KvStateMachine } from '../machine/machine.ts';
 import { allOps, type OpParts } from '#test/support/state/op-arbitraries.js';
 import { getSaved } from './saved-values.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const runs = soak ? 3_000 : 80;
+const runs = soak ? 3_000 : sample(80);
 
 const keys = ['a', 'b', 'c', 'd', 'e\xff', 'f\x00'];
 const parts: OpParts = {

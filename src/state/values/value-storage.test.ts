@@ -22,9 +22,9 @@ import { getSaved } from './saved-values.ts';
 import { ValueFile } from './value-file.ts';
 import { StandIn, wholeOf } from '../format/stand-in.ts';
 import { ValueStorage } from './value-storage.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const runs = soak ? 10_000 : 200;
+const runs = soak ? 10_000 : sample(200);
 
 const options = { separatedBytesMin: 40, valueFileBytesMin: 300 };
 const text = (value: Uint8Array | undefined): string | undefined =>

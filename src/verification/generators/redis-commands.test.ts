@@ -9,9 +9,9 @@ import { needsLog } from '../../state/redis/command.ts';
 import { commands, findCommand } from '../../state/redis/table.ts';
 import { RedisCommands } from './redis-commands.ts';
 import { redisSyntax } from './redis-syntax.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const SEEDS = soak ? 1_000 : 30;
+const SEEDS = soak ? 1_000 : sample(30);
 
 test('every Redis command has a pattern that fits its arity', () => {
   const generator = new RedisCommands(createPrng(1));

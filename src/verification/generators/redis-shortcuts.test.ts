@@ -6,9 +6,9 @@ import { Work } from '../../state/redis/work.ts';
 import { append, checkSaved, remove } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { RedisCommands } from './redis-commands.ts';
-import { soak } from '#test/support/full.js';
+import { sample, soak } from '#test/support/full.js';
 
-const SEEDS = soak ? 300 : 6;
+const SEEDS = soak ? 300 : sample(6);
 /** The rewrite budget is small, so that a fast path that used it would defer other operations. */
 const OPTIONS = { valueBytesMax: 4_096, longValueBytes: 100, rewrittenBytesMax: 3_000 };
 

@@ -4,6 +4,7 @@ import { checkHistory } from './checker.ts';
 import type { ModelName, Operation } from './history.ts';
 import { generateHistory } from '#test/support/verification/linearizability/generator.js';
 import { append, get, history, operation, put } from '#test/support/verification/linearizability/handmade.js';
+import { largeCase, sample } from '#test/support/full.js';
 
 /** Overlapping appends that force an exhaustive search, because the read needs one more append than exists. */
 function hardKey(key: string): Operation[] {
@@ -77,7 +78,7 @@ test('the order before the blocked operation can include pending operations', ()
 
 test('a history is legal just before the blocked operation returns, and illegal after', () => {
   let illegal = 0;
-  for (let seed = 0; seed < 20; seed++) {
+  for (let seed = 0; seed < sample(20); seed++) {
     const legal = generateHistory({
       seed,
       model: 'register',
@@ -109,7 +110,7 @@ test('a history is legal just before the blocked operation returns, and illegal 
     assert.equal(checkHistory(history(cut(endMs), legal.header)).verdict, 'illegal');
     assert.equal(checkHistory(history(cut(endMs - 1e-9), legal.header)).verdict, 'ok');
   }
-  assert.ok(illegal >= 5, `${illegal} illegal histories`);
+  assert.ok(illegal >= sample(5), `${illegal} illegal histories`);
 });
 
 test('running out of steps deterministically gives the verdict unknown', () => {
@@ -168,7 +169,7 @@ test('operations that the model does not support are rejected', () => {
 
 for (const model of ['register', 'append', 'versioned'] satisfies ModelName[]) {
   test(`${model}: histories of a sequential store are linearizable`, () => {
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < sample(60); seed++) {
       const clients = 2 + (seed % 9);
       const unknownRate = seed % 3 === 0 ? 0 : 0.05;
       const shape = seed % 2 === 0 ? { keys: 1, values: 4 } : { keys: 4 };
@@ -178,7 +179,7 @@ for (const model of ['register', 'append', 'versioned'] satisfies ModelName[]) {
   });
 }
 
-test('a long history on one busy key is decided quickly', () => {
+test('a long history on one busy key is decided quickly', largeCase, () => {
   for (const model of ['register', 'append', 'versioned'] satisfies ModelName[]) {
     const made = generateHistory({
       seed: 5,

@@ -5,6 +5,7 @@ import type { History, ModelName } from './history.ts';
 import { formatHistory, parseHistory } from './history-json.ts';
 import { generateHistory } from '#test/support/verification/linearizability/generator.js';
 import { textOfBytes } from './text.ts';
+import { sample } from '#test/support/full.js';
 
 const parse = (...lines: (object | string)[]): History =>
   parseHistory(
@@ -162,7 +163,7 @@ test('any bytes survive as keys and values', () => {
       };
       assert.deepEqual(parseHistory(Buffer.from([...formatHistory(history)].join(''))), history);
     }),
-    { seed: 1, numRuns: 300 },
+    { seed: 1, numRuns: sample(300) },
   );
 });
 

@@ -3,8 +3,9 @@ import { test } from 'node:test';
 import { checkHistory, type CheckResult } from './checker.ts';
 import type { History, ModelName, Operation, OperationResult } from './history.ts';
 import { generateHistory } from '#test/support/verification/linearizability/generator.js';
+import { sample } from '#test/support/full.js';
 
-const SEEDS = Array.from({ length: 25 }, (_, seed) => seed);
+const SEEDS = Array.from({ length: sample(25) }, (_, seed) => seed);
 
 function legal(seed: number, model: ModelName): History {
   const made = generateHistory({ seed, model, clients: 6, keys: 2, operations: 240 });

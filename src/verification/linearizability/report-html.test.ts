@@ -9,6 +9,7 @@ import { get, history, operation, put } from '#test/support/verification/lineari
 import type { History } from './history.ts';
 import { pageScript, reportHtml } from './report-html.ts';
 import type { ReportData } from './report/report-data.ts';
+import { largeCase } from '#test/support/full.js';
 
 const pageOf = (of: History, title = 'history.jsonl'): string => reportHtml(title, of, checkHistory(of));
 const stale = history([
@@ -149,7 +150,7 @@ test('hovering over an operation shows its details', () => {
   assert.equal(at('tip').hidden, true);
 });
 
-test('keys, axis, zoom and keyboard work on a large history', () => {
+test('keys, axis, zoom and keyboard work on a large history', largeCase, () => {
   const large = generateHistory({
     seed: 2,
     model: 'versioned',

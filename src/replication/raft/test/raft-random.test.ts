@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runChaos } from '#test/support/replication/raft/chaos-actions.js';
 import { messageOf } from '../../../common/errors.ts';
+import { sample } from '#test/support/full.js';
 
 /**
  * Runs clusters under random faults and checks all invariants after every step. KVRAFT_SEEDS sets the number
  * of seeds, and KVRAFT_SEED the first one.
  */
-const seeds = Number(process.env['KVRAFT_SEEDS'] ?? 150);
+const seeds = Number(process.env['KVRAFT_SEEDS'] ?? sample(150));
 const firstSeed = Number(process.env['KVRAFT_SEED'] ?? 1);
 
 /** Runs a seed, and adds the seed to any error. */

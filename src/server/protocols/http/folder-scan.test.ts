@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import type { RangePage, RangeQuery } from '../../../state/keys/range.ts';
 import { FolderScan, PAGE_COST_MAX, type FolderQuery } from './folder-scan.ts';
+import { sample } from '#test/support/full.js';
 
 const record = { version: 1, flags: 0, expiresAtMs: 0, lease: 0, value: new Uint8Array() };
 const facts = { created: 1, changes: 1, bytes: 1 };
@@ -96,6 +97,6 @@ test('every key is listed once, either directly or through its folder', () => {
       });
       assert.deepEqual(folderScan(new Keys(keys), query).sort(), [...new Set(expected)].sort());
     }),
-    { seed: 7, numRuns: 2_000 },
+    { seed: 7, numRuns: sample(2_000) },
   );
 });

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
-test('a short read overtakes the long reads of other clients', async (t) => {
+test('a short read overtakes the long reads of other clients', largeCase, async (t) => {
   const { open } = await redisStage(t);
   const bystander = await open();
   await bystander.expect([['EVAL', "for i=1,4000 do redis.call('set','k'..i,'v') end", '0'], '$-1']);

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { Redis } from 'ioredis';
 import { limits } from '../../../common/limits.ts';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
 test('pipelined reads, writes and port commands take effect and reply in order', async (t) => {
   const { open, cluster } = await redisStage(t, 3);
@@ -60,17 +61,21 @@ test('malformed input and HTTP close the connection after the earlier replies', 
   await (await open()).expect(['EXISTS evil', ':0']);
 });
 
-test('keys and values at the limit fit, and larger ones are refused without closing', async (t) => {
-  const redis = await (await redisStage(t)).open();
-  const key = 'k'.repeat(limits.keyBytesCeiling - 'redis/0/'.length);
-  const value = 'v'.repeat(limits.valueBytesCeiling);
-  await redis.expect(
-    [['SET', key, value], '+OK'],
-    [['SET', `${key}k`, 'v'], /^-ERR a key of \d+ bytes exceeds/],
-    [['SET', key, `${value}v`], /^-ERR an argument of \d+ bytes exceeds/],
-    [['STRLEN', key], `:${value.length}`],
-  );
-});
+test(
+  'keys and values at the limit fit, and larger ones are refused without closing',
+  largeCase,
+  async (t) => {
+    const redis = await (await redisStage(t)).open();
+    const key = 'k'.repeat(limits.keyBytesCeiling - 'redis/0/'.length);
+    const value = 'v'.repeat(limits.valueBytesCeiling);
+    await redis.expect(
+      [['SET', key, value], '+OK'],
+      [['SET', `${key}k`, 'v'], /^-ERR a key of \d+ bytes exceeds/],
+      [['SET', key, `${value}v`], /^-ERR an argument of \d+ bytes exceeds/],
+      [['STRLEN', key], `:${value.length}`],
+    );
+  },
+);
 
 test('MULTI runs a block, and EXEC and DISCARD always end it', async (t) => {
   const redis = await (await redisStage(t)).open();

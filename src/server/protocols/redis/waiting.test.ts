@@ -10,6 +10,7 @@ import {
   type RawRedis,
   type RedisStage,
 } from '#test/support/server/protocols/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
 /** Blocks one new client of server 0 for each command, in order. */
 async function block({ open }: RedisStage, ...commands: string[]): Promise<RawRedis[]> {
@@ -134,7 +135,7 @@ test('a push in the same batch as a pop that blocks is not missed', async (t) =>
   }
 });
 
-test('no element is lost when timeouts race with pushes', async (t) => {
+test('no element is lost when timeouts race with pushes', largeCase, async (t) => {
   const { open } = await redisStage(t, 3);
   const pusher = await open(0);
   let isPushing = true;
@@ -185,20 +186,24 @@ test('a timeout and CLIENT UNBLOCK end a wait, and the pipeline continues', asyn
   );
 });
 
-test('a connection gets half of the watches that the others leave, and subscriptions do not count', async (t) => {
-  const stage = await redisStage(t);
-  const names = (count: number): string => Array.from({ length: count }, (_, at) => `k${at}`).join(' ');
-  const [blocked] = await block(stage, `BLPOP ${names(limits.watchesMax / 2)} 0`);
-  const redis = await stage.open();
-  const many = names(limits.watchesMax / 4 + 1);
-  await redis.expect(
-    [`BLPOP ${many} 0`, /^-TRYAGAIN too many watches: a connection/],
-    ['BLPOP q 0.001', '*-1'],
-  );
-  await (await stage.open()).expect([`SUBSCRIBE ${many}`, /^\*3 \$9 subscribe/]);
-  blocked?.socket.destroy();
-  await redis.until(`BLPOP ${many} 0.001`, /^\*-1/);
-});
+test(
+  'a connection gets half of the watches that the others leave, and subscriptions do not count',
+  largeCase,
+  async (t) => {
+    const stage = await redisStage(t);
+    const names = (count: number): string => Array.from({ length: count }, (_, at) => `k${at}`).join(' ');
+    const [blocked] = await block(stage, `BLPOP ${names(limits.watchesMax / 2)} 0`);
+    const redis = await stage.open();
+    const many = names(limits.watchesMax / 4 + 1);
+    await redis.expect(
+      [`BLPOP ${many} 0`, /^-TRYAGAIN too many watches: a connection/],
+      ['BLPOP q 0.001', '*-1'],
+    );
+    await (await stage.open()).expect([`SUBSCRIBE ${many}`, /^\*3 \$9 subscribe/]);
+    blocked?.socket.destroy();
+    await redis.until(`BLPOP ${many} 0.001`, /^\*-1/);
+  },
+);
 
 test('an entry wakes one blocked consumer of each group, and no entry is left behind', async (t) => {
   const stage = await redisStage(t);
@@ -296,7 +301,7 @@ test('keyspace notifications are enabled for the whole cluster, and survive a re
     assert.equal((await subscriber.next()).split(' __key').at(-1), end);
 });
 
-test('a subscriber that does not read is closed', async (t) => {
+test('a subscriber that does not read is closed', largeCase, async (t) => {
   const { open } = await redisStage(t);
   const [publisher, slow] = [await open(), await open()];
   await slow.call('SUBSCRIBE c');

@@ -5,7 +5,7 @@ import { AccessScript } from '#test/support/state/access/access-script.js';
 import { decodeReply, parseReply, type RpcWatchPage } from '../../../api/rpc/rpc-replies.ts';
 import { encodeRequest, type Op } from '../../../api/rpc/rpc-requests.ts';
 import { MIB, RpcBench, set, type RpcTestClient } from '#test/support/server/protocols/rpc/connection.js';
-import { soak } from '#test/support/full.js';
+import { largeCase, sample, soak } from '#test/support/full.js';
 
 function write(bench: RpcBench, client: RpcTestClient, ops: readonly Op[]): void {
   client.batch(ops);
@@ -19,50 +19,54 @@ function pageOf(payload: Buffer): RpcWatchPage {
   return parseReply.watch(fields);
 }
 
-test('with many watches from different versions, each iteration reads few changes, and each change is read only a few times', () => {
-  const bench = new RpcBench();
-  const client = bench.welcomed();
-  for (let i = 0; i < 10; i++) {
-    const ops = Array.from({ length: 4_096 }, () => set('k'));
-    write(bench, client, ops);
-  }
-  const { machine } = bench.replicator;
-  const [changes, changedKeys] = [machine.changes.bind(machine), machine.changedKeys.bind(machine)];
-  let read = 0;
-  machine.changedKeys = (...query) => {
-    const keys = changedKeys(...query);
-    read += keys.length;
-    return keys;
-  };
-  machine.changes = (...query) => {
-    const events = changes(...query);
-    read += events.length;
-    return events;
-  };
-  // The clock advances with the number of changes read.
-  bench.clock.monotonicMs = () => read / 1_000;
+test(
+  'with many watches from different versions, each iteration reads few changes, and each change is read only a few times',
+  largeCase,
+  () => {
+    const bench = new RpcBench();
+    const client = bench.welcomed();
+    for (let i = 0; i < 10; i++) {
+      const ops = Array.from({ length: 4_096 }, () => set('k'));
+      write(bench, client, ops);
+    }
+    const { machine } = bench.replicator;
+    const [changes, changedKeys] = [machine.changes.bind(machine), machine.changedKeys.bind(machine)];
+    let read = 0;
+    machine.changedKeys = (...query) => {
+      const keys = changedKeys(...query);
+      read += keys.length;
+      return keys;
+    };
+    machine.changes = (...query) => {
+      const events = changes(...query);
+      read += events.length;
+      return events;
+    };
+    // The clock advances with the number of changes read.
+    bench.clock.monotonicMs = () => read / 1_000;
 
-  const watches = 1_000;
-  for (let i = 0; i < watches; i++) client.ask({ type: 'watch', prefix: 'other', from: 1 + i * 36 });
-  let readBefore = 0;
-  for (let turn = 0; turn < 200; turn++) {
-    assert(read - readBefore < 10_000, `${read - readBefore} changes in turn ${turn}`);
-    readBefore = read;
-    bench.clock.advance(0);
-  }
-  assert(read < 2 * machine.version, `${read} changes were read`);
-  bench.clock.monotonicMs = () => 0;
-  const pages = client.stream.payloads.splice(0).map(pageOf);
-  assert.deepEqual(
-    pages,
-    Array.from({ length: watches }, () => ({ next: machine.version + 1, events: [] })),
-    'all got progress',
-  );
-  for (const { next } of pages) client.ask({ type: 'watch', prefix: 'other', from: next });
-  client.batch([set('other')]);
-  for (let turn = 0; turn < 20; turn++) bench.answer();
-  assert.equal(client.stream.payloads.length, 1 + watches, 'all have seen the rest');
-});
+    const watches = 1_000;
+    for (let i = 0; i < watches; i++) client.ask({ type: 'watch', prefix: 'other', from: 1 + i * 36 });
+    let readBefore = 0;
+    for (let turn = 0; turn < 200; turn++) {
+      assert(read - readBefore < 10_000, `${read - readBefore} changes in turn ${turn}`);
+      readBefore = read;
+      bench.clock.advance(0);
+    }
+    assert(read < 2 * machine.version, `${read} changes were read`);
+    bench.clock.monotonicMs = () => 0;
+    const pages = client.stream.payloads.splice(0).map(pageOf);
+    assert.deepEqual(
+      pages,
+      Array.from({ length: watches }, () => ({ next: machine.version + 1, events: [] })),
+      'all got progress',
+    );
+    for (const { next } of pages) client.ask({ type: 'watch', prefix: 'other', from: next });
+    client.batch([set('other')]);
+    for (let turn = 0; turn < 20; turn++) bench.answer();
+    assert.equal(client.stream.payloads.length, 1 + watches, 'all have seen the rest');
+  },
+);
 
 /** Watches a prefix page by page, as the typed client does. */
 class Follower {
@@ -156,7 +160,7 @@ function follow(seed: number): void {
 }
 
 test('watches that are scheduled in turns get every change once and in order', () => {
-  for (let seed = 1; seed <= (soak ? 100 : 8); seed++) {
+  for (let seed = 1; seed <= (soak ? 100 : sample(8)); seed++) {
     try {
       follow(seed);
     } catch (error) {
@@ -183,7 +187,7 @@ test('changes to other keys cost a watch nothing', () => {
   );
 });
 
-test('an idle watch gets progress before its position is compacted', () => {
+test('an idle watch gets progress before its position is compacted', largeCase, () => {
   const bench = new RpcBench();
   const [writer, client] = [bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
@@ -241,20 +245,24 @@ test('a watch that is cancelled or disconnected before it runs reads nothing', (
   assert.equal(bench.admission.inFlightBytes, 0);
 });
 
-test('a watch fails if its changes are compacted while it waits, but survives a burst of large values', () => {
-  for (const [writes, code] of [
-    [20, 'ok'],
-    [65, 'COMPACTED'],
-  ] as const) {
-    const bench = new RpcBench();
-    const [writer, client] = [bench.welcomed(), bench.welcomed()];
-    write(bench, writer, [set('k')]);
-    client.ask({ type: 'watch', prefix: '', from: 2 });
-    for (let i = 0; i < writes; i++) writer.batch([set('k', MIB)]);
-    bench.answer();
-    assert.equal(client.takeCode(), code);
-  }
-});
+test(
+  'a watch fails if its changes are compacted while it waits, but survives a burst of large values',
+  largeCase,
+  () => {
+    for (const [writes, code] of [
+      [20, 'ok'],
+      [65, 'COMPACTED'],
+    ] as const) {
+      const bench = new RpcBench();
+      const [writer, client] = [bench.welcomed(), bench.welcomed()];
+      write(bench, writer, [set('k')]);
+      client.ask({ type: 'watch', prefix: '', from: 2 });
+      for (let i = 0; i < writes; i++) writer.batch([set('k', MIB)]);
+      bench.answer();
+      assert.equal(client.takeCode(), code);
+    }
+  },
+);
 
 test('events include the previous record on request, once the cluster keeps history', () => {
   const bench = new RpcBench();
@@ -359,7 +367,7 @@ test('an overlong prefix is rejected and uses no resources', () => {
   assert.equal(bench.admission.inFlightBytes, before);
 });
 
-test('a server limits the number of watches across all connections', () => {
+test('a server limits the number of watches across all connections', largeCase, () => {
   const bench = new RpcBench();
   for (let i = 0; i < 32; i++) {
     const client = bench.welcomed();

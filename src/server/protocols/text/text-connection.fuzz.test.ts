@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { makeServer, TestClient } from '#test/support/server/protocols/text/connection.js';
+import { sample } from '#test/support/full.js';
 
 const key = fc.constantFrom('a', 'b', 'c');
 const noreply = fc.constantFrom('', ' noreply');
@@ -81,6 +82,6 @@ test('replies match sequential execution however requests are pipelined, split a
       assert.equal(admission.inFlightBytes, 0);
       assert.equal(stream.paused, false);
     }),
-    { seed: 7_301, numRuns: 300 },
+    { seed: 7_301, numRuns: sample(300) },
   );
 });

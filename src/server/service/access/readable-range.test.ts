@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { Permissions } from '../../../state/access/permissions.ts';
 import { open, run, register, set } from '#test/support/state/kv.js';
 import { readableRange } from './readable-range.ts';
+import { sample } from '#test/support/full.js';
 
 const letter = fc.constantFrom('a', 'b', '\xff');
 const key = fc.array(letter, { minLength: 1, maxLength: 3 }).map((letters) => letters.join(''));
@@ -55,5 +56,5 @@ test('a range returns exactly the readable keys, in order', () => {
       assert.deepEqual(found, wanted);
     },
   );
-  fc.assert(property, { seed: 3, numRuns: 300 });
+  fc.assert(property, { seed: 3, numRuns: sample(300) });
 });

@@ -11,6 +11,7 @@ import { TestService } from '#test/support/server/service/service.js';
 import { readChanges, type ChangePage } from './pages.ts';
 import { TransactionReader } from './transaction-reader.ts';
 import type { Watch, WatchRequest } from './watch.ts';
+import { largeCase, sample } from '#test/support/full.js';
 
 const PAGE = { changesMax: 100, bytesMax: Infinity };
 const LIKE_ETCD = { needsFullAccess: true, withPrevious: true, byTransaction: true };
@@ -107,7 +108,7 @@ test('a watch gets the changes of one iteration in one page, and idle watches ca
   assert.deepEqual([busy.pages.length, versionsOf(busy), bench.read], [1, [1_001, 1_002], 2]);
 });
 
-test('watches that resume far behind share one scan, in whatever order they arrive', () => {
+test('watches that resume far behind share one scan, in whatever order they arrive', largeCase, () => {
   const bench = new Bench();
   bench.fill(60_000);
   const followers = Array.from({ length: 300 }, (_, i) =>
@@ -185,7 +186,7 @@ test('a watch from a future version survives the compaction of earlier changes',
 });
 
 test('watches of any start and distance get each change once, whole transactions if they ask, and no progress below their start', () => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= sample(4); seed++) {
     const prng = createPrng(seed);
     const bench = new Bench();
     const { machine } = bench;

@@ -7,6 +7,7 @@ import { append, remove } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../../api/ops.ts';
 import type { WriteOutcome } from '../kv-service.ts';
 import { Bench, opened, set } from '#test/support/server/service/server-session.js';
+import { largeCase } from '#test/support/full.js';
 
 test('an operation that the cluster version does not support is refused, but not because a server lags', () => {
   const bench = new Bench();
@@ -299,22 +300,26 @@ test('a call that deletes many large values proceeds in steps and does not block
   );
 });
 
-test('deferred writes of large values make progress even if other writes saturate the session', () => {
-  const bench = opened();
-  const outcomes = removeLong(bench, 5);
-  const short = Array.from({ length: 4_096 }, (_, i) => set(`short-${i}`));
-  const others = (count: number): void => {
-    for (let i = 0; i < count; i++) bench.service.write(short, 500, () => undefined);
-  };
-  others(20);
-  bench.turn();
-  for (let batches = 0; outcomes.length === 0; batches++) {
-    assert.ok(batches < 60, 'only the batches already in flight go first');
-    others(1);
-    bench.nextBatch();
-  }
-  assert.ok(outcomes[0]?.ok);
-});
+test(
+  'deferred writes of large values make progress even if other writes saturate the session',
+  largeCase,
+  () => {
+    const bench = opened();
+    const outcomes = removeLong(bench, 5);
+    const short = Array.from({ length: 4_096 }, (_, i) => set(`short-${i}`));
+    const others = (count: number): void => {
+      for (let i = 0; i < count; i++) bench.service.write(short, 500, () => undefined);
+    };
+    others(20);
+    bench.turn();
+    for (let batches = 0; outcomes.length === 0; batches++) {
+      assert.ok(batches < 60, 'only the batches already in flight go first');
+      others(1);
+      bench.nextBatch();
+    }
+    assert.ok(outcomes[0]?.ok);
+  },
+);
 
 test('appends to a large value complete oldest first, however many more arrive', () => {
   const bench = opened();

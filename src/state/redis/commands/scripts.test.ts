@@ -5,6 +5,7 @@ import { checkSaved } from '#test/support/state/kv.js';
 import { namespaces, prefixRange } from '../../format/namespaces.ts';
 import { sha1Of } from '../lua/script-store.ts';
 import { assertError, Redis, type Parsed } from '#test/support/state/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
 const exists = (redis: Redis, ...sources: string[]): Parsed =>
   redis.call('script', 'exists', ...sources.map(sha1Of));
@@ -25,7 +26,7 @@ test('an error keeps the writes of a script, and an exceeded limit discards them
   assert.equal(redis.call('get', 'n'), '1');
 });
 
-test('a block pays for compiling each of its scripts once, whether or not it is cached', () => {
+test('a block pays for compiling each of its scripts once, whether or not it is cached', largeCase, () => {
   const redis = new Redis();
   const source = (i: number): string => `if false then ${'x = y + 1 '.repeat(10_000)} end return ${i}`;
   const before = redis.opened.machine.replayMs;
@@ -77,7 +78,7 @@ test('scripts and their random numbers are replicated state', () => {
   assertError(new Redis().call('evalsha', sha1Of(source), 0), /^NOSCRIPT/);
 });
 
-test('EVAL evicts the scripts that were not used recently, and never loaded ones', () => {
+test('EVAL evicts the scripts that were not used recently, and never loaded ones', largeCase, () => {
   const redis = new Redis();
   redis.call('script', 'load', 'return "loaded"');
   for (const name of ['idle', 'busy', 'loaded later']) redis.call('eval', `return "${name}"`, 0);

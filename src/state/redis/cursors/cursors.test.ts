@@ -5,7 +5,7 @@ import { RELEASE } from '../../../common/releases.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
 import { NO_ORIGIN } from '../../../api/redis/request.ts';
 import { firstCursor, parseCursor } from './format.ts';
-import { byTier } from '#test/support/full.js';
+import { byTier, largeCase } from '#test/support/full.js';
 import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 
@@ -146,7 +146,7 @@ function withLongKeys(): Redis {
   return redis;
 }
 
-test("a slow scan outlasts a fast one and another user's many scans", () => {
+test("a slow scan outlasts a fast one and another user's many scans", largeCase, () => {
   const redis = withLongKeys();
   const [slow] = page(redis, '0', 'site:prices:00002*');
   for (let [cursor] = page(redis, '0'), pages = 1; pages < 199; pages++) [cursor] = page(redis, cursor);
@@ -157,7 +157,7 @@ test("a slow scan outlasts a fast one and another user's many scans", () => {
   assert.ok(page(redis, slow)[1][0]?.startsWith(keyAt(201)));
 });
 
-test('a replica that restarts evicts the same cursors, and no scan skips a key', () => {
+test('a replica that restarts evicts the same cursors, and no scan skips a key', largeCase, () => {
   const prng = createPrng(1);
   const [steady, restarting] = [withLongKeys(), withLongKeys()];
   const issued = [{ user: 'a', cursor: '0', next: 0 }];

@@ -22,6 +22,7 @@ import {
   REVEALING,
 } from '#test/support/state/redis/lua/scripts.js';
 import { baseLibrary } from './standard-library.ts';
+import { largeCase } from '#test/support/full.js';
 
 const wasm = readLuaModule(() => undefined, 64 * 1024 * 1024);
 const engine = new LuaEngine(wasm);
@@ -68,7 +69,7 @@ test('a run finds the C stack cleared, wherever the last one has written', () =>
   assert.ok(isCleared());
 });
 
-test('every compilation is charged, and the charge does not depend on the cache', (t) => {
+test('every compilation is charged, and the charge does not depend on the cache', largeCase, (t) => {
   const scripts = Array.from({ length: 8 }, (_, i) => ({
     source: `${'local _ = {} do end '.repeat(20 * i)} return ${i}`,
     args: [],

@@ -5,7 +5,7 @@ import { checkHistory, type Verdict } from '../checker.ts';
 import { history, operation, type Span } from '#test/support/verification/linearizability/handmade.js';
 import type { Invocation, KeyCondition, Operation, OperationResult } from '../history.ts';
 import { transactionOf } from '../transactions.ts';
-import { full } from '#test/support/full.js';
+import { full, sample } from '#test/support/full.js';
 
 const verdictOf = (...operations: Operation[]): Verdict =>
   checkHistory(history(operations, { model: 'versioned', clockToleranceMs: 0 })).verdict;
@@ -264,7 +264,7 @@ function otherAnswer(prng: Prng, result: OperationResult): OperationResult {
 
 test('the verdict matches brute force on small histories with transactions', () => {
   const verdicts = { ok: 0, illegal: 0 };
-  const runs = full ? 5_000 : 1_000;
+  const runs = full ? 5_000 : sample(1_000);
   for (let seed = 0; seed < runs; seed++) {
     const prng = createPrng(seed);
     let cells = nothing;
@@ -279,20 +279,20 @@ test('the verdict matches brute force on small histories with transactions', () 
       if (isLost) return { ...base, returnMs: null, outcome: 'unknown' };
       return { ...base, returnMs: 2 * at + 1 + prng.below(5), outcome: 'ok', result };
     });
-    const sample = operations.map((each, at) => {
+    const drawn = operations.map((each, at) => {
       const isChanged = seed % 4 !== 0 && at >= 3 && each.result !== undefined;
       return isChanged ? { ...each, result: otherAnswer(prng, each.result) } : each;
     });
-    const lost = JSON.stringify(sample.filter(({ outcome }) => outcome === 'unknown'));
-    const mentioned = [...JSON.stringify(sample).matchAll(/"version":(\d+)/g)].map(([, version]) =>
+    const lost = JSON.stringify(drawn.filter(({ outcome }) => outcome === 'unknown'));
+    const mentioned = [...JSON.stringify(drawn).matchAll(/"version":(\d+)/g)].map(([, version]) =>
       Number(version),
     );
     versionMax = Math.max(0, ...mentioned) + [...lost.matchAll(/"kind":"set"/g)].length;
-    const expected = isLegal(sample, nothing) ? 'ok' : 'illegal';
+    const expected = isLegal(drawn, nothing) ? 'ok' : 'illegal';
     verdicts[expected]++;
     const header = { model: 'versioned', versionScope: 'key' } as const;
-    const { verdict } = checkHistory(history(sample, header));
-    assert.equal(verdict, expected, `seed ${seed}: ${JSON.stringify(sample, null, 1)}`);
+    const { verdict } = checkHistory(history(drawn, header));
+    assert.equal(verdict, expected, `seed ${seed}: ${JSON.stringify(drawn, null, 1)}`);
   }
   assert.ok(verdicts.ok > runs / 10 && verdicts.illegal > runs / 10, JSON.stringify(verdicts));
 });

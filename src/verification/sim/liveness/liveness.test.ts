@@ -4,6 +4,7 @@ import { lastingFaults } from '#test/support/verification/sim/liveness/faults.js
 import { cut } from '#test/support/verification/sim/liveness/injections.js';
 import type { LastingFault } from '#test/support/verification/sim/liveness/lasting-fault.js';
 import { runLastingFault } from '#test/support/verification/sim/liveness/run.js';
+import { largeCase } from '#test/support/full.js';
 
 for (const [engine, name] of [
   ['raft', 'all syncs take 300 ms, and the leader is killed'],
@@ -11,7 +12,7 @@ for (const [engine, name] of [
   ['raft', 'large packets from the leader are lost'],
   ['primary-backup', 'large packets from the leader are lost'],
 ] as const) {
-  test(`${engine} serves when ${name}`, () => {
+  test(`${engine} serves when ${name}`, largeCase, () => {
     const fault = lastingFaults.find((each) => each.name === name);
     assert.ok(fault);
     assert.equal(runLastingFault(fault, engine, 1).failure, null);

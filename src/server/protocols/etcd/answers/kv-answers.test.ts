@@ -14,6 +14,7 @@ import type { Draft, ValueOf } from '../wire/message.ts';
 import type { KeyValue } from '../wire/messages/header.ts';
 import type { RangeRequest, RequestOp, TxnRequest } from '../wire/messages/kv.ts';
 import { requestSettings } from '../../../service/effective-settings.ts';
+import { largeCase } from '#test/support/full.js';
 
 const KV = 'etcdserverpb.KV';
 
@@ -100,7 +101,7 @@ test('a range is sorted, filtered, counted and limited as requested', async (t) 
   assert.equal(await bench.range('a', '', { ...all, revision: 3 }), 'a=3@2,2,1 b=1@3,3,1 of 2');
 });
 
-test('a large range is read over several iterations at one revision', async (t) => {
+test('a large range is read over several iterations at one revision', largeCase, async (t) => {
   const bench = await open(t);
   const { service } = bench.store;
   const value = Buffer.alloc(100, 'x');

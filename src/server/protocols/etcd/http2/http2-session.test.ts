@@ -12,6 +12,7 @@ import {
   RawClient,
   WATCH,
 } from '#test/support/server/protocols/etcd/http2/raw-client.js';
+import { largeCase } from '#test/support/full.js';
 
 const { headers, continuation, settings, ping, data, windowUpdate, priority } = frameType;
 const { endHeaders } = frameFlag;
@@ -133,19 +134,23 @@ test('malformed requests and frames on a closed stream are limited', () => {
   stepsUntilClosed(client, 11_000, () => client.open(Buffer.alloc(0)));
 });
 
-test('a PING, a window update and a reset after each response are free, but further frames are not', () => {
-  const client = new RawClient();
-  const sendPing = (): void => client.send(ping, 0, 0, Buffer.alloc(8));
-  client.window(0, MIB);
-  for (let id = 1; id < 22_000; id += 2) {
-    client.call();
-    sendPing();
-    client.window(id, 7);
-    client.cancel(id);
-  }
-  client.assertUsable();
-  stepsUntilClosed(client, 22_000, sendPing);
-});
+test(
+  'a PING, a window update and a reset after each response are free, but further frames are not',
+  largeCase,
+  () => {
+    const client = new RawClient();
+    const sendPing = (): void => client.send(ping, 0, 0, Buffer.alloc(8));
+    client.window(0, MIB);
+    for (let id = 1; id < 22_000; id += 2) {
+      client.call();
+      sendPing();
+      client.window(id, 7);
+      client.cancel(id);
+    }
+    client.assertUsable();
+    stepsUntilClosed(client, 22_000, sendPing);
+  },
+);
 
 test('a PING after each message of a stream is free', () => {
   const client = new RawClient();

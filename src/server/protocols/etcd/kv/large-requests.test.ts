@@ -5,6 +5,7 @@ import type { SetOp } from '../../../../api/ops.ts';
 import { RANGE_TOMBSTONES_MAX } from '../../../../state/keys/range-tombstones.ts';
 import { boundsOf, KvBench, textOf } from '#test/support/server/protocols/etcd/kv/kv-bench.js';
 import { MemoryAccount } from '../../../../common/memory-account.ts';
+import { largeCase } from '#test/support/full.js';
 
 const K = boundsOf('k/', 'k0');
 const keyOf = (i: number, prefix = 'k/'): string => prefix + String(i).padStart(5, '0');
@@ -20,7 +21,7 @@ function finishRemoval(bench: KvBench): void {
   bench.settle();
 }
 
-test('deleting a large range or revoking a large lease removes no records in its entry', () => {
+test('deleting a large range or revoking a large lease removes no records in its entry', largeCase, () => {
   for (const isLease of [false, true]) {
     const bench = new KvBench();
     const lease = grant(bench);

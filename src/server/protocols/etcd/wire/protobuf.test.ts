@@ -9,6 +9,7 @@ import { LeaseGrantResponse } from './messages/lease.ts';
 import { WatchCreateRequest } from './messages/watch.ts';
 import { decodeMessage, encodeMessage, MessageReader } from './protobuf.ts';
 import { services, type Method } from './services.ts';
+import { sample } from '#test/support/full.js';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
@@ -101,7 +102,7 @@ test('every message survives an encode and decode round trip', () => {
   for (const message of messages) {
     const isSame = (value: Readonly<Record<string, unknown>>): void =>
       assert.deepEqual(decodeMessage(message, encodeMessage(message, value as never)), value);
-    fc.assert(fc.property(messageFor(message, 3), isSame), { numRuns: 20, seed: 1 });
+    fc.assert(fc.property(messageFor(message, 3), isSame), { numRuns: sample(20), seed: 1 });
   }
 });
 
