@@ -10,19 +10,10 @@ import { NO_MEMBER } from '../../replication/raft/types.ts';
  */
 
 /** The part of a core that the checks read. RawNode implements it. */
-export interface ObservedNode {
+export interface ObservedNode extends NodeSummary {
   readonly id: MemberId;
-  readonly term: number;
-  readonly votedFor: MemberId;
-  readonly role: Role;
-  readonly leaderId: MemberId;
-  readonly commitIndex: number;
-  readonly appliedIndex: number;
   readonly persistedIndex: number;
-  readonly firstIndex: number;
-  readonly lastIndex: number;
   readonly lastTerm: number;
-  readonly lastStampMs: number;
   readonly logBytes: number;
   readonly uncommittedBytes: number;
   readonly transferee: MemberId;

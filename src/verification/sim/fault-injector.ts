@@ -1,6 +1,6 @@
 import type { Prng } from '../../base/prng.ts';
 import type { OpenParts, SimMachine } from './machine.ts';
-import type { SimNetwork } from './network.ts';
+import { reliableNetwork, type SimNetwork } from './network.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Transcript } from './transcript.ts';
 import type { FaultKind, WorldOptions } from './world-options.ts';
@@ -56,15 +56,7 @@ export class FaultInjector<Machine extends SimMachine<OpenParts>> {
     this.#active = false;
     const { network, machines: servers } = this.#cluster;
     network.heal();
-    network.faults = {
-      delayMsMin: 0.1,
-      delayMsMax: 1,
-      loss: 0,
-      repetition: 0,
-      reordering: false,
-      slowness: 0,
-      slowMsMax: 0,
-    };
+    network.faults = reliableNetwork(0.1, 1);
     for (const { disk, process } of servers) {
       disk.capacityBytes = Infinity;
       Object.assign(disk.faults, {

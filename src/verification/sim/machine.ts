@@ -25,7 +25,7 @@ class Crashed extends Error {}
 
 /** The parts of a server that its machine needs access to. */
 export interface OpenParts {
-  readonly replica: { stop(): void };
+  readonly replica: { readonly isLeader: boolean; stop(): void };
   readonly wal: Wal;
   readonly store: Store;
 }
@@ -157,6 +157,11 @@ export abstract class SimMachine<Open extends OpenParts> {
 
   get isStopping(): boolean {
     return this.#run?.stopping === true;
+  }
+
+  /** Whether this server believes that it is the leader or the primary. */
+  get leads(): boolean {
+    return !this.isStopping && this.open?.replica.isLeader === true;
   }
 
   get open(): Open | null {

@@ -27,6 +27,17 @@ export interface NetworkFaults {
   readonly slowMsMax: number;
 }
 
+/** A network that only delays messages. */
+export const reliableNetwork = (delayMsMin: number, delayMsMax: number): NetworkFaults => ({
+  delayMsMin,
+  delayMsMax,
+  loss: 0,
+  repetition: 0,
+  reordering: false,
+  slowness: 0,
+  slowMsMax: 0,
+});
+
 /** Counts of messages and of the faults applied to them. */
 export interface NetworkCounts {
   sent: number;

@@ -1,4 +1,3 @@
-import { messageOf } from '../../common/errors.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { isRaftMessage, type PeerMessage } from '../../replication/net/transport.ts';
 import { ClusterInvariants } from '../invariants/raft-cluster.ts';
@@ -7,19 +6,17 @@ import { jointVoteResult } from '../../replication/raft/quorum.ts';
 import { generationOf, NO_MEMBER, type ConfState, type MemberId } from '../../replication/raft/types.ts';
 import type { Position } from '../../replication/store/store.ts';
 import { DataLoss } from './data-loss.ts';
-import { SimFailure } from './failure.ts';
+import { guarded, SimFailure } from './failure.ts';
 import { MembershipFaults } from './membership-faults.ts';
 import { SimNetwork } from './network.ts';
 import { ServerIncarnations } from './server-incarnations.ts';
 import type { Scheduler } from './scheduler.ts';
-import { SimServer, type ServerEvents } from './sim-server.ts';
+import { SimServer, termOf, type ServerEvents } from './sim-server.ts';
 import { describePeerMessage } from './describe-message.ts';
 import type { Transcript } from './transcript.ts';
 import { peerWireFormat } from './wire-format.ts';
 import type { SimulatedCluster } from './simulated-cluster.ts';
 import type { FaultKind, WorldOptions } from './world-options.ts';
-
-export { SimFailure };
 
 /** The state hash after an entry, as computed by the first server that applied it. */
 interface KnownState {
@@ -245,7 +242,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
   checkWhole(): void {
     for (const { open, id } of this.servers) {
       if (open === null) continue;
-      this.#guard(() => this.#invariants.checkWhole(open.replica.node));
+      guarded(() => this.#invariants.checkWhole(open.replica.node));
       this.#checkState(id, open.store.position, open.machine.stateHash());
     }
     // A server whose disk is full drops its history by itself.
@@ -290,7 +287,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
       );
     }
     this.#appliedIndex.set(server.id, node.appliedIndex);
-    this.#guard(() => this.#invariants.restarted(node, server.isWiped));
+    guarded(() => this.#invariants.restarted(node, server.isWiped));
     this.#checkState(server.id, open.store.position, open.machine.stateHash());
   }
 
@@ -298,7 +295,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
     const { open } = server;
     if (open === null) return;
     const { node } = open.replica;
-    this.#guard(() => {
+    guarded(() => {
       this.#invariants.observe(node);
       this.#followApplied(server.id, open);
     });
@@ -321,7 +318,7 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
 
   sent(server: SimServer, message: PeerMessage): void {
     if (!isRaftMessage(message)) return;
-    this.#guard(() => this.#invariants.sent(message, server.durable));
+    guarded(() => this.#invariants.sent(message, server.durable));
   }
 
   advanced(server: SimServer, position: Position): void {
@@ -379,15 +376,4 @@ export class SimCluster implements ServerEvents, SimulatedCluster<SimServer> {
       );
     }
   }
-
-  #guard(check: () => void): void {
-    try {
-      check();
-    } catch (error) {
-      if (error instanceof SimFailure) throw error;
-      this.fail(messageOf(error), error);
-    }
-  }
 }
-
-const termOf = (server: SimServer): number => server.open?.replica.node.term ?? 0;

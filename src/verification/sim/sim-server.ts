@@ -145,10 +145,6 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     return this.open === null || this.isStopping ? null : (this.#rpc?.accept(stream) ?? null);
   }
 
-  get leads(): boolean {
-    return !this.isStopping && this.open?.replica.isLeader === true;
-  }
-
   /** Kills the process and deletes the server's data directory. */
   wipe(): void {
     this.crash();
@@ -248,3 +244,6 @@ export class SimServer extends SimMachine<OpenReplica<KvStateMachine>> {
     replica.start();
   }
 }
+
+export const termOf = ({ open }: SimServer): number => open?.replica.node.term ?? 0;
+export const lastOf = ({ open }: SimServer): number => open?.replica.node.lastIndex ?? 0;

@@ -18,9 +18,6 @@ import {
 } from './workload-request.ts';
 import type { WorldOptions } from './world-options.ts';
 
-export type { WorkloadServer } from './workload-request.ts';
-export { readResult, writeOp, writeResult } from './operations.ts';
-
 const CHECK_STEPS_MAX = 20_000_000;
 
 /** Counts of operations by outcome. */

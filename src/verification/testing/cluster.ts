@@ -14,7 +14,7 @@ import { openClient } from '../../client/open-client.ts';
 import { defaultKvOptions } from '../../state/options.ts';
 import { ClientPipe } from '../sim/client-pipe.ts';
 import { SimFailure } from '../sim/failure.ts';
-import { SimNetwork, type NetworkFaults } from '../sim/network.ts';
+import { reliableNetwork, SimNetwork, type NetworkFaults } from '../sim/network.ts';
 import { SimProcess } from '../sim/process.ts';
 import { simAddress, simServerAt } from '../sim/sim-address.ts';
 import type { MachineWorld } from '../sim/machine.ts';
@@ -32,15 +32,7 @@ const PRNG_SEED_MAX = 2 ** 48 - 1;
 const CLIENT = -1;
 
 /** A network without faults or delays. */
-const NETWORK: NetworkFaults = {
-  delayMsMin: 0,
-  delayMsMax: 0,
-  loss: 0,
-  repetition: 0,
-  reordering: false,
-  slowness: 0,
-  slowMsMax: 0,
-};
+const NETWORK: NetworkFaults = reliableNetwork(0, 0);
 
 /** Disks without delays, short election timeouts, and small limits, because all data lives in the test's memory. */
 const WORLD: MachineWorld = {

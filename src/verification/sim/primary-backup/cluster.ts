@@ -1,13 +1,11 @@
-import { messageOf } from '../../../common/errors.ts';
 import { createPrng, type Prng } from '../../../base/prng.ts';
 import { isServerMessage, type PeerMessage } from '../../../replication/net/transport.ts';
 import { PrimaryBackupInvariants } from '../../invariants/primary-backup.ts';
-import { describeView } from '../../../replication/primary-backup/describe.ts';
 import type { ViewState } from '../../../replication/primary-backup/view-state.ts';
 import { VIEW_SERVER_IDS_FROM } from '../../../replication/replica/members/view-server-ids.ts';
 import type { Position } from '../../../replication/store/store.ts';
 import { describePeerMessage } from '../describe-message.ts';
-import { SimFailure } from '../failure.ts';
+import { guarded, SimFailure } from '../failure.ts';
 import type { MachineEvents, OpenParts, SimMachine } from '../machine.ts';
 import { SimNetwork } from '../network.ts';
 import type { Scheduler } from '../scheduler.ts';
@@ -139,12 +137,12 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     this.log(machine, `started in v${node.term} with log ${node.firstIndex}..${node.lastIndex}`);
     if (node.term < term || node.lastIndex < lastIndex)
       this.fail(`server ${machine.id} lost durable state: v${term} last ${lastIndex}`);
-    this.#guard(() => this.#invariants.restarted(node));
+    guarded(() => this.#invariants.restarted(node));
     this.#checkState(machine.id, machine.open.store.position, machine.open.machine.stateHash());
   }
 
   observe(machine: Machine): void {
-    this.#guard(() => {
+    guarded(() => {
       if (machine instanceof ViewServerMachine) {
         if (machine.open !== null) this.#invariants.observeViews(machine.open.machine.state);
       } else if (machine instanceof PrimaryBackupMachine && machine.open !== null) {
@@ -161,7 +159,7 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
   }
 
   sent(machine: Machine, message: PeerMessage): void {
-    if (isServerMessage(message)) this.#guard(() => this.#invariants.sent(message, machine.durable));
+    if (isServerMessage(message)) guarded(() => this.#invariants.sent(message, machine.durable));
   }
 
   advanced(machine: Machine, position: Position): void {
@@ -178,12 +176,6 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
     throw new SimFailure(message, { cause });
   }
 
-  /** The view service's state in one line. */
-  describeViews(): string {
-    const state = this.views();
-    return state === null ? 'no monitor' : `${describeView(state.view)}${state.inSync ? ', in sync' : ''}`;
-  }
-
   /** Checks that all servers have the same state after the same operation. */
   #checkState(server: number, { index, term: view }: Position, hash: string): void {
     const known = this.#states.get(index);
@@ -192,15 +184,6 @@ export class PrimaryBackupCluster implements MachineEvents<Machine>, SimulatedCl
       this.fail(
         `the state of server ${server} at ${index}/${view} differs from that of server ${known.server}`,
       );
-  }
-
-  #guard(check: () => void): void {
-    try {
-      check();
-    } catch (error) {
-      if (error instanceof SimFailure) throw error;
-      this.fail(messageOf(error), error);
-    }
   }
 }
 

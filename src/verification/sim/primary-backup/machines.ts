@@ -40,11 +40,6 @@ export class PrimaryBackupMachine extends SimMachine<OpenPrimaryBackup<KvStateMa
     return this.open === null ? null : this.#service;
   }
 
-  /** Whether this server believes that it is the primary. */
-  get leads(): boolean {
-    return !this.isStopping && this.open?.replica.isLeader === true;
-  }
-
   protected override opened(
     surroundings: Surroundings,
     { clock }: SimProcess,
@@ -78,10 +73,6 @@ export class ViewServerMachine extends SimMachine<OpenViewServer> {
   constructor(options: PrimaryBackupMachineOptions) {
     super(options);
     this.#options = options;
-  }
-
-  get leads(): boolean {
-    return !this.isStopping && this.open?.replica.isLeader === true;
   }
 
   protected override opened(surroundings: Surroundings): OpenViewServer {

@@ -3,6 +3,13 @@ import type { PrimaryBackupMachine } from './machines.ts';
 import type { PrimaryBackupScenario } from './scenario.ts';
 import type { PrimaryBackupStage } from './stage.ts';
 
+function untilBackup(stage: PrimaryBackupStage, { id }: PrimaryBackupMachine): void {
+  stage.until(
+    'the spare becomes the backup',
+    () => stage.views.view.backup?.server === id && stage.views.inSync,
+  );
+}
+
 function primaryDies(stage: PrimaryBackupStage): void {
   const { primary, backup, spare } = stage.pair();
   const load = stage.clients.append({ clients: 3 });
@@ -10,10 +17,7 @@ function primaryDies(stage: PrimaryBackupStage): void {
   primary.crash();
   stage.until('the backup becomes the primary', () => stage.leader() === backup);
   load.progress(20);
-  stage.until(
-    'the spare becomes the backup',
-    () => stage.views.view.backup?.server === spare.id && stage.views.inSync,
-  );
+  untilBackup(stage, spare);
 }
 
 function backupDies(stage: PrimaryBackupStage): void {
@@ -23,10 +27,7 @@ function backupDies(stage: PrimaryBackupStage): void {
   backup.crash();
   load.progress(20);
   stage.expect(stage.leader() === primary, 'the primary is unchanged');
-  stage.until(
-    'the spare becomes the backup',
-    () => stage.views.view.backup?.server === spare.id && stage.views.inSync,
-  );
+  untilBackup(stage, spare);
 }
 
 function bothInTurn(stage: PrimaryBackupStage): void {
@@ -124,10 +125,7 @@ function diesAfterRest(stage: PrimaryBackupStage): void {
   stage.run(5_000);
   const restedMs = timeAt(primary);
   backup.crash();
-  stage.until(
-    'the spare becomes the backup',
-    () => stage.views.view.backup?.server === spare.id && stage.views.inSync,
-  );
+  untilBackup(stage, spare);
   primary.crash();
   stage.expect(timeAt(stage.leader([spare])) >= restedMs, 'log time includes the idle period');
 }

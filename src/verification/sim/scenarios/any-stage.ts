@@ -3,7 +3,7 @@ import type { PeerMessage } from '../../../replication/net/transport.ts';
 import { serverOf } from '../../../replication/raft/types.ts';
 import { SimFailure } from '../failure.ts';
 import type { OpenParts, SimMachine } from '../machine.ts';
-import type { SimNetwork } from '../network.ts';
+import { reliableNetwork, type SimNetwork } from '../network.ts';
 import { Scheduler } from '../scheduler.ts';
 import { Transcript } from '../transcript.ts';
 import type { WorldOptions } from '../world-options.ts';
@@ -11,15 +11,7 @@ import type { SimulatedCluster } from '../simulated-cluster.ts';
 import { Clients } from './clients.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';
 
-export const RELIABLE_NETWORK: WorldOptions['network'] = {
-  delayMsMin: 0.2,
-  delayMsMax: 1,
-  loss: 0,
-  repetition: 0,
-  reordering: false,
-  slowness: 0,
-  slowMsMax: 0,
-};
+export const RELIABLE_NETWORK: WorldOptions['network'] = reliableNetwork(0.2, 1);
 
 const WAIT_MS_MAX = 30_000;
 

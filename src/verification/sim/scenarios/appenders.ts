@@ -1,5 +1,6 @@
 import { SimFailure } from '../failure.ts';
 import type { Invocation, OperationResult } from '../../linearizability/index.ts';
+import { TokenLog } from '../token-log.ts';
 import type { ClientOutcome } from './client-route.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';
 
@@ -27,8 +28,6 @@ interface Requests<Server> {
   ): void;
 }
 
-type Fate = 'ok' | 'unknown' | 'failed';
-
 /**
  * Clients that each append a sequence of unique tokens and occasionally read. A token that definitely failed
  * is retried on another server; one with an unknown outcome is not. At the end, every acknowledged token must
@@ -38,7 +37,7 @@ export class Appenders<Server extends StageServer = StageServer> {
   readonly #stage: ClientStage<Server>;
   readonly #requests: Requests<Server>;
   readonly #options: Required<AppendersOptions<Server>>;
-  readonly #fates = new Map<string, Map<string, Fate>>();
+  readonly #tokens = new TokenLog();
   readonly #name: string;
   #working = true;
   /** The number of acknowledged tokens. */
@@ -77,10 +76,11 @@ export class Appenders<Server extends StageServer = StageServer> {
   }
 
   check(): void {
-    for (const [key, fates] of this.#fates) {
+    for (const key of this.#tokens.keys) {
       const server = this.#stage.leader();
       const { value = '' } = this.#requests.mustCall('checker', server, { kind: 'get', key });
-      checkTokens(key, value, fates);
+      const wrong = this.#tokens.check(key, value);
+      if (wrong !== null) throw new SimFailure(wrong);
     }
   }
 
@@ -98,12 +98,10 @@ export class Appenders<Server extends StageServer = StageServer> {
   #append(client: number, number: number, token: string): void {
     const { servers } = this.#options;
     const key = this.#options.key(client);
-    const fates = this.#fates.get(key) ?? new Map<string, Fate>();
-    this.#fates.set(key, fates);
-    fates.set(token, 'unknown');
+    this.#tokens.called(key, this.#label(client), token);
     const append = { kind: 'append', key, value: token } as const;
     this.#requests.sendToAny(this.#label(client), servers, append, (answer) => {
-      fates.set(token, answer.ok ? 'ok' : answer.outcome === 'unknown' ? 'unknown' : 'failed');
+      this.#tokens.ended(key, token, answer.ok ? 'ok' : answer.outcome);
       if (answer.ok) this.ok++;
       const again = !answer.ok && answer.outcome === 'not-applied';
       this.#later(() => {
@@ -119,27 +117,5 @@ export class Appenders<Server extends StageServer = StageServer> {
 
   #label(client: number): string {
     return `${this.#name}.${client}`;
-  }
-}
-
-function checkTokens(key: string, value: string, fates: ReadonlyMap<string, Fate>): void {
-  const positions = new Map<string, number>();
-  const tokens = value.split(';').slice(0, -1);
-  tokens.forEach((text, position) => {
-    const token = `${text};`;
-    if (positions.has(token)) throw new SimFailure(`${key}: ${token} was appended twice`);
-    if (!fates.has(token)) throw new SimFailure(`${key}: ${token} was never appended`);
-    positions.set(token, position);
-  });
-  const lastOf = new Map<string, number>();
-  for (const [token, fate] of fates) {
-    const position = positions.get(token);
-    if (fate === 'failed' && position !== undefined)
-      throw new SimFailure(`${key}: ${token} is present although its append failed`);
-    if (fate !== 'ok') continue;
-    if (position === undefined) throw new SimFailure(`${key}: ${token} was acknowledged but has been lost`);
-    const client = token.slice(0, token.lastIndexOf('.'));
-    if (position < (lastOf.get(client) ?? -1)) throw new SimFailure(`${key}: ${token} is out of order`);
-    lastOf.set(client, position);
   }
 }

@@ -1,22 +1,11 @@
 import { NO_MEMBER } from '../../../replication/raft/types.ts';
 import { limits } from '../../../common/limits.ts';
-import type { SimServer } from '../sim-server.ts';
+import { lastOf, termOf, type SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { commitsInItsTerm, type Stage } from './stage.ts';
 
 /** With the command's overhead this exceeds the batch limit of a message, so the entry is sent alone. */
 const LARGE_BYTES = limits.appendBytesMax;
-
-/** Runs until one of the servers has just won an election, before its first messages as leader are sent. */
-function winner(stage: Stage, among: readonly SimServer[], termAbove: number): SimServer {
-  const won = (server: SimServer): boolean =>
-    server.leads && (server.open?.replica.node.term ?? 0) > termAbove;
-  stage.until('a server wins an election', () => among.some(won));
-  return among.find(won) as SimServer;
-}
-
-const termOf = (server: SimServer): number => server.open?.replica.node.term ?? 0;
-const lastOf = (server: SimServer): number => server.open?.replica.node.lastIndex ?? 0;
 
 /**
  * Figure 8 of the paper: an entry from an old term is on a majority and still gets replaced, so its leader
@@ -40,7 +29,7 @@ function figure8(stage: Stage): void {
   s1.crash();
   stage.say('(b) a new leader without the entry appends its own');
   s2.crash();
-  const s5 = winner(stage, rest, term);
+  const s5 = stage.winner(rest, term);
   stage.partition();
   stage.until("the new leader's entry is on its disk", () => s5.open?.wal.durableIndex === index);
   const later = termOf(s5);
@@ -50,7 +39,7 @@ function figure8(stage: Stage): void {
   stage.heal();
   s1.start();
   s2.start();
-  const again = winner(stage, [s1, s2], later);
+  const again = stage.winner([s1, s2], later);
   const copied = (): boolean =>
     s3.open?.wal.durableIndex === index && s3.open.replica.node.termAt(index) === term;
   const release = stage.hold(
@@ -69,7 +58,7 @@ function figure8(stage: Stage): void {
   for (const server of [s1, s2]) server.crash();
   release('drop');
   s5.start();
-  const replacing = winner(stage, [s5], termOf(s4));
+  const replacing = stage.winner([s5], termOf(s4));
   stage.until('the entry is replaced', () => s3.open?.replica.node.termAt(index) !== term);
   stage.expect(replacing === s5 && !answer.ok, 'the entry was never acknowledged');
   stage.say("(e) an entry from the leader's own term would have made it safe, as it does for the others now");
@@ -91,7 +80,7 @@ function readBeforeNoOp(stage: Stage): void {
   old.crash();
   releaseCommit('drop');
   const releaseAnswers = stage.hold((message) => message.type === 'AppendEntriesResponse');
-  const next = winner(stage, followers, 0);
+  const next = stage.winner(followers, 0);
   let value: string | undefined;
   clients.send('r', next, { kind: 'get', key: 'k' }, (answer) => {
     value = answer.ok ? answer.result.value : 'an error';
@@ -162,7 +151,7 @@ function twoChanges(stage: Stage): void {
   // The leader may append more entries in the same write, such as an upgrade of the cluster version.
   stage.until("the change is on the first leader's disk", () => (s1.open?.wal.durableIndex ?? 0) > base);
   s1.crash();
-  const next = winner(stage, [a, b, c], term);
+  const next = stage.winner([a, b, c], term);
   const [friend, third] = stage.others(s1, next) as [SimServer, SimServer];
   stage.partition([next, friend], [third]);
   const early = remove(next, s1);
@@ -176,7 +165,7 @@ function twoChanges(stage: Stage): void {
     for (const server of [next, friend]) server.crash();
     stage.heal();
     s1.start();
-    winner(stage, [s1, third], term);
+    stage.winner([s1, third], term);
   }
   stage.expect(
     early === 'conf-change-pending',

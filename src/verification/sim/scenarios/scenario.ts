@@ -1,5 +1,5 @@
 import { messageOf } from '../../../common/errors.ts';
-import { SimFailure } from '../sim-cluster.ts';
+import { SimFailure } from '../failure.ts';
 import { Stage, type StageOptions } from './stage.ts';
 
 /** A scripted sequence of faults that a cluster must survive. */

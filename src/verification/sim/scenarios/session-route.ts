@@ -1,6 +1,6 @@
 import type { Prng } from '../../../base/prng.ts';
 import type { WriteOutcome, WriteResult } from '../../../server/service/kv-service.ts';
-import { readResult, writeOp, writeResult } from '../workload.ts';
+import { readResult, writeOp, writeResult } from '../operations.ts';
 import type { ClientOutcome, ClientRoute, Request } from './client-route.ts';
 import type { ClientStage, StageServer } from './client-stage.ts';
 

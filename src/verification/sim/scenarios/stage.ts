@@ -1,6 +1,6 @@
 import { limits } from '../../../common/limits.ts';
 import { SimCluster } from '../sim-cluster.ts';
-import type { SimServer } from '../sim-server.ts';
+import { termOf, type SimServer } from '../sim-server.ts';
 import { drawWorld, type WorldOptions } from '../world-options.ts';
 import { AnyStage, RELIABLE_NETWORK } from './any-stage.ts';
 
@@ -86,6 +86,13 @@ export class Stage extends AnyStage<SimServer, SimServer, SimCluster> {
       return found !== undefined && this.cluster.leader() === found;
     });
     return found as SimServer;
+  }
+
+  /** Runs until one of the servers has just won an election, before its first messages as leader are sent. */
+  winner(among: readonly SimServer[], termAbove: number): SimServer {
+    const won = (server: SimServer): boolean => server.leads && termOf(server) > termAbove;
+    this.until('a server wins an election', () => among.some(won));
+    return among.find(won) as SimServer;
   }
 
   /** Restarts the server as a new incarnation with an empty data directory, like `kvraft server --rebuild`. */

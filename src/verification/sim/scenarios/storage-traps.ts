@@ -1,8 +1,6 @@
-import type { SimServer } from '../sim-server.ts';
+import { lastOf, type SimServer } from '../sim-server.ts';
 import type { Scenario } from './scenario.ts';
 import { SMALL_LOG, type Stage } from './stage.ts';
-
-const lastOf = (server: SimServer): number => server.open?.replica.node.lastIndex ?? 0;
 
 /** Power fails just as a client gets its response. A single server has no replica to recover from. */
 function killedAfterReply(stage: Stage): void {

@@ -60,6 +60,12 @@ function hourApart(stage: Stage): void {
   }
 }
 
+function handTo(stage: Stage, server: SimServer): void {
+  const leader = stage.leader();
+  if (leader !== server) leader.run(() => leader.open?.replica.node.transferLeadership(server.member));
+  stage.until(`server ${server.id} leads`, () => stage.cluster.leader() === server);
+}
+
 /** A leader with an outdated log time sets a TTL, and a server with the current log time leads next. */
 function leaderThatKnowsLess(stage: Stage): void {
   const { clients } = stage;
@@ -72,15 +78,10 @@ function leaderThatKnowsLess(stage: Stage): void {
   behind.start();
   stage.run(100);
   old.crash();
-  const handTo = (server: SimServer): void => {
-    const leader = stage.leader();
-    if (leader !== server) leader.run(() => leader.open?.replica.node.transferLeadership(server.member));
-    stage.until(`server ${server.id} leads`, () => stage.cluster.leader() === server);
-  };
-  handTo(behind);
+  handTo(stage, behind);
   const lease = { kind: 'set', key: 'lease', value: 'mine', ttlMs: 1_000 } as const;
   clients.mustCall('c', behind, lease, 'versioned');
-  handTo(ahead);
+  handTo(stage, ahead);
   const early = clients.mustCall('r', ahead, { kind: 'getm', key: 'lease' }, 'versioned');
   stage.expect(early.status === 'ok', 'the time known to earlier leaders does not expire the key early');
   stage.run(1_500);
@@ -96,16 +97,11 @@ function fasterFollower(stage: Stage): void {
     SimServer,
     SimServer,
   ];
-  const handTo = (server: SimServer): void => {
-    const leader = stage.leader();
-    if (leader !== server) leader.run(() => leader.open?.replica.node.transferLeadership(server.member));
-    stage.until(`server ${server.id} leads`, () => stage.cluster.leader() === server);
-  };
-  handTo(slow);
+  handTo(stage, slow);
   stage.run(60_000);
   const lease = { kind: 'set', key: 'lease', value: 'mine', ttlMs: 1_000 } as const;
   clients.mustCall('c', slow, lease, 'versioned');
-  handTo(fast);
+  handTo(stage, fast);
   const { status, ttlMs = 0 } = clients.mustCall('r', fast, { kind: 'getm', key: 'lease' }, 'versioned');
   stage.expect(
     status === 'ok' && ttlMs > 500,

@@ -1,3 +1,4 @@
+import { reliableNetwork } from '../../../verification/sim/network.ts';
 import { SessionRoute } from '../../../verification/sim/scenarios/session-route.ts';
 import { Stage, type StageOptions } from '../../../verification/sim/scenarios/stage.ts';
 import type { SimServer } from '../../../verification/sim/sim-server.ts';
@@ -7,15 +8,7 @@ import { watchClients } from './recording-transport.ts';
 
 /** Timings slow enough to watch: ten times a data center's latency, with election timeouts to match. */
 const SLOW_TIMINGS: StageOptions = {
-  network: {
-    delayMsMin: 9,
-    delayMsMax: 11,
-    loss: 0,
-    repetition: 0,
-    reordering: false,
-    slowness: 0,
-    slowMsMax: 0,
-  },
+  network: reliableNetwork(9, 11),
   disk: { syncMsMin: 1, syncMsMax: 2 },
   replica: {
     tickMs: 10,

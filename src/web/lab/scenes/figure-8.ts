@@ -1,19 +1,10 @@
 import { limits } from '../../../common/limits.ts';
-import type { SimServer } from '../../../verification/sim/sim-server.ts';
+import { lastOf, termOf, type SimServer } from '../../../verification/sim/sim-server.ts';
 import type { LabStage } from '../engine/lab-stage.ts';
 import type { Scene } from './scene.ts';
 
-const termOf = ({ open }: SimServer): number => open?.replica.node.term ?? 0;
-const lastOf = ({ open }: SimServer): number => open?.replica.node.lastIndex ?? 0;
-
 /** Pads a value with invisible spaces so that its entry is sent in a message of its own. */
 const alone = (value: string): string => value.padEnd(limits.appendBytesMax);
-
-function winner(stage: LabStage, among: readonly SimServer[], termAbove: number): SimServer {
-  const won = (server: SimServer): boolean => server.leads && termOf(server) > termAbove;
-  stage.until('a server wins an election', () => among.some(won));
-  return among.find(won) as SimServer;
-}
 
 /** Figure 8 of the paper (§5.4.2): an entry is overwritten although a majority has stored it. */
 function play(stage: LabStage): void {
@@ -37,7 +28,7 @@ function play(stage: LabStage): void {
   stage.run(30);
   s1.crash();
   s2.crash();
-  const s5 = winner(stage, rest, term);
+  const s5 = stage.winner(rest, term);
   stage.partition();
   stage.until('the new leader has stored its entry', () => s5.open?.wal.durableIndex === index);
   const later = termOf(s5);
@@ -51,7 +42,7 @@ function play(stage: LabStage): void {
   stage.heal();
   s1.start();
   s2.start();
-  const again = winner(stage, [s1, s2], later);
+  const again = stage.winner([s1, s2], later);
   const release = stage.hold(
     (message, _from, to) =>
       message.type === 'AppendEntries' &&
@@ -80,7 +71,7 @@ function play(stage: LabStage): void {
   for (const server of [s1, s2]) server.crash();
   release('drop');
   s5.start();
-  const replacing = winner(stage, [s5], termOf(s4));
+  const replacing = stage.winner([s5], termOf(s4));
   stage.narrate(
     `Here is why: the first two crash again, and server ${replacing.id} restarts. Its last entry is from the newer term ${later}, so it can win the election.`,
     replacing,

@@ -1,8 +1,7 @@
-import type { SimServer } from '../../../verification/sim/sim-server.ts';
+import { lastOf, type SimServer } from '../../../verification/sim/sim-server.ts';
 import type { LabStage } from '../engine/lab-stage.ts';
 import type { Scene } from './scene.ts';
 
-const lastOf = ({ open }: SimServer): number => open?.replica.node.lastIndex ?? 0;
 const commitOf = ({ open }: SimServer): number => open?.replica.node.commitIndex ?? 0;
 
 /** How a write is committed, and why three of five servers are enough. */

@@ -39,9 +39,6 @@ class LedgerMachine extends SimMachine<OpenReplica<ReplicatedMachine<number>>> {
     this.#options = options;
   }
 
-  get leads(): boolean {
-    return !this.isStopping && this.open?.replica.isLeader === true;
-  }
 
   protected override opened(surroundings: Surroundings, { clock }: SimProcess): NonNullable<this['open']> {
     const { serverId, serverIds, world } = this.#options;
