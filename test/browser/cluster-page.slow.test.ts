@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Overview } from '#dist/server/cluster/overview.js';
-import type { Series } from '#dist/server/cluster/series.js';
+import type { Series } from '#dist/api/http/series.js';
 import type { ExplainedRequest } from '#dist/server/cluster/slow-requests.js';
 import { startHttpCluster } from '../support/http-cluster.ts';
 import { freePorts } from '../support/ports.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '#dist/client/index.js';
-import type { HoldingPage, HoldingRow } from '#dist/server/cluster/holders.js';
+import type { HoldingPage, HoldingRow } from '#dist/api/http/holders.js';
 import { startHttpCluster } from '../support/http-cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/processes.ts';

@@ -100,7 +100,7 @@ export interface RpcBackup {
   readonly backup: number;
   /** The version of the last change in the backup. */
   readonly version: number;
-  /** The approximate number of keys. */
+  /** The approximate number of keys. It includes expired keys that have not been removed yet. */
   readonly keys: number;
   /** The log time to which the expiry times of keys refer. */
   readonly logTimeMs: number;

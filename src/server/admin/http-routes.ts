@@ -1,3 +1,4 @@
+import { kindsOfHolding, type KindOfHolding } from '../../api/http/holders.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { Shared } from '../../base/shared.ts';
@@ -15,7 +16,6 @@ import {
 } from '../protocols/http/http-shapes.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { AdminCaller, MemberChange } from '../service/admin.ts';
-import { kindsOfHolding, type KindOfHolding } from '../cluster/holders.ts';
 import { newEndpoints, movedEndpoints } from '../members/next-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
 import type { Admin } from './admin.ts';

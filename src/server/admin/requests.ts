@@ -2,6 +2,7 @@
  * All administrative requests. The command line and other servers send the rows that need the `secret` to the LogPort; their names and
  * fields are the wire format, which every release must keep. HTTP and the etcd API call the other rows on behalf of a user.
  */
+import { kindsOfHolding } from '../../api/http/holders.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { isEndpoints } from '../../replication/net/server-address.ts';
 import { flag, list, made, oneOf, optional, text, whole, type Shape } from '../protocols/http/http-shapes.ts';
@@ -9,7 +10,6 @@ import type { ChangeAnswer, MemberChange } from '../../replication/replica/membe
 import { VOTE_HOLD_MS } from '../../replication/raft/read-lease.ts';
 import { RaftEngine } from '../../replication/replica/engines/raft-engine.ts';
 import type { Diagnostics } from '../cluster/diagnostics.ts';
-import { kindsOfHolding } from '../cluster/holders.ts';
 import { clientsOf, presenceOf, type PresenceParts } from '../cluster/presence.ts';
 import { decodeReads } from '../cluster/read-sharing.ts';
 import { pointsSince } from '../cluster/series.ts';

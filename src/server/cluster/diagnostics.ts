@@ -1,4 +1,5 @@
 import { statfs } from 'node:fs/promises';
+import type { Series } from '../../api/http/series.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
@@ -12,7 +13,7 @@ import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';
 import { readOverview, type Overview, type OverviewParts } from './overview.ts';
 import { ProblemSampler } from './problem-sampler.ts';
-import { SeriesLog, type Counts, type Series } from './series.ts';
+import { SeriesLog, type Counts } from './series.ts';
 import { joinRequests, SLOW_QUESTION, type SlowAnswer, type SlowRequests } from './slow-requests.ts';
 
 const SECOND_MS = 1_000;

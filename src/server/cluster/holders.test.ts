@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { KindOfHolding } from '../../api/http/holders.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
 import { Permissions } from '../../state/access/permissions.ts';
@@ -7,7 +8,7 @@ import type { Principal } from '../service/access/principal.ts';
 import type { WriteOp, WriteResult } from '../service/kv-service.ts';
 import { MachineService } from '#test/support/server/service/machine-service.js';
 import { CounterTimes } from './counter-times.ts';
-import { Holders, type KindOfHolding } from './holders.ts';
+import { Holders } from './holders.ts';
 import { NO_PRESENCE } from './presence.ts';
 import { visibleRequests, type ExplainedRequest } from './slow-requests.ts';
 import { sample } from '#test/support/full.js';

@@ -1,3 +1,5 @@
+import type { Holder, HoldingPage, HoldingRow, KindOfHolding } from '../../api/http/holders.ts';
+import type { MissingServer } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { SERVER } from '../../state/commands.ts';
@@ -6,7 +8,7 @@ import type { KvStateMachine } from '../../state/machine/machine.ts';
 import type { Principal } from '../service/access/principal.ts';
 import { escapeBytes, unescapeBytes } from '../listeners/escaped-bytes.ts';
 import type { CounterTimes } from './counter-times.ts';
-import { askAll, type Silent } from '../peers/admin-client.ts';
+import { askAll } from '../peers/admin-client.ts';
 import { findLocks, guessRedisLocks, scan } from './locks.ts';
 import {
   NO_PRESENCE,
@@ -16,51 +18,14 @@ import {
   type PresenceQuestion,
 } from './presence.ts';
 
-export const kindsOfHolding = ['locks', 'leases', 'sessions', 'clients', 'redis-locks'] as const;
-export type KindOfHolding = (typeof kindsOfHolding)[number];
 
 /** The maximum number of rows per page. */
 const ROWS_MAX = 100;
 /** The maximum number of keys listed per lease. */
 const KEYS_MAX = 100;
 
-/** A client that holds a lock, lease, session or connection, or waits for a lock. */
-interface Holder {
-  /** The user name, or empty if unknown. */
-  readonly holder: string;
-  /**
-   * The client's address. Null if the client is not connected to any server, or the reader is not allowed to see it.
-   */
-  readonly address: string | null;
-  /** The name that the client has given itself. Null if it has none, or the reader is not allowed to see it. */
-  readonly clientName: string | null;
-  /** Unix time in milliseconds, or null if that was longer ago than this server remembers. */
-  readonly since: number | null;
-}
 
-/** Locks have a `name`; leases, sessions and clients have an `id`. */
-export interface HoldingRow extends Holder {
-  readonly name?: string;
-  readonly id?: number;
-  /** Milliseconds until expiry, unless the holder renews. Absent for clients. */
-  readonly ttl?: number;
-  /** The fencing token of a lock. */
-  readonly token?: number;
-  readonly lease?: number;
-  /** The first 100 keys of a lease that the reader is allowed to read. */
-  readonly keys?: readonly string[];
-  readonly waiting?: readonly Holder[];
-  readonly server?: number;
-  readonly protocol?: string;
-}
 
-export interface HoldingPage {
-  readonly rows: readonly HoldingRow[];
-  /** The cursor for the next page, or null on the last page. */
-  readonly next: string | null;
-  /** Servers that did not report their clients. Details that only they know are missing from the rows. */
-  readonly silent: readonly Silent[];
-}
 
 export interface HoldersParts {
   readonly clock: Pick<Clock, 'wallMs' | 'nextTurn'>;
@@ -229,7 +194,7 @@ export class Holders {
   /** Asks all servers which of their clients use these keys, leases and sessions. */
   async #presence(
     of: Partial<PresenceQuestion>,
-  ): Promise<{ readonly presence: Presence; readonly silent: readonly Silent[] }> {
+  ): Promise<{ readonly presence: Presence; readonly silent: readonly MissingServer[] }> {
     const { servers, ask } = this.#parts;
     const question = { ask: 'presence', keys: [], leases: [], sessions: [], ...of } as const;
     const isEmpty = question.keys.length + question.leases.length + question.sessions.length === 0;

@@ -1,3 +1,4 @@
+import { seriesNames, type Series, type SeriesName } from '../../api/http/series.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { durationPercentile, type Durations } from '../../base/durations.ts';
 
@@ -20,25 +21,6 @@ export interface Counts {
   readonly syncDurations: Durations;
 }
 
-const names = [
-  /** Rates, per second. */
-  ...(['writes', 'reads'] as const),
-  ...(['writeP50Ms', 'writeP99Ms', 'readP50Ms', 'readP99Ms', 'syncP50Ms', 'syncP99Ms'] as const),
-  /** The number of elections within one sampling interval. */
-  'elections',
-  ...(['connections', 'memoryBytes', 'diskBytes'] as const),
-] as const;
-
-type Name = (typeof names)[number];
-
-/** Arrays of samples taken `everyMs` apart. A missing sample, for example while the process was paused, is null. */
-export interface Series {
-  readonly everyMs: number;
-  /** The Unix time of the first sample, in milliseconds. */
-  readonly fromMs: number;
-  readonly series: { readonly [N in Name]: readonly (number | null)[] };
-}
-
 /** The samples taken after the Unix time `sinceMs`. */
 export function pointsSince({ everyMs, fromMs, series }: Series, sinceMs: number): Series {
   // Round, so that small adjustments of the wall clock do not return the same sample twice.
@@ -59,7 +41,7 @@ export class SeriesLog {
   readonly #clock: Clock;
   readonly #read: () => Counts;
   readonly #startedMs: number;
-  readonly #rows = new Map(names.map((name) => [name, new Float64Array(POINTS).fill(Number.NaN)]));
+  readonly #rows = new Map(seriesNames.map((name) => [name, new Float64Array(POINTS).fill(Number.NaN)]));
   #before: Before;
   #timer: Timer | null = null;
 
@@ -81,7 +63,7 @@ export class SeriesLog {
     const clock = this.#clock;
     const lastMs = clock.wallMs() - (clock.monotonicMs() - this.#startedMs - last * EVERY_MS);
     const count = Math.min(POINTS, last);
-    const series = {} as Record<Name, (number | null)[]>;
+    const series = {} as Record<SeriesName, (number | null)[]>;
     for (const [name, row] of this.#rows) {
       series[name] = Array.from({ length: count }, (_, at) => {
         const value = row[(last - count + 1 + at) % POINTS] ?? Number.NaN;
@@ -122,7 +104,7 @@ export class SeriesLog {
     const [write, read, sync] = now.buckets.map((buckets, at) =>
       buckets.map((count, i) => count - (before.buckets[at]?.[i] ?? 0)),
     ) as [Float64Array, Float64Array, Float64Array];
-    const values: Record<Name, number> = {
+    const values: Record<SeriesName, number> = {
       // The counter can decrease when the state is replaced by another server's snapshot.
       writes: isStarting ? Number.NaN : Math.max(0, counts.changes - before.counts.changes) / seconds,
       reads: (counts.reads - before.counts.reads) / seconds,
@@ -137,6 +119,6 @@ export class SeriesLog {
       memoryBytes: counts.memoryBytes,
       diskBytes: counts.diskBytes,
     };
-    for (const name of names) (this.#rows.get(name) as Float64Array)[point % POINTS] = values[name];
+    for (const name of seriesNames) (this.#rows.get(name) as Float64Array)[point % POINTS] = values[name];
   }
 }

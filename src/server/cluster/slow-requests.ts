@@ -1,9 +1,10 @@
+import type { MissingServer } from '../../api/http/usage.ts';
 import { escapeBytes } from '../listeners/escaped-bytes.ts';
 import { causeOf, type SlowRequest, type Step } from '../../replication/replica/traces/slow-request.ts';
 import type { Principal } from '../service/access/principal.ts';
 import { withoutSessionId } from '../../api/session-keys.ts';
 import { namedKey } from './top.ts';
-import type { ServerResponse, Silent } from '../peers/admin-client.ts';
+import type { ServerResponse } from '../peers/admin-client.ts';
 
 const REQUESTS_MAX = 200;
 
@@ -11,7 +12,7 @@ const REQUESTS_MAX = 200;
 export interface SlowRequests {
   /** Sorted by duration, slowest first. */
   readonly requests: readonly ExplainedRequest[];
-  readonly silent: readonly Silent[];
+  readonly silent: readonly MissingServer[];
 }
 
 export const SLOW_QUESTION = { ask: 'slow', withClients: true } as const;

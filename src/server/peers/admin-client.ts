@@ -1,4 +1,5 @@
 /** Sends the LogPort requests of `requests.ts`, for the command line and for servers. */
+import type { MissingServer } from '../../api/http/usage.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import { isRefusedByMachine, type Address } from '../../replication/net/tcp-sockets.ts';
@@ -82,19 +83,13 @@ export interface ServerResponse<T> {
   readonly answer: T;
 }
 
-/** A server whose part of a response is missing. */
-export interface Silent {
-  readonly server: number;
-  /** The reason, worded to complete a sentence that starts with the server's name. */
-  readonly why: string;
-}
 
 /** Sends a request to all servers. A response that lacks `field` comes from an older version. */
 export async function askAll<T>(
   servers: readonly number[],
   ask: (server: number) => Promise<unknown>,
   field: keyof T & string,
-): Promise<{ readonly responses: readonly ServerResponse<T>[]; readonly silent: readonly Silent[] }> {
+): Promise<{ readonly responses: readonly ServerResponse<T>[]; readonly silent: readonly MissingServer[] }> {
   const all = await Promise.all(
     servers.map(async (server) => ({ server, answer: await ask(server).catch(() => null) })),
   );

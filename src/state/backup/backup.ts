@@ -1,4 +1,5 @@
 import { NO_IMPORT, type ImportStatus } from '../../api/redis/import.ts';
+import type { RpcBackup } from '../../api/rpc/rpc-replies.ts';
 import type { HeldState, SavedState, StateKey } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
 import { savedOffsets } from '../cluster/clock.ts';
@@ -35,16 +36,7 @@ const SKIPPED_RECORD_BYTES_MIN = 512;
 type Step = BackupEntry | number;
 
 /** The metadata of a backup, which precedes its first block. */
-export interface BackupFacts {
-  /** The version of the last change in the backup. */
-  readonly version: number;
-  /** The approximate number of keys. It includes expired keys that have not been removed yet. */
-  readonly keys: number;
-  /** The log time that the expiry times in the backup are relative to. */
-  readonly logTimeMs: number;
-  /** The cluster's wall-clock time at `logTimeMs`. Absent before release 4. */
-  readonly wallTimeMs?: number;
-}
+export type BackupFacts = Omit<RpcBackup, 'backup'>;
 
 /** Reads the user data of a saved state block by block, as of the moment when the state was saved. */
 export class StateBackup {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { supports } from '#dist/common/releases.js';
 import { connect } from '#dist/client/index.js';
-import type { HoldingPage } from '#dist/server/cluster/holders.js';
+import type { HoldingPage } from '#dist/api/http/holders.js';
 import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { releasedBuild, finalReleases, whyNotBuildable } from '../../support/released.ts';

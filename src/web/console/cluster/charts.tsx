@@ -1,11 +1,12 @@
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { SeriesName } from '../../../api/http/series.ts';
 import { Choice, colourOfServer } from '../../ui/index.ts';
 import { bytesText, counted, perSecondText, spanText } from '../../ui/figures.ts';
 import { cluster } from '../api/cluster.ts';
 import { now } from '../shell/visible.ts';
 import { Chart } from './chart.tsx';
-import { linesOf, seriesRevision, watchSeries, type SeriesName } from './series.ts';
+import { linesOf, seriesRevision, watchSeries } from './series.ts';
 
 const percentiles = [
   { value: 'P50Ms', title: 'Median' },

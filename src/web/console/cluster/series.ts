@@ -1,28 +1,10 @@
 import { signal } from '@preact/signals';
+import type { Series, SeriesName } from '../../../api/http/series.ts';
 import { callJson, ApiError } from '../api/request.ts';
 import { cluster } from '../api/cluster.ts';
 import { whileVisible } from '../shell/visible.ts';
 
-/** The metrics that each server records, as named by `GET /v1/cluster/series`. */
-export type SeriesName =
-  | 'writes'
-  | 'reads'
-  | 'writeP50Ms'
-  | 'writeP99Ms'
-  | 'readP50Ms'
-  | 'readP99Ms'
-  | 'syncP50Ms'
-  | 'syncP99Ms'
-  | 'elections'
-  | 'memoryBytes';
-
 type Values = readonly (number | null)[];
-
-interface ResponseBody {
-  readonly everyMs: number;
-  readonly fromMs: number;
-  readonly series: Readonly<Record<SeriesName, Values>>;
-}
 
 /** One server's metrics for the last hour. Slots are numbered by time, so they roughly align across servers. */
 interface History {
@@ -44,7 +26,7 @@ async function readHistory(id: number, signal: AbortSignal): Promise<void> {
   const known = histories.get(id);
   const last = known === undefined ? 0 : Math.max(0, ...known.slots.keys());
   const since = known === undefined ? '' : `&since=${last * known.everyMs + known.offsetMs}`;
-  const { everyMs, fromMs, series } = await callJson<ResponseBody>(
+  const { everyMs, fromMs, series } = await callJson<Series>(
     'GET',
     `v1/cluster/series?server=${id}${since}`,
     {

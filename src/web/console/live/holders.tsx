@@ -1,6 +1,7 @@
 import { signal, type Signal } from '@preact/signals';
 import type { ComponentChild } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
+import type { Holder, HoldingPage, HoldingRow, KindOfHolding } from '../../../api/http/holders.ts';
 import type { MissingServer } from '../../../api/http/usage.ts';
 import { Button, Notice, Table, type Column } from '../../ui/index.ts';
 import { spanText } from '../../ui/figures.ts';
@@ -10,37 +11,6 @@ import { ServerName } from '../cluster/server-name.tsx';
 import { ObservedKey } from '../keys/key-name.tsx';
 import { SilentServers } from '../shell/silent-servers.tsx';
 import { now, whileVisible } from '../shell/visible.ts';
-
-export type HolderKind = 'locks' | 'redis-locks' | 'leases' | 'sessions' | 'clients';
-
-/** A client that holds or waits for something. Details are limited by the current user's permissions. */
-interface Holder {
-  /** The user name. Empty if the cluster has no users. */
-  readonly holder: string;
-  readonly address: string | null;
-  /** The name that the client has given itself. */
-  readonly clientName: string | null;
-  /** In milliseconds since the Unix epoch. Null if the server no longer knows the time. */
-  readonly since: number | null;
-}
-
-interface Holding extends Holder {
-  /** The lock's percent-encoded key. */
-  readonly name?: string;
-  readonly id?: number;
-  /** The remaining TTL in milliseconds. */
-  readonly ttl?: number;
-  readonly keys?: readonly string[];
-  readonly waiting?: readonly Holder[];
-  readonly server?: number;
-  readonly protocol?: string;
-}
-
-interface ResponseBody {
-  readonly rows: readonly Holding[];
-  readonly next: string | null;
-  readonly silent: readonly MissingServer[];
-}
 
 const POLL_INTERVAL_MS = 5_000;
 const PAGE_ROWS = 100;
@@ -62,22 +32,22 @@ function whoOf({ holder, address, clientName }: Holder): ComponentChild {
 
 const keyLink = (key: string): ComponentChild => <ObservedKey key={key} name={key} />;
 
-const who: Column<Holding> = { title: 'Held by', cell: whoOf };
-const since: Column<Holding> = {
+const who: Column<HoldingRow> = { title: 'Held by', cell: whoOf };
+const since: Column<HoldingRow> = {
   title: 'Held for',
   isNumber: true,
   isMinor: true,
   cell: ({ since }) => (since === null ? '–' : spanText(Math.max(0, now.value - since))),
 };
-const left: Column<Holding> = {
+const left: Column<HoldingRow> = {
   title: 'TTL',
   isNumber: true,
   isMinor: true,
   cell: ({ ttl }) => (ttl === undefined ? '–' : spanText(ttl)),
 };
-const id: Column<Holding> = { title: 'ID', cell: ({ id }) => id };
+const id: Column<HoldingRow> = { title: 'ID', cell: ({ id }) => id };
 
-const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
+const columns: Readonly<Record<KindOfHolding, readonly Column<HoldingRow>[]>> = {
   locks: [
     { title: 'Lock', cell: ({ name = '' }) => keyLink(name) },
     who,
@@ -113,7 +83,7 @@ const columns: Readonly<Record<HolderKind, readonly Column<Holding>[]>> = {
   ],
 };
 
-const nothing: Readonly<Record<HolderKind, string>> = {
+const nothing: Readonly<Record<KindOfHolding, string>> = {
   locks: 'No client holds a lock or leads an election through a lease.',
   'redis-locks': 'No key looks like a lock. A lock with another name may still be held.',
   leases: 'No leases.',
@@ -122,7 +92,7 @@ const nothing: Readonly<Record<HolderKind, string>> = {
 };
 
 /** The empty states for users who cannot see everything. */
-const nothingOfOwn: Readonly<Record<HolderKind, string>> = {
+const nothingOfOwn: Readonly<Record<KindOfHolding, string>> = {
   locks: 'No locks with a lease that you have permission to see.',
   'redis-locks': 'No key that you can read looks like a lock. A lock with another name may still be held.',
   leases: 'You have no leases.',
@@ -131,25 +101,25 @@ const nothingOfOwn: Readonly<Record<HolderKind, string>> = {
 };
 
 class HolderList {
-  readonly rows: Signal<readonly Holding[] | null> = signal(null);
+  readonly rows: Signal<readonly HoldingRow[] | null> = signal(null);
   readonly next = signal<string | null>(null);
   readonly silent = signal<readonly MissingServer[]>([]);
   readonly fault = signal<unknown>(null);
   #rowsMin = PAGE_ROWS;
-  readonly #what: HolderKind;
+  readonly #what: KindOfHolding;
 
-  constructor(what: HolderKind) {
+  constructor(what: KindOfHolding) {
     this.#what = what;
   }
 
   readonly load = async (signal?: AbortSignal): Promise<void> => {
     try {
-      const rows: Holding[] = [];
+      const rows: HoldingRow[] = [];
       const silent = new Map<number, MissingServer>();
       let next: string | null = '';
       while (next !== null && rows.length < this.#rowsMin) {
         const after: string = next === '' ? '' : `&after=${next}`;
-        const answer: ResponseBody = await callJson('GET', `v1/cluster/holders?what=${this.#what}${after}`, {
+        const answer: HoldingPage = await callJson('GET', `v1/cluster/holders?what=${this.#what}${after}`, {
           signal,
         });
         rows.push(...answer.rows);
@@ -173,7 +143,7 @@ class HolderList {
 }
 
 /** A table of locks, leases, sessions or clients. */
-export function Holders({ what }: { readonly what: HolderKind }) {
+export function Holders({ what }: { readonly what: KindOfHolding }) {
   const list = useMemo(() => new HolderList(what), [what]);
   useEffect(() => whileVisible(POLL_INTERVAL_MS, list.load), [list]);
   const rows = list.rows.value;

@@ -39,7 +39,6 @@ class LedgerMachine extends SimMachine<OpenReplica<ReplicatedMachine<number>>> {
     this.#options = options;
   }
 
-
   protected override opened(surroundings: Surroundings, { clock }: SimProcess): NonNullable<this['open']> {
     const { serverId, serverIds, world } = this.#options;
     this.ledger = new Ledger();
