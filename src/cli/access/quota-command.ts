@@ -1,5 +1,6 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
+import { defined } from '../../base/defined.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
@@ -39,12 +40,7 @@ export function registerQuota(program: Command, session: ClientSession): void {
     )
     .action((prefix: string, { keys, bytes, requests, evict }: Limits, command: Command) =>
       runOnKeys(session, command, async ({ quotas }, signal, names) => {
-        const limits = {
-          ...(keys !== undefined && { keys }),
-          ...(bytes !== undefined && { bytes }),
-          ...(requests !== undefined && { requests }),
-          ...(evict !== undefined && { evict }),
-        };
+        const limits = defined({ keys, bytes, requests, evict });
         await quotas.set(names.prefix(prefix), { ...limits, signal });
         await session.write('OK\n');
         await names.hint();

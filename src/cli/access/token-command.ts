@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { defined } from '../../base/defined.ts';
 import { jsonOption } from '../keys/arguments.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { durationOption } from '../program/options.ts';
@@ -28,11 +29,7 @@ export function registerToken(program: Command, session: ClientSession): void {
     .addOption(jsonOption())
     .action((user: string, { ttl, label, json }: CreateOptions, command: Command) =>
       session.run(command, async (client, signal) => {
-        const made = await client.access.createToken(user, {
-          signal,
-          ...(ttl !== undefined && { ttl }),
-          ...(label !== undefined && { label }),
-        });
+        const made = await client.access.createToken(user, { signal, ...defined({ ttl, label }) });
         await session.write(json ? `${JSON.stringify(made)}\n` : `${made.token}\n`);
       }),
     );

@@ -1,15 +1,10 @@
 import type { Command } from 'commander';
-import type { Fence } from '../../client/index.ts';
-import { fenceOption, jsonOption, readValue } from './arguments.ts';
+import { defined } from '../../base/defined.ts';
+import { fenceOption, jsonOption, readValue, type WriteFlags } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
-
-interface AppendOptions {
-  readonly fence?: Fence;
-  readonly json?: true;
-}
 
 export function registerAppend(program: Command, session: ClientSession): void {
   session
@@ -21,12 +16,12 @@ export function registerAppend(program: Command, session: ClientSession): void {
     .addOption(fenceOption())
     .addOption(databaseOption())
     .addOption(jsonOption())
-    .action(async (key: string, argument: string, { fence, json }: AppendOptions, command: Command) => {
+    .action(async (key: string, argument: string, { fence, json }: WriteFlags, command: Command) => {
       const value = await readValue(session, argument);
       await runOnKeys(session, command, async (client, signal, keys) => {
         await writeVersion(
           session,
-          await client.append(keys.key(key), value, { signal, ...(fence === undefined ? {} : { fence }) }),
+          await client.append(keys.key(key), value, { signal, ...defined({ fence }) }),
           json,
         );
       });

@@ -69,6 +69,13 @@ export const fenceOption = (): Option =>
     'write only while the lock is held; pass the KVRAFT_FENCE that kvraft lock sets',
   ).argParser(parseFence);
 
+/** The options that several write commands share. Only some of them have `ttlOption`. */
+export interface WriteFlags {
+  readonly ttl?: number;
+  readonly fence?: Fence;
+  readonly json?: true;
+}
+
 export const staleOption = (): Option =>
   new Option('--stale', "read the connected server's local data, which may be out of date");
 

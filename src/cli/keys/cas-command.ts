@@ -1,16 +1,10 @@
 import type { Command } from 'commander';
-import type { Fence } from '../../client/index.ts';
-import { fenceOption, jsonOption, parseVersion, readValue, ttlOption } from './arguments.ts';
+import { defined } from '../../base/defined.ts';
+import { fenceOption, jsonOption, parseVersion, readValue, ttlOption, type WriteFlags } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
 import { writeVersion } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
-
-interface CasOptions {
-  readonly ttl?: number;
-  readonly fence?: Fence;
-  readonly json?: true;
-}
 
 export function registerCas(program: Command, session: ClientSession): void {
   session
@@ -31,16 +25,12 @@ export function registerCas(program: Command, session: ClientSession): void {
         key: string,
         version: number,
         argument: string,
-        { ttl, fence, json }: CasOptions,
+        { ttl, fence, json }: WriteFlags,
         command: Command,
       ) => {
         const value = await readValue(session, argument);
         await runOnKeys(session, command, async (client, signal, keys) => {
-          const options = {
-            signal,
-            ...(ttl === undefined ? {} : { ttl }),
-            ...(fence === undefined ? {} : { fence }),
-          };
+          const options = { signal, ...defined({ ttl, fence }) };
           await writeVersion(session, await client.cas(keys.key(key), version, value, options), json);
         });
       },

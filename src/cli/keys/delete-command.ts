@@ -1,4 +1,5 @@
 import { Option, type Command } from 'commander';
+import { defined } from '../../base/defined.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Fence } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
@@ -51,11 +52,7 @@ export function registerDelete(program: Command, session: ClientSession): void {
 const deleteKey =
   (session: ClientSession, key: string, { ifVersion, fence, json }: DeleteOptions): KeyAction =>
   async (client, signal, keys) => {
-    const { deleted } = await client.delete(keys.key(key), {
-      signal,
-      ...(ifVersion === undefined ? {} : { ifVersion }),
-      ...(fence === undefined ? {} : { fence }),
-    });
+    const { deleted } = await client.delete(keys.key(key), { signal, ...defined({ ifVersion, fence }) });
     if (json) await session.write(`${JSON.stringify({ deleted })}\n`);
     else if (deleted) await session.write('DELETED\n');
     return deleted ? exitCodes.done : notFound(session, key, undefined);
@@ -64,10 +61,7 @@ const deleteKey =
 const deletePrefix =
   (session: ClientSession, prefix: string, { fence, json }: DeleteOptions): KeyAction =>
   async (client, signal, keys) => {
-    const { deleted } = await client.deletePrefix(keys.prefix(prefix), {
-      signal,
-      ...(fence === undefined ? {} : { fence }),
-    });
+    const { deleted } = await client.deletePrefix(keys.prefix(prefix), { signal, ...defined({ fence }) });
     await session.write(json ? `${JSON.stringify({ deleted })}\n` : `DELETED ${deleted}\n`);
     return deleted > 0 ? exitCodes.done : exitCodes.failed;
   };

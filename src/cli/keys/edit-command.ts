@@ -3,13 +3,14 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import type { Command } from 'commander';
+import { utf8OrNull } from '../../base/utf8.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption, type KeyNaming } from './key-naming.ts';
-import { textOf, writeVersion } from './output.ts';
+import { writeVersion } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { wrongType } from '../../client/collections.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
@@ -67,7 +68,7 @@ async function readText(client: Client, key: string, signal: AbortSignal): Promi
   if (entry === null) return null;
   if (entry.collection !== undefined)
     throw wrongType(key, entry.collection, 'use "kvraft redis" to change it');
-  if (textOf(entry.value) === null) {
+  if (utf8OrNull(entry.value) === null) {
     const advice = 'use "kvraft get" and "kvraft put <key> -" instead';
     throw new KvraftError(
       'INVALID_ARGUMENT',

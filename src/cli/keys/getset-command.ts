@@ -1,15 +1,10 @@
 import type { Command } from 'commander';
-import type { Fence } from '../../client/index.ts';
-import { fenceOption, jsonOption, readValue } from './arguments.ts';
+import { defined } from '../../base/defined.ts';
+import { fenceOption, jsonOption, readValue, type WriteFlags } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
 import { jsonBytes } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
-
-interface GetsetOptions {
-  readonly fence?: Fence;
-  readonly json?: true;
-}
 
 export function registerGetset(program: Command, session: ClientSession): void {
   session
@@ -21,10 +16,10 @@ export function registerGetset(program: Command, session: ClientSession): void {
     .addOption(fenceOption())
     .addOption(databaseOption())
     .addOption(jsonOption())
-    .action(async (key: string, argument: string, { fence, json }: GetsetOptions, command: Command) => {
+    .action(async (key: string, argument: string, { fence, json }: WriteFlags, command: Command) => {
       const value = await readValue(session, argument);
       await runOnKeys(session, command, async (client, signal, keys) => {
-        const options = { signal, ...(fence === undefined ? {} : { fence }) };
+        const options = { signal, ...defined({ fence }) };
         const { previous, version } = await client.getset(keys.key(key), value, options);
         if (json) {
           const before = previous === null ? { previous } : jsonBytes('previous', previous.value);

@@ -1,15 +1,9 @@
 import type { Command } from 'commander';
-import type { Fence } from '../../client/index.ts';
-import { fenceOption, jsonOption, parseChange, ttlOption } from './arguments.ts';
+import { defined } from '../../base/defined.ts';
+import { fenceOption, jsonOption, parseChange, ttlOption, type WriteFlags } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
 import type { ClientSession } from '../connection/session.ts';
-
-interface IncrOptions {
-  readonly ttl?: number;
-  readonly fence?: Fence;
-  readonly json?: true;
-}
 
 export function registerIncr(program: Command, session: ClientSession): void {
   session
@@ -22,12 +16,11 @@ export function registerIncr(program: Command, session: ClientSession): void {
     .addOption(fenceOption())
     .addOption(databaseOption())
     .addOption(jsonOption())
-    .action((key: string, by: number, { ttl, fence, json }: IncrOptions, command: Command) =>
+    .action((key: string, by: number, { ttl, fence, json }: WriteFlags, command: Command) =>
       runOnKeys(session, command, async (client, signal, keys) => {
         const { value, version } = await client.increment(keys.key(key), by, {
           signal,
-          ...(ttl === undefined ? {} : { ttl }),
-          ...(fence === undefined ? {} : { fence }),
+          ...defined({ ttl, fence }),
         });
         // Print the value as a string, as `get` does, because most JSON parsers cannot represent 64-bit integers.
         await session.write(json ? `${JSON.stringify({ value: String(value), version })}\n` : `${value}\n`);

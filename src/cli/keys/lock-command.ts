@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { Command, type ParseOptionsResult } from 'commander';
+import { orNull } from '../../base/or-null.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { HeldLock } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
@@ -163,32 +164,19 @@ function withDescendants(pids: Iterable<number>): Set<number> {
   return new Set([...found].filter((pid) => running.has(pid)));
 }
 
-/** Yields all processes on this machine except zombies. */
+/** Yields all processes on this machine except zombies. A read can fail because its process has just exited. */
 function* processes(): Generator<{ readonly pid: number; readonly parent: number }, undefined> {
-  for (const name of read(() => readdirSync('/proc')) ?? []) {
+  for (const name of orNull(() => readdirSync('/proc')) ?? []) {
     if (!/^\d+$/.test(name)) continue;
     // The name in parentheses can contain any character. The state and the parent ID follow it (see proc(5)).
-    const stat = read(() => readFileSync(`/proc/${name}/stat`, 'latin1')) ?? '';
+    const stat = orNull(() => readFileSync(`/proc/${name}/stat`, 'latin1')) ?? '';
     const [state, parent] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     if (parent !== undefined && state !== 'Z') yield { pid: Number(name), parent: Number(parent) };
   }
   return undefined;
 }
 
-/** Returns null if the read fails, for example because the process has just exited. */
-function read<T>(reading: () => T): T | null {
-  try {
-    return reading();
-  } catch {
-    return null;
-  }
-}
-
 /** Sends a signal and returns whether that succeeded. Signal 0 only tests whether the process exists. */
 function signal(pid: number, name: NodeJS.Signals | 0): boolean {
-  try {
-    return process.kill(pid, name);
-  } catch {
-    return false;
-  }
+  return orNull(() => process.kill(pid, name)) ?? false;
 }

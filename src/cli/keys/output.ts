@@ -1,23 +1,13 @@
 import type { JsonBytes } from '../../api/collections/commands.ts';
 import { bytesField, entryFields } from '../../api/export/entry-json.ts';
+import { utf8OrNull } from '../../base/utf8.ts';
 import type { Entry } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { KeyNaming } from './key-naming.ts';
 import type { ClientSession } from '../connection/session.ts';
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
-/** Decodes UTF-8. Returns null if the bytes are invalid. */
-export function textOf(bytes: Uint8Array): string | null {
-  try {
-    return decoder.decode(bytes);
-  } catch {
-    return null;
-  }
-}
-
 const toJson = (bytes: Uint8Array): JsonBytes =>
-  textOf(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
+  utf8OrNull(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
 
 /** Encodes bytes as a JSON field: `name` for valid UTF-8, otherwise `nameBase64`. */
 export const jsonBytes = (name: string, bytes: Uint8Array): Record<string, string> =>

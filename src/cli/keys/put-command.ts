@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { defined } from '../../base/defined.ts';
 import type { Fence } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { fenceOption, ifVersionOption, jsonOption, readValue, ttlOption } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
@@ -38,8 +39,7 @@ export function registerPut(program: Command, session: ClientSession): void {
       await runOnKeys(session, command, async (client, signal, keys) => {
         const result = await client.put(keys.key(key), value, {
           signal,
-          ...(ttl === undefined ? {} : { ttl }),
-          ...(fence === undefined ? {} : { fence }),
+          ...defined({ ttl, fence }),
           ...condition,
         });
         await writeVersion(session, result, json);

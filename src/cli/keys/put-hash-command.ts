@@ -1,15 +1,10 @@
 import type { Command } from 'commander';
-import type { Fence } from '../../client/index.ts';
-import { fenceOption, jsonOption, readValue } from './arguments.ts';
+import { defined } from '../../base/defined.ts';
+import { fenceOption, jsonOption, readValue, type WriteFlags } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
 import { jsonBytes } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
-
-interface PutHashOptions {
-  readonly fence?: Fence;
-  readonly json?: true;
-}
 
 export function registerPutHash(program: Command, session: ClientSession): void {
   session
@@ -23,10 +18,10 @@ export function registerPutHash(program: Command, session: ClientSession): void 
     .addOption(fenceOption())
     .addOption(databaseOption())
     .addOption(jsonOption())
-    .action(async (key: string, argument: string, { fence, json }: PutHashOptions, command: Command) => {
+    .action(async (key: string, argument: string, { fence, json }: WriteFlags, command: Command) => {
       const value = await readValue(session, argument);
       await runOnKeys(session, command, async (client, signal, keys) => {
-        const options = { signal, ...(fence === undefined ? {} : { fence }) };
+        const options = { signal, ...defined({ fence }) };
         const { previous, version } = await client.putHash(keys.key(key), value, options);
         if (json)
           return session.write(`${JSON.stringify({ ...jsonBytes('previous', previous), version })}\n`);

@@ -1,15 +1,10 @@
 import type { Command } from 'commander';
-import type { Fence } from '../../client/index.ts';
-import { fenceOption, jsonOption, parseLastingTtl } from './arguments.ts';
+import { defined } from '../../base/defined.ts';
+import { fenceOption, jsonOption, parseLastingTtl, type WriteFlags } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
 import { notFound, writeVersion } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
-
-interface TouchOptions {
-  readonly fence?: Fence;
-  readonly json?: true;
-}
 
 export function registerTouch(program: Command, session: ClientSession): void {
   session
@@ -21,9 +16,9 @@ export function registerTouch(program: Command, session: ClientSession): void {
     .addOption(fenceOption())
     .addOption(databaseOption())
     .addOption(jsonOption())
-    .action((key: string, ttl: number | null, { fence, json }: TouchOptions, command: Command) =>
+    .action((key: string, ttl: number | null, { fence, json }: WriteFlags, command: Command) =>
       runOnKeys(session, command, async (client, signal, keys) => {
-        const options = { signal, ...(fence === undefined ? {} : { fence }) };
+        const options = { signal, ...defined({ fence }) };
         const entry = await client.touch(keys.key(key), ttl, options);
         return entry === null ? notFound(session, key, json) : writeVersion(session, entry, json);
       }),

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { Option, type Command } from 'commander';
 import { isHidden } from '../../api/export/own-keys.ts';
 import { lineText } from '../../base/escape.ts';
+import { utf8OrNull } from '../../base/utf8.ts';
 import type { WatchEvent } from '../../client/index.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
@@ -10,7 +11,7 @@ import { coloured } from '../terminal/colours.ts';
 import { jsonOption, onePrefix, parseCount, parseVersion } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption, type KeyNaming } from './key-naming.ts';
-import { entryJson, jsonBytes, textOf } from './output.ts';
+import { entryJson, jsonBytes } from './output.ts';
 import type { ClientSession } from '../connection/session.ts';
 
 /** Linux limits the size of an environment variable, including its name (MAX_ARG_STRLEN in execve(2)). */
@@ -155,7 +156,7 @@ function runFor(command: string, event: WatchEvent, naming: KeyNaming): Promise<
  * omits the variable if it is too large.
  */
 function variable(name: string, bytes: Uint8Array): Record<string, string> {
-  const text = textOf(bytes);
+  const text = utf8OrNull(bytes);
   const [fullName, content] =
     text === null || text.includes('\0')
       ? [`${name}_BASE64`, Buffer.from(bytes).toString('base64')]

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { CollectionLoader, type CollectionLine } from '../../api/export/collection-lines.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { hasCode, KvraftError } from '../../common/errors.ts';
 import { checkSource, type CheckedSource, type LoadFormat } from '../../api/export/load-formats.ts';
 import type { Line } from '../../common/input/text.ts';
 import type { BatchOperation, Client } from '../../client/index.ts';
@@ -89,7 +89,7 @@ export async function loadFile(client: Client, file: SourceFile, options: LoadOp
         options.signal,
       );
     } catch (error) {
-      if (steps.length === 1 || !isTooLarge(error)) throw error;
+      if (steps.length === 1 || !hasCode(error, 'TOO_LARGE')) throw error;
       // Each append rewrites the whole value, and a batch may write only a limited number of bytes. Split the batch.
       const half = steps.length >> 1;
       await execute(steps.slice(0, half));
@@ -231,8 +231,6 @@ async function executeBatch(
     throw explained(error, operations.length, location, file);
   }
 }
-
-const isTooLarge = (error: unknown): boolean => error instanceof KvraftError && error.code === 'TOO_LARGE';
 
 function explained(error: unknown, markIndex: number, location: string, file: string): unknown {
   if (!(error instanceof KvraftError)) return error;

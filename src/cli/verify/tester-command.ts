@@ -62,13 +62,9 @@ export function registerTester(program: Command): void {
     .option(
       '--only <words>',
       'run only checks whose name contains one of these comma-separated words',
-      parseWords,
+      splitList,
     )
-    .option(
-      '--skip <words>',
-      'skip checks whose name contains one of these comma-separated words',
-      parseWords,
-    )
+    .option('--skip <words>', 'skip checks whose name contains one of these comma-separated words', splitList)
     .option('--seed <number>', 'random seed; every run prints its seed', parseCount)
     .option('--scale <factor>', 'multiplier for the random and concurrent workloads', parseScale, 1)
     .addOption(durationOption('--patience <duration>', 'how long to wait for an expected event', '20s'))
@@ -216,10 +212,6 @@ function parsePorts(text: string): number[] {
     });
   if (new Set(ports).size < ports.length) throw new InvalidArgumentError('a port is listed twice');
   return ports;
-}
-
-function parseWords(text: string): string[] {
-  return splitList(text);
 }
 
 function parseCount(text: string): number {

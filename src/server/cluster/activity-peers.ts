@@ -1,13 +1,13 @@
+import { defined } from '../../base/defined.ts';
 import { askAll } from '../peers/admin-client.ts';
 import type { ActivityPeers } from '../service/activity/activity.ts';
 import type { FeedPage } from '../service/activity/command-feed.ts';
 import type { SlowLogAnswer } from '../service/activity/slow-log.ts';
 
-/** A field without a value would arrive as null, which is not valid. */
-const defined = (fields: object): object =>
-  Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
-
-/** Reads the slow logs and the command feeds of all servers through their peer ports. */
+/**
+ * Reads the slow logs and the command feeds of all servers through their peer ports. A field without a value would arrive as null,
+ * which is not valid.
+ */
 export function activityPeers(
   servers: () => readonly number[],
   ask: (server: number, message: object) => Promise<unknown>,

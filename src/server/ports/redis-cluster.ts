@@ -1,3 +1,4 @@
+import { defined } from '../../base/defined.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type {
   PeerProgress,
@@ -73,7 +74,7 @@ export function redisCluster(listener: ListenerConfig, context: ListenerContext)
     askAll(request, done) {
       const servers = [...new Set([own.id, ...directory.servers.map(({ id }) => id)])];
       // A field without a value would arrive as null, which is not a valid filter.
-      const fields = Object.fromEntries(Object.entries(request).filter(([, value]) => value !== undefined));
+      const fields = defined(request);
       const ask = (server: number): Promise<unknown> =>
         admin.ask(server, { ask: 'redis-clients', ...fields });
       void askAll<{ lines: string[] }>(servers, ask, 'lines').then(({ responses }) =>
