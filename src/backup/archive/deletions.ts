@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import type { BatchCommand, Op } from '../../api/ops.ts';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { prefixEnd, touchedBy } from '../../api/transaction.ts';
+import { userOf } from '../../state/fatal/logged-request.ts';
 import { ANY_KEY, NO_KEY } from '../../state/format/change-event.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { rowOf } from '../../state/redis/table.ts';
@@ -247,14 +248,8 @@ function stateOf(machine: KvStateMachine, key: string): KeyState | null {
 
 function originOf(machine: KvStateMachine, transaction: Transaction): Origin {
   const { op, version, keyCount } = transaction;
-  const user = userOf(machine, transaction);
+  const user = userOf(op, transaction.batch, machine.access);
   return { timeMs: timeOf(machine), version, keyCount, user, command: commandOf(op), script: scriptOf(op) };
-}
-
-function userOf({ access }: KvStateMachine, { op, batch }: Transaction): string {
-  if (op.op === 'redis') return op.request?.origin?.user ?? '';
-  for (const [name, { id }] of access.users) if (id === batch.access?.user) return name;
-  return '';
 }
 
 /** Clients send a script with EVAL once and then with EVALSHA, which is the same command here. */

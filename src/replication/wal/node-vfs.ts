@@ -1,6 +1,7 @@
 import * as fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { nodeClock } from '../../base/node-clock.ts';
+import { orNull } from '../../base/or-null.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { remainder } from '../../base/remainder.ts';
 import { BLOCK_BYTES } from './format.ts';
@@ -57,7 +58,8 @@ export const nodeVfs: Vfs = {
     fs.unlinkSync(path);
   },
   detach(path, onShrunk) {
-    const descriptor = openIfPossible(path);
+    // This can fail, for example when the process is out of file descriptors.
+    const descriptor = orNull(() => fs.openSync(path, 'r+'));
     try {
       fs.unlinkSync(path);
     } catch (error) {
@@ -142,15 +144,6 @@ function readFully(descriptor: number, bytes: Uint8Array, position: number): num
     done += count;
   }
   return done;
-}
-
-/** Returns null on any error, for example when the process is out of file descriptors. */
-function openIfPossible(path: string): number | null {
-  try {
-    return fs.openSync(path, 'r+');
-  } catch {
-    return null;
-  }
 }
 
 /**

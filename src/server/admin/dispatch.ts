@@ -4,6 +4,7 @@
  * caller is a user.
  */
 import type { Clock } from '../../base/clock.ts';
+import { orNull } from '../../base/or-null.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import type { Address } from '../../replication/net/tcp-sockets.ts';
@@ -87,7 +88,7 @@ export async function answerPeer<Host extends Member>(
   const { ask, passedOn } = Object(message) as Readonly<Record<string, unknown>>;
   const found = typeof ask === 'string' && Object.hasOwn(rows, ask) ? rows[ask] : undefined;
   const row = found?.needs === 'secret' ? (found as PeerRow<Host, object, unknown>) : null;
-  const request = row && parse(row.shape, message);
+  const request = row && orNull(() => row.shape.read(message, 'the request'));
   if (row === null || request === null) return host.status();
   let response: unknown;
   if (row.leader !== true || host.replica.isLeader || !(host.replica.engine instanceof RaftEngine))
@@ -97,14 +98,6 @@ export async function answerPeer<Host extends Member>(
   const entry = passedOn === true && row.leader === true ? null : row.audit?.(request, response);
   if (entry != null) record?.(entry);
   return response;
-}
-
-function parse<Request>(shape: Shape<Request>, message: unknown): Request | null {
-  try {
-    return shape.read(message, 'the request');
-  } catch {
-    return null;
-  }
 }
 
 const NO_LEADER: ChangeAnswer = { state: 'no-leader' };

@@ -6,6 +6,7 @@
 import { statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
+import { orNull } from '../../base/or-null.ts';
 
 /** Several marks fall within the timeout of one probe. */
 const MARK_EVERY_MS = 500;
@@ -58,9 +59,5 @@ function touch(file: string, seconds: number): void {
 
 /** Whether the server with this data directory on this machine has marked progress since a wall-clock time. */
 export function hasProgressedSince(dataDirectory: string, health: Health, sinceMs: number): boolean {
-  try {
-    return statSync(markFile(dataDirectory, health)).mtimeMs >= sinceMs;
-  } catch {
-    return false;
-  }
+  return orNull(() => statSync(markFile(dataDirectory, health)).mtimeMs >= sinceMs) ?? false;
 }

@@ -6,9 +6,10 @@
  *   so counting needs no disk space.
  * - `starts.cursor` holds the key at which an unfinished verification continues.
  *
- * Neither is synced, because losing them only delays a repair.
+ * Neither is synced, because losing them only delays a repair. A failed operation on them must not stop the server.
  */
 import fs from 'node:fs';
+import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -33,7 +34,7 @@ export async function verifyAtStart(directory: string, clock: Clock, logger: Log
   // The format of a newer release must not be mistaken for damage.
   Identity.checkRelease(nodeVfs, directory);
   verifyClosedStore(`${directory}/state`, '', FIRST_BYTES);
-  const starts = attempt(() => fs.statSync(startsFile(directory)).size) ?? 0;
+  const starts = orNull(() => fs.statSync(startsFile(directory)).size) ?? 0;
   if (starts < SUSPICIOUS_STARTS) return void saveStarts(directory, starts + 1);
   // If a supervisor kills the server for starting slowly, the next start must be a quick one.
   if (!saveStarts(directory, 1)) return;
@@ -48,25 +49,25 @@ export async function verifyAtStart(directory: string, clock: Clock, logger: Log
 
 /** Call this after a clean stop or a complete scrub. */
 export function resetStarts(directory: string): void {
-  attempt(() => fs.truncateSync(startsFile(directory)));
-  attempt(() => fs.unlinkSync(cursorFile(directory)));
+  orNull(() => fs.truncateSync(startsFile(directory)));
+  orNull(() => fs.unlinkSync(cursorFile(directory)));
 }
 
 /** Returns whether it has reached the end in time. */
 async function continueVerifying(directory: string, clock: Clock): Promise<boolean> {
   const file = cursorFile(directory);
   const endMs = clock.monotonicMs() + VERIFY_MS_MAX;
-  let from: StateKey = attempt(() => fs.readFileSync(file, 'latin1')) ?? '';
+  let from: StateKey = orNull(() => fs.readFileSync(file, 'latin1')) ?? '';
   for (;;) {
     const next = verifyClosedStore(`${directory}/state`, from, STEP_BYTES);
     if (next === null) break;
-    attempt(() => replaceFile(file, Buffer.from(next, 'latin1'), PRIVATE_FILE));
+    orNull(() => replaceFile(file, Buffer.from(next, 'latin1'), PRIVATE_FILE));
     if (clock.monotonicMs() >= endMs) return false;
     from = next;
     // Let the process handle stop signals.
     await new Promise<void>((resolve) => clock.nextTurn(resolve));
   }
-  attempt(() => fs.unlinkSync(file));
+  orNull(() => fs.unlinkSync(file));
   return true;
 }
 
@@ -76,14 +77,5 @@ function saveStarts(directory: string, starts: number): boolean {
     fs.writeFileSync(startsFile(directory), '', { flag: 'a', mode: PRIVATE_FILE });
     fs.truncateSync(startsFile(directory), starts);
   };
-  return attempt(save) !== null;
-}
-
-/** Returns null if a file operation fails, which must not stop the server. */
-function attempt<Result>(operation: () => Result): Result | null {
-  try {
-    return operation();
-  } catch {
-    return null;
-  }
+  return orNull(save) !== null;
 }

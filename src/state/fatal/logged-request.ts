@@ -46,7 +46,7 @@ export function nameRequest(
   };
 }
 
-function userOf(op: Op, batch: BatchCommand, { users }: AccessView): string {
+export function userOf(op: Op, batch: BatchCommand, { users }: AccessView): string {
   if (op.op === 'redis') return op.request?.origin?.user ?? '';
   for (const [name, { id }] of users) if (id === batch.access?.user) return name;
   return '';

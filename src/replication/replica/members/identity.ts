@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../../base/assert.ts';
+import { orNull } from '../../../base/or-null.ts';
 import { KvraftError, messageOf } from '../../../common/errors.ts';
 import type { RequestPosition } from '../../../common/fatal-request.ts';
 import type { Prng } from '../../../base/prng.ts';
@@ -138,11 +139,7 @@ export class Identity {
   /** Reads the identity without checking or creating anything. Returns null if it is missing or damaged. */
   static peek(vfs: Vfs, directory: string): Identity | null {
     const path = `${directory}/${FILE}`;
-    try {
-      return new Identity(vfs, directory, parse(path, vfs.readFile(path)));
-    } catch {
-      return null;
-    }
+    return orNull(() => new Identity(vfs, directory, parse(path, vfs.readFile(path))));
   }
 
   static exists(vfs: Vfs, directory: string): boolean {
