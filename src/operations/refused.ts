@@ -1,5 +1,4 @@
-import { KvraftError } from '../common/errors.ts';
+import { invalid, type KvraftError } from '../common/errors.ts';
 
 /** The error of an operation that stops before its first change. */
-export const refused = (reason: string): KvraftError =>
-  new KvraftError('INVALID_ARGUMENT', `nothing was changed: ${reason}`);
+export const refused = (reason: string): KvraftError => invalid(`nothing was changed: ${reason}`);

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { AUTOMATIC, parseSetting, SETTINGS, settingNamed } from '../../api/settings.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { BYTES_RULE, bytesText } from '../../common/input/parse-bytes.ts';
 import type { SettingInfo } from '../../client/index.ts';
 import { jsonOption } from '../keys/arguments.ts';
@@ -83,7 +83,7 @@ function parseValue(name: string, text: string): number {
   if (setting === undefined) return NaN;
   const value = parseSetting(setting, text);
   const rule = RULES[SETTINGS[setting].unit];
-  if (value === null && rule !== undefined) throw new KvraftError('INVALID_ARGUMENT', `${setting} ${rule}`);
+  if (value === null && rule !== undefined) throw invalid(`${setting} ${rule}`);
   return value ?? NaN;
 }
 

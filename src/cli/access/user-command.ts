@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { AccessInfo, Bytes, UserInfo } from '../../client/index.ts';
 import { bytesText } from '../../client/input.ts';
 import { Permissions } from '../../state/access/permissions.ts';
@@ -112,10 +112,7 @@ function rowOf({ name, roles, hasPassword, tokens }: UserInfo): string[] {
 function rightOf(text: string): PermissionLevel {
   const right = permissions.find((each) => each === text);
   if (right !== undefined) return right;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    `unknown permission ${text}: use one of ${permissions.join(', ')}`,
-  );
+  throw invalid(`unknown permission ${text}: use one of ${permissions.join(', ')}`);
 }
 
 function mayDo({ users, roles }: AccessInfo, name: string, right: PermissionLevel, key: string): boolean {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { programVersion } from '../../common/program-version.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
@@ -30,8 +30,7 @@ export function registerUpgrade(program: Command): void {
     .option('--check', 'only check (the default)')
     .option('--finish', 'enable the new features; afterwards, servers cannot be downgraded')
     .action(async (options: UpgradeOptions) => {
-      if (options.check && options.finish)
-        throw new KvraftError('INVALID_ARGUMENT', '--check and --finish cannot be used together');
+      if (options.check && options.finish) throw invalid('--check and --finish cannot be used together');
       const admin = await adminClientOf(options);
       if (options.finish) return finishUpgrade(admin, stdoutReporter);
       const { rows, monitors } = await admin.status();

@@ -1,7 +1,7 @@
 import { Option, type Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import type { Client } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { noProgress, type Progress } from '../../common/reporter.ts';
 import { jsonOption, parseCount, staleOption } from '../keys/arguments.ts';
 import { createReporter } from '../program/reporter.ts';
@@ -131,15 +131,13 @@ export function registerBackup(program: Command, session: ClientSession): void {
     )
     .action(async (file: string | undefined, options: BackupOptions, command: Command) => {
       if (options.discontinue) return session.run(command, discontinue);
-      if (file === undefined)
-        throw new KvraftError('INVALID_ARGUMENT', 'specify the file, directory or s3://bucket/path');
+      if (file === undefined) throw invalid('specify the file, directory or s3://bucket/path');
       checkOptions(file, options);
       if (options.verify) return verify(file, options);
       if (options.list) return list(file, options);
       if (options.deletions) return listDeletions(file, options);
       if (command.getOptionValueSource('identity') === 'cli' && options.verifyEvery === undefined)
-        throw new KvraftError(
-          'INVALID_ARGUMENT',
+        throw invalid(
           '--identity requires --verify, --verify-every or --deletions; to encrypt, use --recipient',
         );
       const encryption = {
@@ -147,7 +145,7 @@ export function registerBackup(program: Command, session: ClientSession): void {
         allowsPlaintext: options.unencrypted === true,
       };
       if (encryption.encrypt !== null && encryption.allowsPlaintext)
-        throw new KvraftError('INVALID_ARGUMENT', '--unencrypted cannot be combined with recipients');
+        throw invalid('--unencrypted cannot be combined with recipients');
       if (options.verifyEvery !== undefined) await loadIdentities(options.identity);
       // A service may start while the cluster is down, or before its users are restored.
       const isService = options.continuous ?? (options.every ?? options.verifyEvery) !== undefined;
@@ -161,7 +159,7 @@ function checkOptions(file: string, options: BackupOptions): void {
   const { verify, every, continuous, keep, keepDays, json, since, deletions } = options;
   const isS3 = parseS3Url(file) !== null;
   const refuseIf = (isFaulty: boolean | undefined, message: string): void => {
-    if (isFaulty) throw new KvraftError('INVALID_ARGUMENT', message);
+    if (isFaulty) throw invalid(message);
   };
   refuseIf(continuous && keep !== undefined, '--continuous retains backups by age: use --keep-days');
   refuseIf(

@@ -1,6 +1,6 @@
 import { Option, type Command } from 'commander';
 import type { Client } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { jsonOption } from '../keys/arguments.ts';
 import { databaseOption, KeyNaming, parseDatabase, type DatabaseOptions } from '../keys/key-naming.ts';
 import { warningOfEvictions } from '../keys/evictions.ts';
@@ -99,14 +99,11 @@ export function registerRestore(program: Command, session: ClientSession): void 
 function withStoredPrefixes(options: RestoreOptions): RestoreOptions {
   const { db, intoDb, prefix = '', into } = options;
   if (db === undefined) {
-    if (intoDb !== undefined) throw new KvraftError('INVALID_ARGUMENT', '--into-db requires --db');
+    if (intoDb !== undefined) throw invalid('--into-db requires --db');
     return options;
   }
   if (intoDb === db && into === undefined)
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      '--into-db is the same as --db: omit it to restore the keys in place',
-    );
+    throw invalid('--into-db is the same as --db: omit it to restore the keys in place');
   return {
     ...options,
     prefix: new KeyNaming(db).stored(prefix),
@@ -116,7 +113,7 @@ function withStoredPrefixes(options: RestoreOptions): RestoreOptions {
 
 function checkOptions(file: string | undefined, { prefix, into, existing, discard }: RestoreOptions): void {
   const refuse = (fault: string): never => {
-    throw new KvraftError('INVALID_ARGUMENT', fault);
+    throw invalid(fault);
   };
   if (discard && (file !== undefined || prefix !== undefined))
     refuse('--discard cannot be combined with a file or --prefix');

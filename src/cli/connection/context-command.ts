@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { variablesOf } from '../../operations/config/client-directory.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { tableOf } from '../terminal/table.ts';
@@ -20,10 +20,7 @@ export function registerContext(program: Command): void {
     .argument('<directory>', "directory that kvraft init --secure wrote, or a client's directory from it")
     .action((name: string, path: string) => {
       if (!/^\w[\w.-]*$/.test(name))
-        throw new KvraftError(
-          'INVALID_ARGUMENT',
-          'the name of a context consists of letters, digits, dots, hyphens and underscores',
-        );
+        throw invalid('the name of a context consists of letters, digits, dots, hyphens and underscores');
       const directory = clientDirectoryAt(path);
       variablesOf({ name, directory });
       const { current, directories } = readContexts();
@@ -74,8 +71,5 @@ export function registerContext(program: Command): void {
 
 function requireKnown(name: string): void {
   if (contextNamed(name).directory !== readContexts().directories[name])
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      `${name} is a directory: first name it with kvraft context add`,
-    );
+    throw invalid(`${name} is a directory: first name it with kvraft context add`);
 }

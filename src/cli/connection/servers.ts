@@ -1,5 +1,5 @@
 import type { ServerAddress } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { splitList } from '../../common/input/words.ts';
 import { clientFiles } from '../../server/config/security.ts';
 import type { Environment } from '../../server/config/fields.ts';
@@ -90,7 +90,7 @@ function findServers(options: ServerOptions, environment: Environment): ClusterL
 
 function splitServers(text: string, where: string): string[] {
   const servers = splitList(text);
-  if (servers.length === 0) throw new KvraftError('INVALID_ARGUMENT', `${where} contains no server address`);
+  if (servers.length === 0) throw invalid(`${where} contains no server address`);
   return servers;
 }
 

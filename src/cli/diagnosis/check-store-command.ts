@@ -3,7 +3,7 @@ import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
 import { packageRoot } from '../../common/package-root.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { checkState } from '../../state/saved/check-state.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { openReadOnly } from '../../replication/store/lmdb-read-only.ts';
@@ -58,8 +58,7 @@ export function registerCheckStore(program: Command): void {
     .action(async (directory: string, options: CheckOptions) => {
       const path = `${directory}/state`;
       if (!nodeVfs.exists(path)) {
-        throw new KvraftError(
-          'INVALID_ARGUMENT',
+        throw invalid(
           `${directory} is not a server's data directory: it has no state/. Name a directory such as data/server-0`,
         );
       }

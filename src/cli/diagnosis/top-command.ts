@@ -1,7 +1,7 @@
 import { Option, type Command } from 'commander';
 import type { Load, NamedKey, Top } from '../../api/http/top.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { durationText } from '../../replication/replica/traces/slow-request.ts';
 import { mapKeys, TOP_ROWS_MAX } from '../../server/cluster/top.ts';
@@ -51,10 +51,7 @@ export function registerTop(program: Command): void {
 
 async function top(options: TopOptions): Promise<void> {
   if (options.since > PERIOD_MS_MAX)
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      '--since must be at most 1m: the servers keep no older samples',
-    );
+    throw invalid('--since must be at most 1m: the servers keep no older samples');
   const { limit } = options;
   const all = await read(options);
   const first = limited(all, limit);

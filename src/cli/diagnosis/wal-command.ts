@@ -1,6 +1,6 @@
 import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { dumpWal, NOT_USABLE } from '../../replication/wal/dump.ts';
 import { SLOTS_FILE } from '../../replication/wal/hard-state-slots.ts';
@@ -20,10 +20,10 @@ export function registerWal(program: Command): void {
     .action((directory: string) => {
       const inner = `${directory}/log`;
       const path = nodeVfs.exists(inner) ? inner : directory;
-      if (!nodeVfs.exists(path)) throw new KvraftError('INVALID_ARGUMENT', `${directory}: no such directory`);
+      if (!nodeVfs.exists(path)) throw invalid(`${directory}: no such directory`);
       const names = nodeVfs.list(path);
       if (!names.some((name) => name === SLOTS_FILE || sequenceOf(name) !== null)) {
-        throw new KvraftError('INVALID_ARGUMENT', `${directory} contains no log`);
+        throw invalid(`${directory} contains no log`);
       }
       Identity.checkRelease(nodeVfs, dirname(resolve(path)));
       for (const line of dumpWal(nodeVfs, path)) {

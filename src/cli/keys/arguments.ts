@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import {
   CLOCK_TIME_RULE,
   impliedOffset,
@@ -46,7 +46,7 @@ export async function readValue(session: ClientSession, argument: string): Promi
 /** Returns the prefix, which can be given either as an argument or with `--prefix`. */
 export function onePrefix(argument: string | undefined, option: string | undefined): string | undefined {
   if (argument !== undefined && option !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', 'specify the prefix as an argument or with --prefix, not both');
+    throw invalid('specify the prefix as an argument or with --prefix, not both');
   return argument ?? option;
 }
 

@@ -1,6 +1,6 @@
 import { Option, type Command } from 'commander';
 import { defined } from '../../base/defined.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import type { Fence } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { fenceOption, ifVersionOption, jsonOption } from './arguments.ts';
@@ -38,14 +38,13 @@ export function registerDelete(program: Command, session: ClientSession): void {
     .addOption(jsonOption())
     .action((key: string | undefined, options: DeleteOptions, command: Command) => {
       // An empty prefix is usually a shell variable that was not set.
-      if (options.prefix === '')
-        throw new KvraftError('INVALID_ARGUMENT', 'the prefix is empty: to delete all keys, use --all');
+      if (options.prefix === '') throw invalid('the prefix is empty: to delete all keys, use --all');
       const prefix = options.all ? '' : options.prefix;
       if (key !== undefined && prefix === undefined)
         return runOnKeys(session, command, deleteKey(session, key, options));
       if (key === undefined && prefix !== undefined)
         return runOnKeys(session, command, deletePrefix(session, prefix, options));
-      throw new KvraftError('INVALID_ARGUMENT', 'specify either a key, --prefix or --all');
+      throw invalid('specify either a key, --prefix or --all');
     });
 }
 

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import type { Command } from 'commander';
 import { utf8OrNull } from '../../base/utf8.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { foreignEnvironment } from '../memory/allocator.ts';
@@ -70,10 +70,7 @@ async function readText(client: Client, key: string, signal: AbortSignal): Promi
     throw wrongType(key, entry.collection, 'use "kvraft redis" to change it');
   if (utf8OrNull(entry.value) === null) {
     const advice = 'use "kvraft get" and "kvraft put <key> -" instead';
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      `the value of ${JSON.stringify(key)} is not UTF-8 text: ${advice}`,
-    );
+    throw invalid(`the value of ${JSON.stringify(key)} is not UTF-8 text: ${advice}`);
   }
   const { value, version, flags, ttl } = entry;
   return { value, version, flags, ttl, readAtMs: performance.now() };

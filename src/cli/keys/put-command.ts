@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { defined } from '../../base/defined.ts';
 import type { Fence } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { fenceOption, ifVersionOption, jsonOption, readValue, ttlOption } from './arguments.ts';
 import { runOnKeys } from './command-keys.ts';
 import { databaseOption } from './key-naming.ts';
@@ -32,7 +32,7 @@ export function registerPut(program: Command, session: ClientSession): void {
     .action(async (key: string, argument: string, options: PutOptions, command: Command) => {
       const { ttl, ifAbsent, ifVersion, fence, json } = options;
       if (ifAbsent && ifVersion !== undefined) {
-        throw new KvraftError('INVALID_ARGUMENT', '--if-absent and --if-version cannot be used together');
+        throw invalid('--if-absent and --if-version cannot be used together');
       }
       const value = await readValue(session, argument);
       const condition = ifAbsent ? { ifAbsent } : ifVersion === undefined ? {} : { ifVersion };

@@ -3,7 +3,7 @@ import { isHidden, mayHide } from '../../api/export/own-keys.ts';
 import { prefixEnd } from '../../api/transaction.ts';
 import { lineText } from '../../base/escape.ts';
 import type { KeyEntry, Moment, Range, RangeSelection } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { reportNotice } from '../program/errors.ts';
 import { coloured } from '../terminal/colours.ts';
 import { atOption, consistency, jsonOption, onePrefix, parseCount, staleOption } from './arguments.ts';
@@ -44,7 +44,7 @@ export function registerRange(program: Command, session: ClientSession): void {
     .action((begin: string | undefined, options: RangeCommandOptions, command: Command) => {
       const prefix = onePrefix(begin, options.prefix);
       if (prefix !== undefined && (options.start ?? options.end) !== undefined)
-        throw new KvraftError('INVALID_ARGUMENT', 'a prefix cannot be combined with --start or --end');
+        throw invalid('a prefix cannot be combined with --start or --end');
       const { limit = Infinity, reverse = false, keysOnly, at, stale, json } = options;
       const asked = prefix ?? options.start;
       return runOnKeys(session, command, async (client, signal, keys) => {

@@ -2,7 +2,7 @@ import { Option, type Command } from 'commander';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Client, Moment } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { printNotice, reportError } from '../program/errors.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { atOption, jsonOption, parseLastingTtl } from './arguments.ts';
@@ -59,7 +59,7 @@ export function registerUndo(program: Command, session: ClientSession): void {
         if (key !== undefined && prefix === undefined)
           return runOnKey(session, client, keys.key(key), { ...options, signal, keys });
         if (key !== undefined || prefix === undefined || to === undefined)
-          throw new KvraftError('INVALID_ARGUMENT', 'specify either a key, or both --prefix and --to');
+          throw invalid('specify either a key, or both --prefix and --to');
         return runOnPrefix(session, client, { ...options, prefix: keys.prefix(prefix), to, signal, keys });
       }),
     );

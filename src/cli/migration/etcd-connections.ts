@@ -1,6 +1,6 @@
 /** Connects to etcd and to the EtcdPorts of kvraft, as the options, the environment and the configuration specify. */
 import { addressText, parseAddress } from '../../client/address.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { readPem } from '../../common/input/files.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { readConfig } from '../../server/config/config.ts';
@@ -125,18 +125,13 @@ const tlsFiles = (files: Readonly<Record<string, string | undefined>>): EtcdConn
 /** Parses a list such as `host:2379,https://host` into URLs with a port. */
 export function endpointsOf(text: string, hasTls: boolean): string[] {
   const endpoints = splitList(text);
-  if (endpoints.length === 0)
-    throw new KvraftError('INVALID_ARGUMENT', 'specify at least one endpoint, such as host:2379');
+  if (endpoints.length === 0) throw invalid('specify at least one endpoint, such as host:2379');
   return endpoints.map((each) => {
     const url = (/^https?:\/\//.test(each) ? each : `${hasTls ? 'https' : 'http'}://${each}`).replace(
       /\/$/,
       '',
     );
-    if (!URL.canParse(url))
-      throw new KvraftError(
-        'INVALID_ARGUMENT',
-        `invalid endpoint ${each}: expected an address such as host:2379`,
-      );
+    if (!URL.canParse(url)) throw invalid(`invalid endpoint ${each}: expected an address such as host:2379`);
     return /:\d+$/.test(url) ? url : `${url}:${ETCD_PORT}`;
   });
 }

@@ -8,7 +8,7 @@ import { textOf } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
 import { redisOf } from '../../client/collections.ts';
 import type { Client, Entry } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { noProgress, type Progress } from '../../common/reporter.ts';
 import { KeyNames } from '../../migration/key-names.ts';
 import { etcdExportOptions } from './etcd-options.ts';
@@ -95,20 +95,16 @@ export function registerExport(program: Command, session: ClientSession): void {
     .action(
       (name: string | undefined, endpoints: string | undefined, options: AllOptions, command: Command) => {
         if (/^rediss?(\+sentinel)?:\/\//.test(name ?? ''))
-          throw new KvraftError('INVALID_ARGUMENT', 'to export to Redis, run kvraft export redis <url>');
+          throw invalid('to export to Redis, run kvraft export redis <url>');
         checkFormat(options, endpoints === undefined);
         const store = endpoints === undefined ? undefined : name;
         if (store !== 'etcd') refuseOptions(command, forEtcd, 'etcd <endpoints>');
         if (store !== 'redis') refuseOptions(command, forRedis, 'redis <url>');
         if (endpoints !== undefined) return exportToStore(name, endpoints, options, command);
         if (options.overwrite)
-          throw new KvraftError(
-            'INVALID_ARGUMENT',
-            '--overwrite requires kvraft export etcd <endpoints> or redis <url>',
-          );
+          throw invalid('--overwrite requires kvraft export etcd <endpoints> or redis <url>');
         const [database, ...others] = options.db ?? [];
-        if (others.length > 0)
-          throw new KvraftError('INVALID_ARGUMENT', 'an export to a file takes only one database in --db');
+        if (others.length > 0) throw invalid('an export to a file takes only one database in --db');
         if (options.format === 'rdb')
           return import('./export-rdb.ts').then(({ runRdbExport }) =>
             runRdbExport(session, command, name ?? '-', {
@@ -118,7 +114,7 @@ export function registerExport(program: Command, session: ClientSession): void {
           );
         const file = name === '-' ? undefined : name;
         if (options.resume && file === undefined) {
-          throw new KvraftError('INVALID_ARGUMENT', '--resume requires an output file');
+          throw invalid('--resume requires an output file');
         }
         return runOnKeys(
           session,
@@ -165,20 +161,13 @@ async function exportToStore(
   command: Command,
 ): Promise<void> {
   if (store !== 'etcd' && store !== 'redis')
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      'too many arguments: expected one file, or etcd <endpoints>, or redis <url>',
-    );
+    throw invalid('too many arguments: expected one file, or etcd <endpoints>, or redis <url>');
   if (options.resume ?? options.stale)
-    throw new KvraftError('INVALID_ARGUMENT', '--resume and --stale apply only to an export to a file');
-  if (store === 'etcd' && options.db !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', '--db does not apply to an export to etcd');
+    throw invalid('--resume and --stale apply only to an export to a file');
+  if (store === 'etcd' && options.db !== undefined) throw invalid('--db does not apply to an export to etcd');
   if (store === 'etcd') return (await import('./export-etcd.ts')).runEtcdExport(endpoints, options);
   if (options.prefix !== undefined)
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      'an export to Redis copies whole databases: use --db instead of --prefix',
-    );
+    throw invalid('an export to Redis copies whole databases: use --db instead of --prefix');
   const module: { readonly runRedisExport?: typeof runRedisExport } = await import('./export-redis.ts');
   if (module.runRedisExport === undefined)
     throw new KvraftError(
@@ -190,8 +179,7 @@ async function exportToStore(
 
 function refuseOptions(command: Command, options: readonly Option[], form: string): void {
   const given = options.find((option) => command.getOptionValueSource(option.attributeName()) === 'cli');
-  if (given !== undefined)
-    throw new KvraftError('INVALID_ARGUMENT', `${given.long} requires kvraft export ${form}`);
+  if (given !== undefined) throw invalid(`${given.long} requires kvraft export ${form}`);
 }
 
 function destination(file: string | undefined): string {
@@ -203,9 +191,8 @@ function destination(file: string | undefined): string {
 
 function checkFormat({ format, rdbVersion, rdbListpacks }: ExportOptions, isToFile: boolean): void {
   if ((rdbVersion ?? rdbListpacks) !== undefined && format !== 'rdb')
-    throw new KvraftError('INVALID_ARGUMENT', '--rdb-version and --rdb-listpacks require --format rdb');
-  if (format !== undefined && !isToFile)
-    throw new KvraftError('INVALID_ARGUMENT', '--format applies only to an export to a file');
+    throw invalid('--rdb-version and --rdb-listpacks require --format rdb');
+  if (format !== undefined && !isToFile) throw invalid('--format applies only to an export to a file');
 }
 
 async function exportAll(

@@ -6,7 +6,7 @@ import { isDirectoryLocation } from '../../backup/storage/location.ts';
 import { fileTargetOf } from '../../backup/target.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { connectorOf } from '../connection/connector.ts';
 import { warnOfImport } from '../backup/import-warning.ts';
 import { createReporter } from '../program/reporter.ts';
@@ -33,7 +33,7 @@ export function runRdbExport(
 ): Promise<void> {
   const prefix = encodeUtf8(options.prefix ?? '');
   const fault = faultOf(file, prefix, options);
-  if (fault !== null) throw new KvraftError('INVALID_ARGUMENT', fault);
+  if (fault !== null) throw invalid(fault);
   return session.run(command, async (client, signal) => {
     const target = await fileTargetOf(file, null, session, signal);
     if (!options.stale) await warnOfImport(client, command, signal);

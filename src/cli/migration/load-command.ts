@@ -13,7 +13,7 @@ import { createProgress } from '../terminal/progress.ts';
 import { runOnKeys } from '../keys/command-keys.ts';
 import { databaseOption } from '../keys/key-naming.ts';
 import type { ClientSession } from '../connection/session.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { withSourceFile, type SourceFile } from '../../common/source-file.ts';
 import { withUncompressed } from './uncompressed.ts';
 
@@ -113,8 +113,6 @@ async function loadRedis(
   );
   return `loaded ${counted(keys, 'Redis key')} of ${name}${expired === 0 ? '' : `, and skipped ${expired} that had expired`}`;
 }
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 const warn = (message: string): void => console.error(`kvraft: warning: ${message}`);
 

@@ -1,7 +1,7 @@
 /** Runs `kvraft import redis`, and prints its results. */
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { warningOfEvictions } from '../keys/evictions.ts';
 import { connectBy } from '../connection/one-shot-session.ts';
 import { parseDatabase } from '../keys/key-naming.ts';
@@ -29,10 +29,9 @@ export async function runRedisImport(
   command: Command,
 ): Promise<void> {
   if (options.ignoreWrites !== undefined && !options.follow)
-    throw new KvraftError('INVALID_ARGUMENT', '--ignore-writes requires --follow');
+    throw invalid('--ignore-writes requires --follow');
   if (options.detach) return detach(command);
-  if (url === undefined)
-    throw new KvraftError('INVALID_ARGUMENT', 'the URL of Redis is missing, such as redis://host:6379');
+  if (url === undefined) throw invalid('the URL of Redis is missing, such as redis://host:6379');
   const source = new RedisConnection(url, withPasswords(options));
   const chosen = options.db ?? (source.database === null ? null : [parseDatabase(String(source.database))]);
   const selection = new Selection(chosen, new DatabaseMap(options.mapDb));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { failTemporaryWrite, temporaryDirectory } from '../../common/own-directories.ts';
 import type { SourceFile } from '../../common/source-file.ts';
 
@@ -53,6 +53,6 @@ export async function withUncompressed<T>(
 async function checkedHead({ path, name }: SourceFile): Promise<string> {
   const head = (await buffer(createReadStream(path, { start: 0, end: HEAD_BYTES - 1 }))).toString('latin1');
   const kind = ARCHIVES.find(([start, offset]) => head.startsWith(start, offset))?.[2];
-  if (kind !== undefined) throw new KvraftError('INVALID_ARGUMENT', `${name} is ${kind}: unpack it first`);
+  if (kind !== undefined) throw invalid(`${name} is ${kind}: unpack it first`);
   return head;
 }

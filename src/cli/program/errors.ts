@@ -1,5 +1,5 @@
 import { CommanderError, InvalidArgumentError, type Command } from 'commander';
-import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
 import { coloured } from '../terminal/colours.ts';
 import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
 
@@ -26,8 +26,7 @@ export function asksForJson(program: Command, words: readonly string[]): boolean
 /** Prints an error to standard error, as one line of text or JSON, and returns the exit code. */
 export function reportError(error: unknown, asJson: boolean): number {
   // An action has called the parser of an option, so Commander has not seen this error.
-  if (error instanceof InvalidArgumentError)
-    return reportError(new KvraftError('INVALID_ARGUMENT', error.message), asJson);
+  if (error instanceof InvalidArgumentError) return reportError(invalid(error.message), asJson);
   if (error instanceof CommanderError) {
     if (error.exitCode === 0) return exitCodes.done;
     // Commander has already printed the plain-text message.

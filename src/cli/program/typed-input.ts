@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 import type { Argument, Command, Option } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { commandPath } from '../../common/input/files.ts';
 import { isGarbled, NOT_UTF_8 } from '../../common/input/text.ts';
 import { trimName, trimWord } from '../../common/input/words.ts';
@@ -85,5 +85,5 @@ export function refuseInvalidBytes(words: readonly string[]): void {
     return;
   }
   const at = original.findIndex((word) => !isUtf8(Buffer.from(word, 'latin1')));
-  if (at >= 0) throw new KvraftError('INVALID_ARGUMENT', `argument ${at + 1} ${NOT_UTF_8}`);
+  if (at >= 0) throw invalid(`argument ${at + 1} ${NOT_UTF_8}`);
 }

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { ListenerConfig } from '../../server/config/listeners.ts';
 import { readConfig } from '../../server/config/config.ts';
 import type { RunningServer, ServerIncarnation, ServerSetup } from '../../server/runtime/server.ts';
@@ -129,8 +129,7 @@ async function runJoining(
 ): Promise<void> {
   const { rebuild, listen, logLevel } = options;
   const serverId = given ?? idOfEnvironment();
-  if (serverId === undefined)
-    throw new KvraftError('INVALID_ARGUMENT', 'specify the server ID that you passed to kvraft member add');
+  if (serverId === undefined) throw invalid('specify the server ID that you passed to kvraft member add');
   if (image !== null && existsSync(image.singleFile))
     throw new KvraftError(
       'INVALID_CONFIG',

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import type { ClusterConfig } from '../../server/config/config.ts';
 import { localServers, plainServers, withSentinel } from '../../server/config/plain-config.ts';
 import { counted } from '../../base/counted.ts';
@@ -54,7 +54,7 @@ export function registerInit(program: Command): void {
       const { config: file, servers = hosts.length || 1, force = false } = options;
       if (hosts.length > 0 && servers !== hosts.length) {
         const message = `--servers ${servers} does not match ${counted(hosts.length, 'host')}: specify one host per server, or none`;
-        throw new KvraftError('INVALID_ARGUMENT', message);
+        throw invalid(message);
       }
       const plain = hosts.length > 0 ? plainServers(hosts) : localServers(servers);
       const entries = options.sentinel ? plain.map(withSentinel) : plain;
@@ -89,7 +89,7 @@ function checkOptions(command: Command, isSecure: boolean): void {
   const reason = isSecure
     ? 'cannot be used with --secure, which writes a new directory: name it with --dir'
     : 'requires --secure';
-  throw new KvraftError('INVALID_ARGUMENT', `${flag} ${reason}`);
+  throw invalid(`${flag} ${reason}`);
 }
 
 function nextSteps(file: string, { servers }: ClusterConfig): string {

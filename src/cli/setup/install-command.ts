@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { parseServerId } from '../program/options.ts';
 import { readBundle } from '../../operations/install/bundle.ts';
@@ -7,8 +7,6 @@ import { install, installedBundles, type InstallOptions } from '../../operations
 import { stdoutReporter } from '../terminal/stdout-reporter.ts';
 
 const BUNDLE_BYTES_MAX = 16 * 1024 * 1024;
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 export function registerInstall(program: Command): void {
   withExitCodes(program.command('install'), { ...basicExitCodes, 4: '--rebuild found no quorum' })

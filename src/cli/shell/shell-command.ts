@@ -1,6 +1,6 @@
 import { createInterface, type Interface } from 'node:readline';
 import { Command } from 'commander';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { decodeStream, isGarbled, NOT_UTF_8 } from '../../common/input/text.ts';
 import type { Client } from '../../client/index.ts';
 import { asksForJson, reportError } from '../program/errors.ts';
@@ -113,8 +113,7 @@ class Shell {
     let asJson = false;
     try {
       if (line.trimStart().startsWith('#')) return exitCodes.done;
-      if (process.stdin.isTTY && isGarbled(line))
-        throw new KvraftError('INVALID_ARGUMENT', `the line ${NOT_UTF_8}`);
+      if (process.stdin.isTTY && isGarbled(line)) throw invalid(`the line ${NOT_UTF_8}`);
       const words = shellWords(line);
       if (words.length === 0) return exitCodes.done;
       process.exitCode = exitCodes.done;
@@ -166,7 +165,7 @@ class Shell {
       },
       readInput: () => {
         const message = 'the shell reads its commands from standard input: pass the value as an argument';
-        return Promise.reject(new KvraftError('INVALID_ARGUMENT', message));
+        return Promise.reject(invalid(message));
       },
     };
   }

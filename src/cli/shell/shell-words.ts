@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '0': '\0' };
 
@@ -19,8 +19,7 @@ export function shellWords(line: string): string[] {
     while (at < line.length && !/\s/.test(line.charAt(at))) {
       PART.lastIndex = at;
       const part = PART.exec(line);
-      if (part === null)
-        throw new KvraftError('INVALID_ARGUMENT', `unterminated quote: ${line.slice(start)}`);
+      if (part === null) throw invalid(`unterminated quote: ${line.slice(start)}`);
       const [all, single, double, bare] = part;
       word += single ?? unescaped(double ?? bare ?? '');
       at += all.length;
@@ -45,7 +44,7 @@ const codeEscape = (character: string): string => `\\u{${character.charCodeAt(0)
 function characterOf(code: string): string {
   const point = Number.parseInt(code, 16);
   if (point <= 0x10ffff) return String.fromCodePoint(point);
-  throw new KvraftError('INVALID_ARGUMENT', `\\u{${code}} is not a Unicode character`);
+  throw invalid(`\\u{${code}} is not a Unicode character`);
 }
 
 function blanksEnd(line: string, from: number): number {

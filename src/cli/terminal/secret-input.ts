@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText, isGarbled, NOT_UTF_8 } from '../../common/input/text.ts';
 import { endBy } from './signals.ts';
@@ -24,7 +24,7 @@ export async function askSecret(question: string): Promise<string> {
   try {
     return await lines.question('', { signal: ended.signal });
   } catch {
-    throw new KvraftError('INVALID_ARGUMENT', 'no password was entered');
+    throw invalid('no password was entered');
   } finally {
     lines.close();
     process.stderr.write('\n');
@@ -36,17 +36,17 @@ export async function readNewPassword(user: string): Promise<string> {
   if (process.stdin.isTTY) {
     const password = await askSecret(`New password for ${user}: `);
     if (password !== (await askSecret('Repeat the password: ')))
-      throw new KvraftError('INVALID_ARGUMENT', 'the passwords do not match; nothing was changed');
-    if (isGarbled(password)) throw new KvraftError('INVALID_ARGUMENT', `the password ${NOT_UTF_8}`);
+      throw invalid('the passwords do not match; nothing was changed');
+    if (isGarbled(password)) throw invalid(`the password ${NOT_UTF_8}`);
     return checked(password);
   }
   const password = passwordLine(decodeText('standard input', await buffer(process.stdin)));
   if (password !== null) return checked(password);
-  throw new KvraftError('INVALID_ARGUMENT', 'the password on standard input must be a single line');
+  throw invalid('the password on standard input must be a single line');
 }
 
 function checked(password: string): string {
   if (password !== '') return password;
   const message = 'expected a non-empty password on standard input';
-  throw new KvraftError('INVALID_ARGUMENT', message);
+  throw invalid(message);
 }

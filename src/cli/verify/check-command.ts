@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { Option, type Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { decodeText, encodingOf } from '../../common/input/text.ts';
 import {
   checkHistory,
@@ -83,13 +83,13 @@ function readHistory(file: string): History {
   try {
     bytes = readFileSync(file === '-' ? 0 : file);
   } catch (error) {
-    throw new KvraftError('INVALID_ARGUMENT', `cannot read ${name}: ${messageOf(error)}`);
+    throw invalid(`cannot read ${name}: ${messageOf(error)}`);
   }
   if (encodingOf(name, bytes).unitBytes === 2) bytes = Buffer.from(decodeText(name, bytes));
   try {
     return parseHistory(bytes);
   } catch (error) {
-    throw new KvraftError('INVALID_ARGUMENT', `${name}: ${messageOf(error)}`);
+    throw invalid(`${name}: ${messageOf(error)}`);
   }
 }
 
@@ -97,7 +97,7 @@ function writeReport(file: string, html: string): void {
   try {
     writeOutput(file, html);
   } catch (error) {
-    throw new KvraftError('INVALID_ARGUMENT', `cannot write ${file}: ${messageOf(error)}`);
+    throw invalid(`cannot write ${file}: ${messageOf(error)}`);
   }
 }
 

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { InvalidArgumentError, type Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { labPage } from './lab-page.ts';
 
@@ -28,7 +28,7 @@ export function registerLab(program: Command): void {
       try {
         await once(server, 'listening');
       } catch (error) {
-        throw new KvraftError('INVALID_ARGUMENT', `cannot serve the lab: ${messageOf(error)}`);
+        throw invalid(`cannot serve the lab: ${messageOf(error)}`);
       }
       const address = server.address() as AddressInfo;
       console.log(`The lab is at http://${HOST}:${address.port}\nCtrl-C stops it.`);

@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Option, type Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { runScenario, scenarios, type ScenarioResult } from '../../verification/sim/scenarios/index.ts';
 import { Totals } from '../../verification/sim/totals.ts';
 import {
@@ -75,7 +75,7 @@ function writeHistories(directory: string, seed: number, histories: ReadonlyMap<
     mkdirSync(directory, { recursive: true });
     for (const [model, text] of histories) writeOutput(join(directory, `${seed}-${model}.jsonl`), text);
   } catch (error) {
-    throw new KvraftError('INVALID_ARGUMENT', `cannot write to ${directory}: ${messageOf(error)}`);
+    throw invalid(`cannot write to ${directory}: ${messageOf(error)}`);
   }
 }
 
@@ -89,7 +89,7 @@ function runNamedScenario(name: string, { seed, seeds, trace }: SimOptions): voi
   const play = runnerOf(name);
   if (play === null) {
     const message = `unknown scenario ${name}: use "--scenario list" to see the names`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   let failures = 0;
   for (let at = seed; at < seed + seeds; at++) {

@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { splitList, trimWord } from '../../common/input/words.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { createPrng } from '../../base/prng.ts';
@@ -101,13 +101,10 @@ Examples:
 async function test(options: TesterOptions): Promise<number> {
   const checks = chooseChecks(options.only ?? [], options.skip);
   if (checks.length === 0) {
-    throw new KvraftError('INVALID_ARGUMENT', 'no check matches: use --list to see the names');
+    throw invalid('no check matches: use --list to see the names');
   }
   if (options.start !== undefined && !options.start.includes('{id}')) {
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      '--start must contain {id}, which is replaced by the ID of each server',
-    );
+    throw invalid('--start must contain {id}, which is replaced by the ID of each server');
   }
   const seed = options.seed ?? randomInt(SEEDS);
   const servers = await serversOf(options);
@@ -139,7 +136,7 @@ async function refuseRunning(system: System): Promise<void> {
     if (!(await system.listens(server))) continue;
     const where = `${server.host}:${server.port}`;
     const message = `${where} is already in use: stop server ${server.id}, or omit --start`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
 }
 
@@ -182,7 +179,7 @@ function report(
   try {
     writeOutput(junit, text);
   } catch (error) {
-    throw new KvraftError('INVALID_ARGUMENT', `cannot write ${junit}: ${messageOf(error)}`);
+    throw invalid(`cannot write ${junit}: ${messageOf(error)}`);
   }
 }
 

@@ -1,5 +1,5 @@
 /** Adds, moves and removes servers, and transfers the leadership. */
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import { takenBy, type MemberChange } from '../../replication/replica/members/changes.ts';
 import { absenceOf, type KnownAddress } from '../../server/status/member-status.ts';
@@ -28,10 +28,7 @@ export async function changeMembers(
   reporter: Reporter,
 ): Promise<string> {
   if (admin.members.engine === 'primary-backup')
-    throw new KvraftError(
-      'INVALID_ARGUMENT',
-      `the primary-backup engine has no voters: ${alternatives[kind]}`,
-    );
+    throw invalid(`the primary-backup engine has no voters: ${alternatives[kind]}`);
   const rows = await admin.respondingServers();
   // Release 1 can only remove a server.
   const places = kind === 'remove' ? memberAddresses(rows) : reportedAddresses(rows);
@@ -85,8 +82,5 @@ export function checkPorts(server: number, wanted: ServerEndpoints, places: read
     ...suggest('--log-port ', wanted.logPort),
     ...further.flatMap((client) => suggest(`--listen ${client.replace(/\d+$/, '')}`, portOf(client))),
   ];
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    `${taken}: choose other ports, for example with ${options.join(' ')}`,
-  );
+  throw invalid(`${taken}: choose other ports, for example with ${options.join(' ')}`);
 }

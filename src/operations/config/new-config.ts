@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type { PlainServer } from '../../server/config/plain-config.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
-import { hasCode, KvraftError } from '../../common/errors.ts';
+import { hasCode, invalid } from '../../common/errors.ts';
 import { parseConfig, type ClusterConfig } from '../../server/config/config.ts';
 import { createFile } from '../../base/replace-file.ts';
 import { writeOutput } from '../../common/output-files.ts';
@@ -45,8 +45,7 @@ export function createConfig(
   const text = configFileText(servers);
   const config = parseConfig(text, file);
   if (overwrites) writeOutput(file, text);
-  else if (!create(file, text))
-    throw new KvraftError('INVALID_ARGUMENT', `${file} already exists: use --force to overwrite it`);
+  else if (!create(file, text)) throw invalid(`${file} already exists: use --force to overwrite it`);
   // An existing secret is kept, because running servers may be using it.
   create(join(dirname(file), SECRET_FILE), newSecret(), PRIVATE_FILE);
   return config;

@@ -1,5 +1,5 @@
 import { hostname } from 'node:os';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import type { Environment } from '../../server/config/fields.ts';
 
 /** A server or monitor in the configuration. */
@@ -45,5 +45,3 @@ export function ownId(
 
 /** Strips the domain from a host name, since either the machine or the configuration may omit it. */
 const firstLabel = (host: string): string => (host.split('.')[0] ?? '').toLowerCase();
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);

@@ -13,7 +13,7 @@ import {
   statSync,
 } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, messageOf } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import { parseVariables } from '../../common/input/variables.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
@@ -35,8 +35,6 @@ export interface Bundle {
   /** All files but the unit. */
   readonly files: Files;
 }
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 /** `source` is a directory, a tar archive, or the bytes of an archive from standard input. */
 export function readBundle(source: string | Buffer, id: number | undefined): Bundle {

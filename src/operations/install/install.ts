@@ -13,7 +13,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { silentLogger } from '../../base/logger.ts';
 import { replaceFile, type FileOwner } from '../../base/replace-file.ts';
-import { isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, isSystemError, KvraftError, messageOf } from '../../common/errors.ts';
 import { withVariables } from '../../common/input/variables.ts';
 import { parseConfig, readConfig, serverDirectory, type ClusterConfig } from '../../server/config/config.ts';
 import { isSecure, withCurrentMembers } from '../../server/members/cluster-record.ts';
@@ -76,10 +76,7 @@ export function installedBundles({ rebuild }: InstallOptions): string[] {
     .map((name) => installationOf(name).directory)
     .filter((directory) => existsSync(directory));
   if (directories.length > 0) return directories;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    'nothing is installed on this machine: pass the directory of a server or of the backup',
-  );
+  throw invalid('nothing is installed on this machine: pass the directory of a server or of the backup');
 }
 
 export async function install(bundle: Bundle, options: InstallOptions, reporter: Reporter): Promise<void> {

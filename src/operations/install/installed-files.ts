@@ -1,6 +1,6 @@
 /** Decides what an installation's files are after a bundle is installed. An older bundle never undoes a later change. */
 import { applyEdits, modify, parse } from 'jsonc-parser';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { parseVariables, withVariables } from '../../common/input/variables.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { certificatesIn } from '../../common/tls/certificates.ts';
@@ -32,10 +32,7 @@ export function isOfOtherCluster(installed: Files, files: Files): boolean {
         : [];
     } catch {
       if (each === installed) return [];
-      throw new KvraftError(
-        'INVALID_ARGUMENT',
-        'ca.pem in the bundle contains no PEM certificate, or a truncated one',
-      );
+      throw invalid('ca.pem in the bundle contains no PEM certificate, or a truncated one');
     }
   }) as [string[], string[]];
   return before.length > 0 && after.length > 0 && !after.some((each) => before.includes(each));

@@ -1,7 +1,7 @@
 /** Gives access to the server to recover: through its peer port if it is running, and otherwise through its data directory. */
 import { existsSync, statSync } from 'node:fs';
 import { isDamage } from '../../common/damage.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import type { FatalRequest } from '../../common/fatal-request.ts';
 import { silentLogger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -108,7 +108,7 @@ async function openTarget<Result>(
     const message =
       `server ${serverId} does not respond, and ${directory} is empty, missing or not readable: ` +
       "run this command on a surviving server's machine, with that server's KVRAFT_PATH if it has one";
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   const path = becomeOwnerOf(directory);
   const lock = await lockDirectory(path);
@@ -206,7 +206,7 @@ async function runningTarget(peer: PeerPort, status: ServerStatus): Promise<Targ
   const survivor = await peer.survivor();
   if (survivor === null) {
     const message = `server ${status.id} cannot recover while it runs, which needs kvraft 0.4.0: stop it, and repeat this command on its machine`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   const attempt: Target['attempt'] = (mode) => attemptRunning(peer, survivor.clusterId, mode);
   const verify = (): Promise<void> => verifyRunning(peer);

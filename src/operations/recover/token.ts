@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { makeToken, type NewToken } from '../../common/token.ts';
 import { readConfig } from '../../server/config/config.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
@@ -34,7 +34,6 @@ export async function recoverToken(
         outcome: 'unknown',
       },
     );
-  if (refusal !== '')
-    throw new KvraftError('INVALID_ARGUMENT', `server ${id} has not replaced the token: ${refusal}`);
+  if (refusal !== '') throw invalid(`server ${id} has not replaced the token: ${refusal}`);
   return { token, revoked };
 }

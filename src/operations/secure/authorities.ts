@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { certificatesIn, isIssuedBy } from '../../common/tls/certificates.ts';
 import { Authority, keyText } from './authority.ts';
 import { readText } from './bundles.ts';
@@ -20,7 +20,7 @@ export class Authorities {
     this.#directory = authorityDirectory(root);
     if (!existsSync(this.#directory)) {
       const message = `${this.#directory} does not exist: use --dir to name the directory that kvraft init --secure wrote`;
-      throw new KvraftError('INVALID_ARGUMENT', message);
+      throw invalid(message);
     }
     // A switch was interrupted between its two files.
     if (this.#has('next.pem') && !this.#has('next.key')) this.#rename('next.pem', 'ca.pem');

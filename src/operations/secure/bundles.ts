@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyEdits, modify, parse } from 'jsonc-parser';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import { withVariables } from '../../common/input/variables.ts';
 import { trimWord } from '../../common/input/words.ts';
@@ -40,10 +40,7 @@ export function newestBundle(root: string, except?: number): string {
   const directories = bundleIds(root).flatMap((id) => (id === except ? [] : serverDirectory(root, id)));
   const newest = directories.toSorted((a, b) => readKeysVersion(a) - readKeysVersion(b)).at(-1);
   if (newest !== undefined) return newest;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    `${root} has no server's directory: copy one back from its machine, as server-<id>`,
-  );
+  throw invalid(`${root} has no server's directory: copy one back from its machine, as server-<id>`);
 }
 
 export const fingerprintsOf = (pem: string): string[] =>

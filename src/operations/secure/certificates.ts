@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyEdits, modify } from 'jsonc-parser';
 import { checkedName } from '../../api/wire/access-changes.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { hostsOf } from '../../common/tls/certificates.ts';
 import { parseConfig, readConfig, type ServerConfig } from '../../server/config/config.ts';
 import { plainServers, withSentinel, type PlainServer } from '../../server/config/plain-config.ts';
@@ -31,8 +31,6 @@ import type { Files } from '../config/new-config.ts';
 
 /** The limit of X.509. */
 const COMMON_NAME_CHARS_MAX = 64;
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
 /** Renews the certificates of the servers on a host. They keep their names and their keys, so only one file changes. */
 export async function renewServers(

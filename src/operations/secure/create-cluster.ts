@@ -1,6 +1,6 @@
 /** `kvraft init --secure`. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { makeToken, type NewToken } from '../../common/token.ts';
 import { parseConfig } from '../../server/config/config.ts';
 import type { PlainServer } from '../../server/config/plain-config.ts';
@@ -68,7 +68,7 @@ function checkUnused(root: string): void {
   const advice = existsSync(authorityDirectory(root))
     ? 'to renew certificates, use kvraft cert; if all servers are lost, add --restore; for another cluster, use --dir'
     : 'name a new or empty directory with --dir';
-  throw new KvraftError('INVALID_ARGUMENT', `${root} already exists: ${advice}`);
+  throw invalid(`${root} already exists: ${advice}`);
 }
 
 /** The servers get only the hashes of the tokens. */

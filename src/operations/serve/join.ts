@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../base/replace-file.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
 import { TLS_ADVICE } from '../../client/link.ts';
@@ -149,7 +149,7 @@ async function askToJoin(
   const check = async (): Promise<Expected | false> => {
     const answer = await ask(target, keys, server, findLogin);
     if (answer.state === 'expected') return answer;
-    if (answer.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
+    if (answer.state === 'refused') throw invalid(answer.reason);
     ({ reason } = answer);
     return false;
   };

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { KvraftError, decoded } from '../../common/errors.ts';
+import { decoded, invalid, KvraftError } from '../../common/errors.ts';
 import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
 import { FIRST_VERSION, type SpokenVersion } from './handshake.ts';
 import { Introduction } from './introduction.ts';
@@ -25,7 +25,7 @@ export interface AdminAddress extends Address {
 export async function askAdmin(address: AdminAddress, request: unknown): Promise<unknown> {
   const frame = packFrame(request);
   if (frame.length - FRAME_HEADER_BYTES > netLimits.adminRequestBytesMax) {
-    throw new KvraftError('INVALID_ARGUMENT', 'the request is too large');
+    throw invalid('the request is too large');
   }
   const response = await ask(address, frame);
   return response === CALL_AGAIN ? ask(address, frame, FIRST_VERSION) : response;

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { mergeLayers, withoutDeleted } from '../../base/merge-layers.ts';
 import { Generation } from './generation.ts';
 import { readJournal } from './lmdb-journal.ts';
@@ -30,7 +30,7 @@ export function openReadOnly(directory: string): ReadOnlyState {
       mergeLayers([unwritten.range(start, end, reverse), reader.range({ start, end, reverse })], reverse),
     );
   const refuse = (): never => {
-    throw new KvraftError('INVALID_ARGUMENT', `the state in ${directory} is open read-only`);
+    throw invalid(`the state in ${directory} is open read-only`);
   };
   const files = readOnlyFiles(states.path(name), refuse);
   return {

@@ -1,6 +1,6 @@
 import { kindsOfHolding, type KindOfHolding } from '../../api/http/holders.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, type KvraftError } from '../../common/errors.ts';
 import { Shared } from '../../base/shared.ts';
 import type { HttpExchange } from '../protocols/http/http-exchange.ts';
 import { route, type HttpRoute, type QueryField } from '../protocols/http/http-route.ts';
@@ -60,7 +60,7 @@ const number = (about: string): QueryField<number | undefined> => ({
   schema: { type: 'integer', minimum: 0 },
   read(text) {
     if (text === undefined || /^\d{1,15}$/.test(text)) return text === undefined ? undefined : Number(text);
-    throw new KvraftError('INVALID_ARGUMENT', `expected a non-negative integer, got ${text}`);
+    throw invalid(`expected a non-negative integer, got ${text}`);
   },
 });
 
@@ -339,10 +339,7 @@ export function adminRoutes({ admin, clock, service }: AdminRoutesContext): read
 function kindOf(text: string | undefined): KindOfHolding {
   const kind = kindsOfHolding.find((kind) => kind === text);
   if (kind !== undefined) return kind;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    `the parameter "what" must be one of ${kindsOfHolding.join(', ')}`,
-  );
+  throw invalid(`the parameter "what" must be one of ${kindsOfHolding.join(', ')}`);
 }
 
 function changeOf(
@@ -350,7 +347,7 @@ function changeOf(
   addresses: readonly KnownAddress[],
 ): MemberChange {
   if (kind === 'remove' || kind === 'transfer') return { kind, server };
-  if (host === undefined) throw new KvraftError('INVALID_ARGUMENT', `"host" is required to ${kind} a server`);
+  if (host === undefined) throw invalid(`"host" is required to ${kind} a server`);
   return kind === 'add'
     ? { kind, server, place: newEndpoints(host, ports, addresses), copy }
     : { kind, server, place: movedEndpoints(server, host, ports, addresses) };

@@ -1,6 +1,6 @@
 /** The administrative requests about a server's keys, and about the administrators' tokens. See `requests.ts`. */
 import { isAccessName, isBase64, isTokenId, type UserChange } from '../../api/access-change.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { ADMIN } from '../../state/access/access.ts';
 import { flag, optional, text, whole } from '../protocols/http/http-shapes.ts';
 import type { ClusterRecord } from '../members/cluster-record.ts';
@@ -39,16 +39,13 @@ const client = <Request, Response>(row: ClientRow<KeyHost, Request, Response>) =
 /** Without authentication, every client would count as an administrator. */
 function keysOf({ service, keys }: KeyHost): KeyStore {
   if (service.gate.access.isOn) return keys;
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    'managing the keys of a server requires authentication: run kvraft auth on',
-  );
+  throw invalid('managing the keys of a server requires authentication: run kvraft auth on');
 }
 
 /** Every step is safe to repeat. */
 async function replaceToken(host: KeyHost, { user, id, hash, keeps }: TokenRequest): Promise<string[]> {
   const refuse = (message: string): never => {
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   };
   const own = host.addressOf(host.serverId);
   if (own?.secret?.isRequired !== true && own?.tls?.mode !== 'require')

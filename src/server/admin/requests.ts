@@ -3,7 +3,7 @@
  * fields are the wire format, which every release must keep. HTTP and the etcd API call the other rows on behalf of a user.
  */
 import { kindsOfHolding } from '../../api/http/holders.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { isEndpoints } from '../../replication/net/server-address.ts';
 import { flag, list, made, oneOf, optional, text, whole, type Shape } from '../protocols/http/http-shapes.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
@@ -72,7 +72,7 @@ const endpoints = made(
   fields({ host: text, logPort: integer, clients: list(text, CLIENT_PORTS_MAX) }),
   (value) => {
     if (isEndpoints(value)) return value;
-    throw new KvraftError('INVALID_ARGUMENT', 'a server needs a valid host name and ports from 1 to 65535');
+    throw invalid('a server needs a valid host name and ports from 1 to 65535');
   },
 );
 
@@ -423,7 +423,7 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
   if (!(replica.engine instanceof RaftEngine)) {
     const message =
       'the primary-backup engine does not support membership changes: edit the configuration instead';
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   const { servers } = await diagnostics.overview();
   const { places: addresses = [], voters } = host.status();

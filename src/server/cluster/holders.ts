@@ -1,7 +1,7 @@
 import type { Holder, HoldingPage, HoldingRow, KindOfHolding } from '../../api/http/holders.ts';
 import type { MissingServer } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { SERVER } from '../../state/commands.ts';
 import type { LeasedKey } from '../../state/machine/listings.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
@@ -18,14 +18,10 @@ import {
   type PresenceQuestion,
 } from './presence.ts';
 
-
 /** The maximum number of rows per page. */
 const ROWS_MAX = 100;
 /** The maximum number of keys listed per lease. */
 const KEYS_MAX = 100;
-
-
-
 
 export interface HoldersParts {
   readonly clock: Pick<Clock, 'wallMs' | 'nextTurn'>;
@@ -267,10 +263,7 @@ function detailsFor(reader: Principal, client: Client | undefined): Pick<Holder,
 function numberOf(after: string): number {
   if (after === '') return 0;
   if (/^\d{1,15}$/.test(after)) return Number(after);
-  throw new KvraftError(
-    'INVALID_ARGUMENT',
-    `invalid cursor ${after}: "after" must be the "next" value of the previous page`,
-  );
+  throw invalid(`invalid cursor ${after}: "after" must be the "next" value of the previous page`);
 }
 
 /** Builds the cursor from the last row, so that it reveals nothing that the reader is not allowed to see. */

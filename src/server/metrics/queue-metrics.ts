@@ -1,6 +1,6 @@
 /** The lengths of the Redis queues that a scrape names. A server cannot tell by itself which keys are queues. */
 import { encodeUtf8 } from '../../base/byte-strings.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { DATABASES } from '../../api/redis/request.ts';
 import type { Reply } from '../../api/redis/reply.ts';
 import type { QueryField } from '../protocols/http/http-route.ts';
@@ -27,8 +27,7 @@ export const queuesField: QueryField<readonly Queue[]> = {
   schema: { type: 'string' },
   isRepeated: true,
   read(_, __, all) {
-    if (all.length > QUEUES_MAX)
-      throw new KvraftError('INVALID_ARGUMENT', `a scrape can name at most ${QUEUES_MAX} queues`);
+    if (all.length > QUEUES_MAX) throw invalid(`a scrape can name at most ${QUEUES_MAX} queues`);
     return [...new Set(all)].map(parseQueue);
   },
 };
@@ -37,7 +36,7 @@ function parseQueue(name: string): Queue {
   const [, database, key] = /^(\d+)\/(.+)$/s.exec(name) ?? [];
   if (key !== undefined && Number(database) < DATABASES)
     return { name, database: Number(database), key: encodeUtf8(key) };
-  throw new KvraftError('INVALID_ARGUMENT', 'a queue is a database and a key, as in 0/bull:mail:wait');
+  throw invalid('a queue is a database and a key, as in 0/bull:mail:wait');
 }
 
 /** Omits a key of another type, and one that the client cannot read: the other metrics matter more than an error. */

@@ -1,6 +1,6 @@
 /** Sends the LogPort requests of `requests.ts`, for the command line and for servers. */
 import type { MissingServer } from '../../api/http/usage.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
 import { isRefusedByMachine, type Address } from '../../replication/net/tcp-sockets.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
@@ -83,7 +83,6 @@ export interface ServerResponse<T> {
   readonly answer: T;
 }
 
-
 /** Sends a request to all servers. A response that lacks `field` comes from an older version. */
 export async function askAll<T>(
   servers: readonly number[],
@@ -150,7 +149,7 @@ export async function askLeader(change: MemberChange, asks: readonly Ask[]): Pro
     silent = answer === null ? silent + 1 : 0;
     if (answer?.state === 'removed') return answer.voters;
     if (answer?.state === 'done') return [];
-    if (answer?.state === 'refused') throw new KvraftError('INVALID_ARGUMENT', answer.reason);
+    if (answer?.state === 'refused') throw invalid(answer.reason);
     if (answer?.state === 'not-yet') ({ reason } = answer);
     // A leader's reason takes precedence, because a removed server, for example, always reports that there is no leader.
     if (answer?.state === 'no-leader')

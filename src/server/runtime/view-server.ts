@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -107,10 +107,7 @@ async function openMonitor(
     const data = monitorSetup({ ...setup, logger }, own);
     if (setup.rebuild) await rebuild(config, keys, data);
     if (Identity.peek(nodeVfs, directory)?.isRecovering === true)
-      throw new KvraftError(
-        'INVALID_ARGUMENT',
-        'the rebuild of this monitor was interrupted: start it with --rebuild again',
-      );
+      throw invalid('the rebuild of this monitor was interrupted: start it with --rebuild again');
     open = openViewServer({ ...data, transport, timings: config.timings });
     open.viewServer.start();
     viewServer = running(own, open, transport, lock, keys, logger);
@@ -147,7 +144,7 @@ async function rebuild(config: ClusterConfig, keys: ClusterKeys, data: MonitorSe
   const [view, second] = survivors.flatMap(({ firstView }) => firstView ?? []);
   if (view !== undefined && second !== undefined) {
     const message = `cannot rebuild: servers ${view.server} and ${second.server} were both recovered; stop one of them`;
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   if (view !== undefined) return startAt(view, data);
   const others = config.monitors.filter(({ id }) => monitorNode(id) !== serverId);
@@ -155,7 +152,7 @@ async function rebuild(config: ClusterConfig, keys: ClusterKeys, data: MonitorSe
     const message =
       'cannot rebuild the only monitor, because no other one has the views: restore its data directory, ' +
       'or run kvraft recover and start the recovered server first';
-    throw new KvraftError('INVALID_ARGUMENT', message);
+    throw invalid(message);
   }
   const addresses = others.map((monitor) => monitorAddress(monitor, keys));
   return prepareRebuild(directory, { serverId, foundingServers: servers, prng }, addresses, logger);
@@ -178,7 +175,7 @@ function ownViewServer({ config, monitorId }: ViewServerSetup): MonitorConfig {
       'the configuration has no monitors, because it uses the raft engine',
     );
   if (monitorId === null && monitors.length > 1)
-    throw new KvraftError('INVALID_ARGUMENT', `specify a monitor id; the configuration has ${ids}`);
+    throw invalid(`specify a monitor id; the configuration has ${ids}`);
   const own = monitorId === null ? monitors[0] : monitors.find(({ id }) => id === monitorId);
   if (own === undefined)
     throw new KvraftError(

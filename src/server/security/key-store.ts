@@ -4,7 +4,7 @@ import { lstatSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFiles } from '../../base/replace-file.ts';
-import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { hasCode, invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { decodeLeniently } from '../../common/input/text.ts';
 import {
   certificatesIn,
@@ -59,8 +59,6 @@ export interface KeyStoreSetup extends ClusterKeys {
   readonly nowMs: () => number;
 }
 
-const refused = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
-
 export class KeyStore {
   readonly #setup: KeyStoreSetup;
   /** The CAs and secrets that were trusted at the last check. */
@@ -93,7 +91,7 @@ export class KeyStore {
   report(): KeyReport {
     const { serverId, config, tls, secret } = this.#setup;
     if (tls === null)
-      throw refused('this server does not use TLS, so its keys cannot be managed from a client');
+      throw invalid('this server does not use TLS, so its keys cannot be managed from a client');
     return {
       server: serverId,
       version: readKeysVersion(dirname(config.file)),
@@ -107,7 +105,7 @@ export class KeyStore {
   configuration(): string {
     const { file, secret } = this.#setup.config;
     if (secret?.file === null)
-      throw refused('the configuration contains the cluster secret: move that to a file');
+      throw invalid('the configuration contains the cluster secret: move that to a file');
     return decodeLeniently(file, readFileSync(file));
   }
 
@@ -128,7 +126,7 @@ export class KeyStore {
     );
     for (const { path } of wanted)
       if (path === '' || lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true)
-        throw refused(`server ${serverId} gets ${path || 'its secret'} from other software: change it there`);
+        throw invalid(`server ${serverId} gets ${path || 'its secret'} from other software: change it there`);
     try {
       replaceFiles(wanted);
     } catch (cause) {
@@ -154,22 +152,22 @@ export class KeyStore {
   #check({ version, cert, key, ca, secret }: KeyChange): void {
     const { host, tls, nowMs } = this.#setup;
     const current = this.report();
-    if (tls?.mode !== 'require') throw refused('keys are sent only to a server that requires TLS');
-    if (version < current.version) throw refused('the server has newer keys');
+    if (tls?.mode !== 'require') throw invalid('keys are sent only to a server that requires TLS');
+    if (version < current.version) throw invalid('the server has newer keys');
     if (secret !== undefined && !secretNamesIn(secret).some((name) => current.secrets.includes(name)))
-      throw refused('the new cluster secrets must include a current one');
+      throw invalid('the new cluster secrets must include a current one');
     if ((cert ?? key ?? ca) === undefined) return;
     const certificate = parsed(() => new X509Certificate(cert ?? current.certificate));
     const authorities = ca === undefined ? tls.keys.authorities : parsed(() => certificatesIn(ca));
     if (!authorities.some((authority) => isIssuedBy(certificate, authority)))
-      throw refused('no trusted CA has issued the certificate');
+      throw invalid('no trusted CA has issued the certificate');
     if ((cert ?? key) === undefined) return;
     if (!parsed(() => certificate.checkPrivateKey(createPrivateKey(key ?? ''))))
-      throw refused('the key does not match the certificate');
+      throw invalid('the key does not match the certificate');
     if (!hostsOf(certificate).includes(host.toLowerCase()))
-      throw refused(`the certificate is not for ${host}`);
+      throw invalid(`the certificate is not for ${host}`);
     if (nowMs() < timeOf(certificate.validFrom) || nowMs() > timeOf(certificate.validTo))
-      throw refused("the certificate is not valid at the server's time: compare the clocks");
+      throw invalid("the certificate is not valid at the server's time: compare the clocks");
   }
 }
 
@@ -177,6 +175,6 @@ function parsed<T>(parse: () => T): T {
   try {
     return parse();
   } catch {
-    throw refused('a certificate or key is not in PEM format');
+    throw invalid('a certificate or key is not in PEM format');
   }
 }

@@ -8,7 +8,7 @@ import type {
   ServerDisk,
 } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { supports } from '../../common/releases.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
@@ -76,11 +76,11 @@ class CompactionRun {
     const { machine } = this.#host;
     const { keepMs, version, isTrial = false } = this.#request;
     if (keepMs !== undefined && version !== undefined)
-      throw new KvraftError('INVALID_ARGUMENT', 'specify either a duration to keep or a version, not both');
+      throw invalid('specify either a duration to keep or a version, not both');
     let historyError = version === 0 ? null : await this.#catchUp();
     if (historyError === null && version !== undefined && version > machine.version) {
       const message = `version ${version} does not exist yet: the current version is ${machine.version}`;
-      throw new KvraftError('INVALID_ARGUMENT', message);
+      throw invalid(message);
     }
     const first = await this.#survey();
     const disks = first.responses.map(({ answer }) => answer.disk);

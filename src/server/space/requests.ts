@@ -1,6 +1,6 @@
 /** The fields of the requests of `kvraft du` and `kvraft compact`, which the table of requests and the HTTP routes share. */
 import { DATABASES, databasePrefix } from '../../api/redis/request.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import {
   flag,
@@ -17,7 +17,7 @@ export const USAGE_DEFAULTS = { depth: 3, limit: 10, sinceMs: 3_600_000 } as con
 
 const keyPrefix = made(text, (prefix) => {
   if (prefix.length <= limits.keyBytesCeiling && !/[\u0100-\uffff]/.test(prefix)) return prefix;
-  throw new KvraftError('INVALID_ARGUMENT', `a prefix must have at most ${limits.keyBytesCeiling} bytes`);
+  throw invalid(`a prefix must have at most ${limits.keyBytesCeiling} bytes`);
 });
 
 export const usageFields = {

@@ -1,4 +1,4 @@
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { type Layer, mergeLayers } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
@@ -29,7 +29,7 @@ export function versionError(
 ): KvraftError | null {
   if (at > version) {
     const message = `version ${at} does not exist yet: the current version is ${version}`;
-    return new KvraftError('INVALID_ARGUMENT', message);
+    return invalid(message);
   }
   if (at >= oldestVersion || at === version) return null;
   const message = `version ${at} has been compacted: use version ${oldestVersion} or later`;

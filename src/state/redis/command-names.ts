@@ -1,5 +1,5 @@
 /** The names of the commands that a role can deny. */
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, type KvraftError } from '../../common/errors.ts';
 import { isHelp } from './command.ts';
 import { portRows, portRowsByName } from './port-commands.ts';
 import { commands } from './table.ts';
@@ -18,5 +18,5 @@ export function undeniable(names: readonly string[]): KvraftError | null {
     : isHelp(name)
       ? 'it only prints help'
       : 'kvraft has no such Redis command';
-  return new KvraftError('INVALID_ARGUMENT', `cannot deny ${name}: ${reason}`);
+  return invalid(`cannot deny ${name}: ${reason}`);
 }
