@@ -129,7 +129,8 @@ function explained(error: unknown): unknown {
       ? 'use --prefix "" to restore all keys alongside the existing ones'
       : code === 'RESTORING'
         ? 'resume that restore, or abandon it with kvraft restore --discard'
-        : isRefusal(error)
+        : // The backup's storage can report INVALID_CONFIG in the middle of a restore.
+          isRefusal(error) && code !== 'INVALID_CONFIG'
           ? null
           : 'run the same command again to resume; until then the cluster may hold part of the backup and reject clients';
   const message = next === null ? error.message : `${error.message}; ${next}`;
@@ -194,16 +195,12 @@ async function begin(
   // The cluster reports the records of a flush with OVERLOADED, and those of a deleted range as keys.
   const isRemoving = async (error: unknown): Promise<boolean> =>
     hasCode(error, 'OVERLOADED') || (hasCode(error, 'EXISTS') && (await hasOnlyDeletedKeys(client, signal)));
-  return retry(
-    ({ failures }) => {
-      if (failures === 1) onWait();
-      return promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done));
-    },
-    {
-      delayMs: REMOVAL_POLL_MS,
-      faultOf: async (error) => ((await isRemoving(error)) ? messageOf(error) : null),
-    },
-  );
+  let faults = 0;
+  return retry(() => promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done)), {
+    delayMs: REMOVAL_POLL_MS,
+    faultOf: async (error) => ((await isRemoving(error)) ? messageOf(error) : null),
+    onFault: () => (faults++ === 0 ? onWait() : undefined),
+  });
 }
 
 /** Abandons an interrupted restore, and deletes its data. */

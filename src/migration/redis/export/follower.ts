@@ -161,6 +161,7 @@ export class ExportFollower {
     const faultOf = (error: unknown): string | null => {
       if (!(error instanceof TargetFailure && (error.isTransient || this.#hasCopied))) return null;
       if ((mirror.spool?.bytes ?? 0) <= SPOOLED_BYTES_MAX) return error.message;
+      this.#status.fail(error.message);
       throw new ComparisonNeeded('too many changes are waiting for Redis');
     };
     return retry(attempt, {

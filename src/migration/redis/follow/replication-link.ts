@@ -153,9 +153,10 @@ export class ReplicationLink implements AsyncDisposable {
       recovered();
       await this.#drain(bytes);
     };
+    let breaks = 0;
     await retry(receive, {
-      // A stream that has worked is resumed at once.
-      delayMs: (failures) => (failures === 1 ? 0 : RETRY_MS),
+      // Only the first break is followed by no wait. A link can attach and fail again at once, as on a full disk.
+      delayMs: () => (breaks++ === 0 ? 0 : RETRY_MS),
       faultOf: (error) => {
         this.#socket?.close();
         const mayPass = isTransient(error) || error instanceof TemporaryDirectoryFull;
