@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import fs, { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -25,4 +26,24 @@ test('a failed write leaves the old files, and no part of a new one', (t) => {
   assert.deepEqual([readdirSync(directory), readFileSync(path, 'utf8')], [['kept'], 'old']);
   replaceFile(path, 'new', 0o640);
   assert.deepEqual([statSync(path).mode & 0o777, readFileSync(path, 'utf8')], [0o640, 'new']);
+});
+
+test('a failed rename leaves no copy, and a directory that cannot be synced fails no write', (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+    rmSync(directory, { recursive: true });
+  });
+  mkdirSync(join(directory, 'taken'));
+  assert.throws(() => replaceFile(join(directory, 'taken'), 'secret'), { syscall: 'rename' });
+  assert.deepEqual(readdirSync(directory), ['taken']);
+  let code = 'EINVAL';
+  t.mock.method(fs, 'fsyncSync', (file: number) => {
+    if (fs.fstatSync(file).isDirectory()) throw Object.assign(new Error(code), { code });
+  });
+  syncBuiltinESMExports();
+  createFile(join(directory, 'new'), 'text');
+  code = 'EIO';
+  assert.throws(() => replaceFile(join(directory, 'new'), 'text'), { code });
 });

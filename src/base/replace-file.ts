@@ -37,12 +37,12 @@ export function replaceFiles(files: readonly NewFile[]): void {
       rmSync(temporaryOf(file.path), { force: true });
       write({ ...file, path: temporaryOf(file.path) });
     }
+    for (const { path } of files) renameSync(temporaryOf(path), path);
   } catch (error) {
     for (const path of files.map((file) => temporaryOf(file.path)))
       if (lstatSync(path, { throwIfNoEntry: false })?.isFile() === true) rmSync(path);
     throw error;
   }
-  for (const { path } of files) renameSync(temporaryOf(path), path);
   for (const directory of new Set(files.map((file) => dirname(file.path)))) syncDirectory(directory);
 }
 
@@ -52,14 +52,17 @@ export function createFile(path: string, text: NewFile['text'], mode?: number): 
   syncDirectory(dirname(path));
 }
 
+/** Windows, some shared file systems and directories without read permission do not allow a sync. */
+const CANNOT_SYNC = ['EACCES', 'EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP'];
+
 function syncDirectory(path: string): void {
-  // Windows cannot sync a directory.
-  if (process.platform === 'win32') return;
-  const directory = openSync(path, 'r');
+  let directory: number | undefined;
   try {
-    fsyncSync(directory);
+    fsyncSync((directory = openSync(path, 'r')));
+  } catch (error) {
+    if (!CANNOT_SYNC.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   } finally {
-    closeSync(directory);
+    if (directory !== undefined) closeSync(directory);
   }
 }
 

@@ -1,7 +1,7 @@
-import { appendFileSync, readFileSync, realpathSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { devNull } from 'node:os';
+import { writeOutput } from '../../common/output-files.ts';
 import { inHome } from '../../common/own-directories.ts';
-import { replaceFile } from '../../base/replace-file.ts';
 
 export const HISTORY_LINES_MAX = 1_000;
 
@@ -23,8 +23,7 @@ export class ShellHistory {
         .split('\n')
         .filter((line) => line !== '');
       const kept = lines.slice(-HISTORY_LINES_MAX);
-      if (lines.length > 2 * HISTORY_LINES_MAX)
-        replaceFile(realpathSync(this.#file), `${kept.join('\n')}\n`, MODE);
+      if (lines.length > 2 * HISTORY_LINES_MAX) writeOutput(this.#file, `${kept.join('\n')}\n`);
       return kept.toReversed();
     } catch {
       return [];

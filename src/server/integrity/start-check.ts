@@ -10,7 +10,6 @@
  */
 import fs from 'node:fs';
 import { orNull } from '../../base/or-null.ts';
-import { replaceFile } from '../../base/replace-file.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
@@ -61,7 +60,8 @@ async function continueVerifying(directory: string, clock: Clock): Promise<boole
   for (;;) {
     const next = verifyClosedStore(`${directory}/state`, from, STEP_BYTES);
     if (next === null) break;
-    orNull(() => replaceFile(file, Buffer.from(next, 'latin1'), PRIVATE_FILE));
+    // oxlint-disable-next-line one-way/replace-file -- two syncs for each step would slow the start
+    orNull(() => fs.writeFileSync(file, next, { encoding: 'latin1', mode: PRIVATE_FILE }));
     if (clock.monotonicMs() >= endMs) return false;
     from = next;
     // Let the process handle stop signals.
