@@ -120,6 +120,10 @@ export function refusedBySystem(message: string, cause: unknown): KvraftError {
 /** Creates the error for an invalid argument, option or request. */
 export const invalid = (message: string): KvraftError => new KvraftError('INVALID_ARGUMENT', message);
 
+/** Creates the error for an invalid setting, or for a file that one names. */
+export const misconfigured = (message: string, cause?: unknown): KvraftError =>
+  new KvraftError('INVALID_CONFIG', message, { cause });
+
 /** Creates the error for invalid bytes from a socket. The caller must close that connection. */
 export const protocolError = (message: string, cause?: unknown): KvraftError =>
   new KvraftError('PROTOCOL', message, { cause });

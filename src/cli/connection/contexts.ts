@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
-import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
+import { hasCode, messageOf, misconfigured } from '../../common/errors.ts';
 import { decodeText } from '../../common/input/text.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { inHome } from '../../common/own-directories.ts';
@@ -29,8 +29,6 @@ export interface Contexts {
   readonly directories: Readonly<Record<string, string>>;
 }
 
-const unusable = (message: string): KvraftError => new KvraftError('INVALID_CONFIG', message);
-
 const contextsFile = (): string | null => inHome('.kvraft_contexts');
 
 export function readContexts(): Contexts {
@@ -43,14 +41,14 @@ export function readContexts(): Contexts {
     return { current, directories: { ...directories } };
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return { current: null, directories: {} };
-    throw unusable(`cannot read ${file} (${messageOf(error)}): delete it, and add the contexts again`);
+    throw misconfigured(`cannot read ${file} (${messageOf(error)}): delete it, and add the contexts again`);
   }
 }
 
 export function writeContexts(contexts: Contexts): void {
   const file = contextsFile();
   if (file === null)
-    throw unusable('this user has no home directory: set HOME, or pass a directory to --context');
+    throw misconfigured('this user has no home directory: set HOME, or pass a directory to --context');
   replaceFile(file, `${JSON.stringify(contexts, null, 2)}\n`, PRIVATE_FILE);
 }
 
@@ -64,7 +62,7 @@ export function contextNamed(name: string): Context {
   const { directories } = readContexts();
   if (Object.hasOwn(directories, name)) return { name, directory: directories[name] as string };
   const known = Object.keys(directories).join(', ');
-  throw unusable(
+  throw misconfigured(
     `unknown context: ${name}; ${known === '' ? 'add it with kvraft context add' : `there are ${known}`}`,
   );
 }

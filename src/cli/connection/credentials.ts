@@ -1,5 +1,5 @@
 import { readFileSync, statSync } from 'node:fs';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { messageOf, misconfigured } from '../../common/errors.ts';
 import { credentialsLines, tryLogin } from '../../common/input/credentials.ts';
 import { decodeLeniently, lineError } from '../../common/input/text.ts';
 import { addressText, parseAddress, type ServerAddress } from '../../client/address.ts';
@@ -15,8 +15,6 @@ const OTHERS = 0o077;
 /** Caches the password prompt, so that a command that connects several times prompts only once. */
 let asked: Promise<string> | null = null;
 
-const unusable = (message: string): KvraftError => new KvraftError('INVALID_CONFIG', message);
-
 /**
  * Finds the credentials in KVRAFT_TOKEN, then KVRAFT_USER and KVRAFT_PASSWORD, then the credentials file.
  * Returns null if there are none. If a user is set without a password, prompts for it on a terminal.
@@ -30,11 +28,11 @@ export async function findCredentials(
   if (user !== '' && password !== '') return { user, password };
   const ofContainer = imageLogin(environment);
   if (ofContainer !== null) return ofContainer;
-  if (password !== '') throw unusable('KVRAFT_PASSWORD is set without a user: also set KVRAFT_USER');
+  if (password !== '') throw misconfigured('KVRAFT_PASSWORD is set without a user: also set KVRAFT_USER');
   const known = savedCredentials(servers, environment, user);
   if (known !== null || user === '') return known;
   if (process.stdin.isTTY) return { user, password: await (asked ??= askSecret(`Password for ${user}: `)) };
-  throw unusable(
+  throw misconfigured(
     `KVRAFT_USER is ${user}, but there is no password: set KVRAFT_PASSWORD, or use KVRAFT_TOKEN instead`,
   );
 }
@@ -82,7 +80,7 @@ function inFile(file: string, servers: ReadonlySet<string>, wanted: string): Cre
       if (isForCluster(server, number) && (wanted === '' || ('user' in login && login.user === wanted)))
         return login;
   } catch (error) {
-    throw unusable(messageOf(error));
+    throw misconfigured(messageOf(error));
   }
   return null;
 }
@@ -92,7 +90,7 @@ function readOwn(file: string): Buffer | null {
   try {
     // Windows has no such permission bits, and keeps home directories private.
     if (process.platform !== 'win32' && (statSync(file).mode & OTHERS) !== 0)
-      throw unusable(`${file} is accessible to other users: run chmod 600 ${file}`);
+      throw misconfigured(`${file} is accessible to other users: run chmod 600 ${file}`);
     return readFileSync(file);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;

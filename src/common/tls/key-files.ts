@@ -1,7 +1,7 @@
 import { createPrivateKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
-import { KvraftError, messageOf } from '../errors.ts';
+import { messageOf, misconfigured } from '../errors.ts';
 import { FailureLog } from '../failure-log.ts';
 import { readPem } from '../input/files.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -120,7 +120,7 @@ function readAll(files: TlsFiles): Pems {
     try {
       return { [name]: readPem(file) };
     } catch (cause) {
-      throw invalid(`tls.${name}: ${messageOf(cause)}`, cause);
+      throw misconfigured(`tls.${name}: ${messageOf(cause)}`, cause);
     }
   };
   return { ...read('ca'), ...read('cert'), ...read('key') };
@@ -132,10 +132,11 @@ function readAll(files: TlsFiles): Pems {
 function check(files: TlsFiles, { ca, cert, key }: Pems): X509Certificate | null {
   if (ca !== undefined) certificateIn(ca, `tls.ca: ${files.ca}`);
   if (cert === undefined && key === undefined) return null;
-  if (cert === undefined || key === undefined) throw invalid('tls.cert and tls.key must be set together');
+  if (cert === undefined || key === undefined)
+    throw misconfigured('tls.cert and tls.key must be set together');
   const certificate = certificateIn(cert, `tls.cert: ${files.cert}`);
   if (certificate.checkPrivateKey(keyIn(key, `tls.key: ${files.key}`))) return certificate;
-  throw invalid(`tls.key: ${files.key} does not match the certificate in ${files.cert}`);
+  throw misconfigured(`tls.key: ${files.key} does not match the certificate in ${files.cert}`);
 }
 
 /** The files must have passed `check`. Of several issuers, as after the renewal of a CA, the one that lasts longest counts. */
@@ -158,7 +159,7 @@ function certificateIn(pem: Buffer, source: string): X509Certificate {
   try {
     return certificatesIn(pem)[0] as X509Certificate;
   } catch (cause) {
-    throw invalid(`${source} contains no PEM certificate, or a truncated one`, cause);
+    throw misconfigured(`${source} contains no PEM certificate, or a truncated one`, cause);
   }
 }
 
@@ -166,7 +167,7 @@ function keyIn(pem: Buffer, source: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch (cause) {
-    throw invalid(`${source} contains no unencrypted PEM private key`, cause);
+    throw misconfigured(`${source} contains no unencrypted PEM private key`, cause);
   }
 }
 
@@ -174,12 +175,9 @@ function contextOf(pems: Pems): SecureContext {
   try {
     return createSecureContext(pems);
   } catch (cause) {
-    throw invalid(`tls: the certificates cannot be used: ${messageOf(cause)}`, cause);
+    throw misconfigured(`tls: the certificates cannot be used: ${messageOf(cause)}`, cause);
   }
 }
 
 const isSame = (a: Buffer | undefined, b: Buffer | undefined): boolean =>
   a === undefined || b === undefined ? a === b : a.equals(b);
-
-const invalid = (message: string, cause?: unknown): KvraftError =>
-  new KvraftError('INVALID_CONFIG', message, { cause });

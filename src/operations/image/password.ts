@@ -1,5 +1,5 @@
 /** Protects the image's single server with the password from its environment. */
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { messageOf, misconfigured } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -32,10 +32,10 @@ export function preparePassword(
 ): (logger: Logger, start: Start) => Promise<RunningServer> {
   const { KVRAFT_USER: named, KVRAFT_PASSWORD: text, KVRAFT_PASSWORD_FILE: file } = environment;
   if (text !== undefined && file !== undefined)
-    throw invalid('KVRAFT_PASSWORD conflicts with KVRAFT_PASSWORD_FILE: set only one of them');
+    throw misconfigured('KVRAFT_PASSWORD conflicts with KVRAFT_PASSWORD_FILE: set only one of them');
   const login = imageLogin(environment);
   if (login === null && named !== undefined)
-    throw invalid('KVRAFT_USER is set without a password: set KVRAFT_PASSWORD or KVRAFT_PASSWORD_FILE');
+    throw misconfigured('KVRAFT_USER is set without a password: set KVRAFT_PASSWORD or KVRAFT_PASSWORD_FILE');
   return (logger, start) => startWith(login, logger, start);
 }
 
@@ -82,12 +82,10 @@ async function requireLogin(server: RunningServer, login: Login | null): Promise
       'KVRAFT_USER',
     );
     const failures = await applyUsers(server, client.access, current, declared, [login.password]);
-    if (failures.length > 0) throw invalid(failures.join('; '));
+    if (failures.length > 0) throw misconfigured(failures.join('; '));
     if (!current.isOn) await client.access.enable();
     return true;
   } finally {
     await client.close();
   }
 }
-
-const invalid = (message: string): KvraftError => new KvraftError('INVALID_CONFIG', message);

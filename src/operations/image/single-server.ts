@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { replaceFile } from '../../base/replace-file.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { KvraftError, messageOf, misconfigured } from '../../common/errors.ts';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { parseConfig, type ClusterConfig, type ConfigContext } from '../../server/config/config.ts';
@@ -32,14 +32,11 @@ const SERVER: PlainServer = {
   RedisPort: DEFAULT_PORTS.redis,
 };
 
-const invalid = (message: string, cause?: unknown): KvraftError =>
-  new KvraftError('INVALID_CONFIG', message, { cause });
-
 /** Throws if anything shows that the container is meant to be a member of a cluster. */
 export function refuseMember(layout: ImageLayout, environment: Environment, machine = hostname()): void {
   const variable = MEMBER_VARIABLES.find((name) => environment[name] !== undefined);
   const refuse = (sign: string, remedy: string): KvraftError =>
-    invalid(
+    misconfigured(
       `${layout.mountedFile} is missing, but ${sign}: mount the cluster's configuration; for a single server, ${remedy}`,
     );
   if (variable !== undefined) throw refuse(`${variable} is set`, 'unset the variable');
@@ -58,7 +55,7 @@ export function prepareSingle(
   const own = existsSync(singleFile) ? `server-${ALONE}` : '';
   const other = dataDirectories(layout).find((name) => name !== own);
   if (other !== undefined)
-    throw invalid(
+    throw misconfigured(
       `${join(volume, other)} belongs to a server with a configuration: mount that as ${mountedFile}; ` +
         'for a new single server, use an empty volume',
     );
@@ -84,7 +81,7 @@ export function writeSingle(
   } catch (cause) {
     // A server with a full disk must start, so that clients can delete keys.
     if (isNew)
-      throw invalid(
+      throw misconfigured(
         `user ${process.getuid?.()} must be able to write to ${volume}: ${messageOf(cause)}`,
         cause,
       );
@@ -98,7 +95,7 @@ export function writeSingle(
  */
 export function leaveSingle(layout: ImageLayout, { servers }: ClusterConfig): void {
   if (servers.some(({ id }) => id !== ALONE) && dataDirectories(layout).length > 0)
-    throw invalid(
+    throw misconfigured(
       `${layout.volume} has the data of a single server that ran without a configuration: use another volume, ` +
         `or keep the data with a configuration that has only server ${ALONE}, and then run kvraft member add`,
     );

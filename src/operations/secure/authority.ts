@@ -13,7 +13,7 @@ import {
 } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { messageOf, misconfigured } from '../../common/errors.ts';
 import { GENERATED_CA_NAME } from '../../common/tls/certificates.ts';
 
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
@@ -70,11 +70,14 @@ export class Authority {
   /** Throws `INVALID_CONFIG` if the files cannot issue certificates. */
   static read(certificateFile: string, keyFile: string): Authority {
     const [certificate, key] = [readCertificate(certificateFile), readKey(keyFile)];
-    if (!certificate.checkPrivateKey(key)) throw unusable(`${keyFile} is not the key of ${certificateFile}`);
+    if (!certificate.checkPrivateKey(key))
+      throw misconfigured(`${keyFile} is not the key of ${certificateFile}`);
     if (key.asymmetricKeyDetails?.namedCurve !== CURVE)
-      throw unusable(`${keyFile} is not a P-256 key: issue certificates with the tool that created this CA`);
+      throw misconfigured(
+        `${keyFile} is not a P-256 key: issue certificates with the tool that created this CA`,
+      );
     if (Date.parse(certificate.validTo) <= Date.now())
-      throw unusable(`${certificateFile} expired on ${certificate.validTo}: replace the CA`);
+      throw misconfigured(`${certificateFile} expired on ${certificate.validTo}: replace the CA`);
     return new Authority(new x509.X509Certificate(certificate.toString()), key);
   }
 
@@ -106,19 +109,17 @@ export class Authority {
   }
 }
 
-const unusable = (message: string): KvraftError => new KvraftError('INVALID_CONFIG', message);
-
 function readPem<T>(file: string, what: string, parse: (text: string) => T): T {
   let text: string;
   try {
     text = readFileSync(file, 'utf8');
   } catch (error) {
-    throw unusable(`cannot read ${file}: ${messageOf(error)}`);
+    throw misconfigured(`cannot read ${file}: ${messageOf(error)}`);
   }
   try {
     return parse(text);
   } catch {
-    throw unusable(`${file} is not an unencrypted ${what} in PEM format`);
+    throw misconfigured(`${file} is not an unencrypted ${what} in PEM format`);
   }
 }
 
