@@ -52,10 +52,10 @@ if (!wanted.some(({ includes }) => matching.some(includes)))
   refuse(`no test file matches ${words.join(' ')}`);
 const files = changes === null ? matching : affectedBy(changes, matching);
 const passes = wanted.filter(({ includes }) => files.some(includes));
-const filesOf = (pass) =>
-  lanesOf(pass, jobsOf(files.filter(pass.includes)), shards)
-    [shard - 1].jobs.flatMap((job) => job.files)
-    .sort();
+function filesOf(pass) {
+  const lanes = lanesOf(pass, jobsOf(files.filter(pass.includes)), shards);
+  return lanes[shard - 1].jobs.flatMap((job) => job.files);
+}
 
 if (passes.length === 0) console.log(`the changes since ${String(values.since)} affect no test of this tier`);
 else if (values.list)

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { replaceFile } from '../../base/replace-file.ts';
-import { KvraftError, messageOf, misconfigured } from '../../common/errors.ts';
+import { messageOf, misconfigured, type KvraftError } from '../../common/errors.ts';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { parseConfig, type ClusterConfig, type ConfigContext } from '../../server/config/config.ts';
