@@ -17,6 +17,14 @@ const SLOW_IN_GATE = [
   'dist/replication/store/lmdb-kill.slow.test.js',
   'dist/state/values/value-files.slow.test.js',
   'dist/test/process/access/policy-matrix.slow.test.js',
+  'dist/test/process/cli/secure-init.slow.test.js',
+  'dist/test/process/cluster/pod-authentication.slow.test.js',
+  'dist/test/process/cli/other-release.slow.test.js',
+  'dist/test/process/cli/contexts.slow.test.js',
+  'dist/test/process/cli/watch-exec.slow.test.js',
+  'dist/test/support/test-runner.slow.test.js',
+  'dist/test/process/docs/text-protocol-doc.slow.test.js',
+  'dist/test/third-party/memcached/memcached-clients.slow.test.js',
   'dist/test/released/stored.slow.test.js',
   'dist/test/released/stored-latest.slow.test.js',
 ];
@@ -55,13 +63,20 @@ const isSmoke = (file) => file.startsWith('dist/test/smoke/');
 const isQuick = (file) => !isSlow(file) && !isSmoke(file);
 const isInSmokeTier = (file) => isSmoke(file) || SLOW_IN_GATE.includes(file);
 export const isOutsideSrc = (file) => /^dist\/(test|bench)\//.test(file);
-const isReleased = (file) => file.startsWith('dist/test/released/');
 const isUpgrade = (file) => file.startsWith('dist/test/released/mixed/');
 const textOf = (file) => readFileSync(join(root, file), 'utf8');
 const contains = (file, text) => textOf(file).includes(text);
 
 /** A test with production's timeouts would fail by chance beside others, which can stall its leader. */
 const runsAlone = (file) => contains(file, 'useProductionTimeouts(') || NEEDS_MACHINE.includes(file);
+
+const runsWhenDeployed = (file) => isQuick(file) || isInSmokeTier(file) || SLOW_WHEN_DEPLOYED.includes(file);
+
+/** Only real servers have client threads, and opening the data of a release does not depend on them. */
+const servesClients = (file) =>
+  isOutsideSrc(file) &&
+  !file.startsWith('dist/test/released/') &&
+  (isSmoke(file) || /Cluster\b/.test(textOf(file)));
 
 /** Whether a file imports one of these switches of test/support/full.ts. */
 const imports = (file, switches) =>
@@ -132,16 +147,14 @@ export const tiers = {
       {
         name: 'deployed',
         concurrency: 3,
-        includes: (file) => isQuick(file) || isInSmokeTier(file) || SLOW_WHEN_DEPLOYED.includes(file),
+        includes: runsWhenDeployed,
         isOnDisk: true,
         node: imageNode(),
       },
       {
         name: 'client-threads',
         concurrency: 3,
-        includes: (file) =>
-          (isInSmokeTier(file) && isOutsideSrc(file) && !isReleased(file)) ||
-          SLOW_WHEN_DEPLOYED.includes(file),
+        includes: (file) => runsWhenDeployed(file) && servesClients(file),
         isOnDisk: true,
         node: imageNode(),
         env: { KVRAFT_TEST_CLIENT_THREADS: '2' },

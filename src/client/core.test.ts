@@ -9,6 +9,7 @@ import type { ClientCore } from './core.ts';
 import type { FakePipe } from '#test/support/client/fake-pipe.js';
 import { Script, ScriptedCall } from '#test/support/client/script.js';
 import { sleepyClock } from '#test/support/client/sleepy-clock.js';
+import { largeCase } from '#test/support/full.js';
 
 /** Runs three appends and a read, and returns the final value. */
 function converse(cluster: FakeCluster, core: ClientCore): string {
@@ -23,31 +24,35 @@ function converse(cluster: FakeCluster, core: ClientCore): string {
   return read.value ?? '';
 }
 
-test('cutting the connection at any byte in either direction neither loses nor duplicates a call', () => {
-  const sizes = new FakeCluster(1);
-  const pipes: FakePipe[] = [];
-  sizes.onPipe = (pipe) => pipes.push(pipe);
-  const core = sizes.connected();
-  assert.equal(converse(sizes, core), 'abc');
-  const script = new Script(sizes, core);
-  script.close();
-  const toServer = Math.max(...pipes.map(({ toServerBytes }) => toServerBytes));
-  const toClient = Math.max(...pipes.map(({ toClientBytes }) => toClientBytes));
-  assert(toServer > 100 && toClient > 100, `${toServer} and ${toClient} bytes were sent`);
-  for (const [direction, bytes] of [
-    ['toServerBytesMax', toServer],
-    ['toClientBytesMax', toClient],
-  ] as const) {
-    for (let cut = 0; cut < bytes; cut++) {
-      const cluster = new FakeCluster(cut + 1);
-      let pipes = 0;
-      cluster.onPipe = (pipe) => {
-        if (pipes++ === 0) pipe[direction] = cut;
-      };
-      assert.equal(converse(cluster, cluster.connected()), 'abc', `${direction} ${cut}`);
+test(
+  'cutting the connection at any byte in either direction neither loses nor duplicates a call',
+  largeCase,
+  () => {
+    const sizes = new FakeCluster(1);
+    const pipes: FakePipe[] = [];
+    sizes.onPipe = (pipe) => pipes.push(pipe);
+    const core = sizes.connected();
+    assert.equal(converse(sizes, core), 'abc');
+    const script = new Script(sizes, core);
+    script.close();
+    const toServer = Math.max(...pipes.map(({ toServerBytes }) => toServerBytes));
+    const toClient = Math.max(...pipes.map(({ toClientBytes }) => toClientBytes));
+    assert(toServer > 100 && toClient > 100, `${toServer} and ${toClient} bytes were sent`);
+    for (const [direction, bytes] of [
+      ['toServerBytesMax', toServer],
+      ['toClientBytesMax', toClient],
+    ] as const) {
+      for (let cut = 0; cut < bytes; cut++) {
+        const cluster = new FakeCluster(cut + 1);
+        let pipes = 0;
+        cluster.onPipe = (pipe) => {
+          if (pipes++ === 0) pipe[direction] = cut;
+        };
+        assert.equal(converse(cluster, cluster.connected()), 'abc', `${direction} ${cut}`);
+      }
     }
-  }
-});
+  },
+);
 
 test('calls from one event-loop iteration share a batch and keep their order', () => {
   const cluster = new FakeCluster(2);

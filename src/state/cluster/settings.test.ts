@@ -9,6 +9,7 @@ import { checkSaved, open, run } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 import { StateBackup } from '../backup/backup.ts';
 import { KvStateMachine } from '../machine/machine.ts';
+import { largeCase } from '#test/support/full.js';
 
 const MIB = 1024 * 1024;
 
@@ -19,27 +20,31 @@ const opOf = (settings: SettingChanges): Op => ({
 const change = (redis: Redis, settings: SettingChanges): void =>
   assert.equal(redis.client.do(redis.nowMs, opOf(settings)).status, 'ok');
 
-test('each limit refuses a request, names its setting, and admits the request once it is raised', () => {
-  const big = `local s = ('x'):rep(1e4):rep(100)`;
-  for (const [setting, script] of [
-    ['redisWorkMsBase', 'for i = 1, 2e6 do end'],
-    ['redisScriptBytesMax', `${big} s = s .. s`],
-    ['redisReplyBytesMax', `${big} return {s, s}`],
-    [
-      'redisChangesBytesMax',
-      `redis.call('rpush', 'l', ('x'):rep(1e4):rep(100)) for i = 1, 40 do redis.call('copy', 'l', i) end`,
-    ],
-  ] as const) {
-    const redis = new Redis();
-    const commands = [['eval', `redis.call('incr', 'n') ${script}`, '0']];
-    change(redis, { [setting]: SETTINGS[setting].min });
-    assert.equal(redis.send({ commands }).exceeded, setting);
-    assertError(redis.call(...commands[0]!), new RegExp(`${setting} is ${SETTINGS[setting].min}$`));
-    change(redis, { [setting]: null });
-    assert.equal(redis.send({ commands }).exceeded, undefined);
-    assert.equal(redis.call('get', 'n'), '1');
-  }
-});
+test(
+  'each limit refuses a request, names its setting, and admits the request once it is raised',
+  largeCase,
+  () => {
+    const big = `local s = ('x'):rep(1e4):rep(100)`;
+    for (const [setting, script] of [
+      ['redisWorkMsBase', 'for i = 1, 2e6 do end'],
+      ['redisScriptBytesMax', `${big} s = s .. s`],
+      ['redisReplyBytesMax', `${big} return {s, s}`],
+      [
+        'redisChangesBytesMax',
+        `redis.call('rpush', 'l', ('x'):rep(1e4):rep(100)) for i = 1, 40 do redis.call('copy', 'l', i) end`,
+      ],
+    ] as const) {
+      const redis = new Redis();
+      const commands = [['eval', `redis.call('incr', 'n') ${script}`, '0']];
+      change(redis, { [setting]: SETTINGS[setting].min });
+      assert.equal(redis.send({ commands }).exceeded, setting);
+      assertError(redis.call(...commands[0]!), new RegExp(`${setting} is ${SETTINGS[setting].min}$`));
+      change(redis, { [setting]: null });
+      assert.equal(redis.send({ commands }).exceeded, undefined);
+      assert.equal(redis.call('get', 'n'), '1');
+    }
+  },
+);
 
 test('settings are in the state hash and survive a restart', () => {
   const redis = new Redis();

@@ -6,7 +6,7 @@ import { decodeCommand, encodeCommand } from '../commands.ts';
 import { open, run, set } from '#test/support/state/kv.js';
 import type { BatchCommand, Op } from '../../api/ops.ts';
 import { decodePlainBatch, encodePlainBatch, PLAIN_BATCH } from './plain-batch.ts';
-import { sample } from '#test/support/full.js';
+import { largeCase, sample } from '#test/support/full.js';
 
 const uint = fc.oneof(fc.maxSafeNat(), fc.nat(300), fc.constant(Number.MAX_SAFE_INTEGER));
 const bytes = (max: number): fc.Arbitrary<Buffer> =>
@@ -123,7 +123,7 @@ function decodesToItselfOrNothing(bytes: Buffer): boolean {
   return true;
 }
 
-test('flipping any bit yields either another valid batch or a rejection', () => {
+test('flipping any bit yields either another valid batch or a rejection', largeCase, () => {
   let others = 0;
   const property = fc.property(batch, (command) => {
     // The time of this test is quadratic in the size of the batch.
@@ -135,7 +135,7 @@ test('flipping any bit yields either another valid batch or a rejection', () => 
       if (decodesToItselfOrNothing(flipped)) others++;
     }
   });
-  fc.assert(property, { seed: 3, numRuns: sample(8) });
+  fc.assert(property, { seed: 3, numRuns: 8 });
   assert.ok(others > 0);
 });
 

@@ -165,25 +165,29 @@ test('a collection above the memory limit can be copied and sorted, but not with
   checkSaved(redis.opened);
 });
 
-test('a command on many entries of a collection that exceeds the working set reads each page only a few times', (t) => {
-  const redis = new Redis({ workingSetBytes: 128 * 1024 });
-  const members = range(4_000, (at) => String((at * 7_919) % 4_001).padEnd(40, '.'));
-  const pairs = members.flatMap((each) => [parseInt(each), each]);
-  const read = t.mock.method(PageStore.prototype, 'read');
-  for (const [command, args] of [
-    ['HSET h', pairs.toReversed()],
-    ['SADD s', members],
-    ['ZADD z', pairs],
-    ...['HRANDFIELD h', 'SRANDMEMBER s', 'ZRANDMEMBER z', 'SPOP s'].map((each) => [each, [2_000]] as const),
-    ...['HMGET h', 'SMISMEMBER s', 'ZMSCORE z', 'HDEL h', 'SREM s', 'ZREM z'].map(
-      (each) => [each, members] as const,
-    ),
-  ] as const) {
-    read.mock.resetCalls();
-    assert(!(redis.call(...command.split(' '), ...args) instanceof Error), command);
-    assert(read.mock.callCount() < members.length / 8, `${command} read ${read.mock.callCount()} pages`);
-  }
-});
+test(
+  'a command on many entries of a collection that exceeds the working set reads each page only a few times',
+  largeCase,
+  (t) => {
+    const redis = new Redis({ workingSetBytes: 128 * 1024 });
+    const members = range(4_000, (at) => String((at * 7_919) % 4_001).padEnd(40, '.'));
+    const pairs = members.flatMap((each) => [parseInt(each), each]);
+    const read = t.mock.method(PageStore.prototype, 'read');
+    for (const [command, args] of [
+      ['HSET h', pairs.toReversed()],
+      ['SADD s', members],
+      ['ZADD z', pairs],
+      ...['HRANDFIELD h', 'SRANDMEMBER s', 'ZRANDMEMBER z', 'SPOP s'].map((each) => [each, [2_000]] as const),
+      ...['HMGET h', 'SMISMEMBER s', 'ZMSCORE z', 'HDEL h', 'SREM s', 'ZREM z'].map(
+        (each) => [each, members] as const,
+      ),
+    ] as const) {
+      read.mock.resetCalls();
+      assert(!(redis.call(...command.split(' '), ...args) instanceof Error), command);
+      assert(read.mock.callCount() < members.length / 8, `${command} read ${read.mock.callCount()} pages`);
+    }
+  },
+);
 
 test('a reply above the limit is refused before all its values are read', (t) => {
   const redis = new Redis();

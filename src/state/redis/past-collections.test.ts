@@ -8,7 +8,7 @@ import { Redis } from '#test/support/state/redis/redis.js';
 import { EntryLog } from '../format/entry-log.ts';
 import { getSaved } from '../history/saved-history.ts';
 import { bytesOf } from '../history/segment.ts';
-import { sample, soak } from '#test/support/full.js';
+import { largeCase, sample, soak } from '#test/support/full.js';
 
 const MIB = 1024 * 1024;
 const SEEDS = soak ? 200 : sample(4);
@@ -116,16 +116,20 @@ function deletedList(bytesMax: number, isShort = false): Redis {
   return redis;
 }
 
-test('deleted pages are dropped at the byte limit or when space is short, without another write', () => {
-  for (const redis of [deletedList(2 * MIB), deletedList(Infinity, true)]) {
-    const { machine, storage } = redis.opened;
-    machine.save();
-    const { parts, last } = getSaved(storage, 'redis')!;
-    const bytes = parts.reduce((sum, part) => sum + bytesOf(part), last.bytes);
-    assert(bytes < 3 * MIB, `${bytes} bytes`);
-    assert.throws(() => read(redis, 'llen a', 6), { code: 'COMPACTED' });
-  }
-});
+test(
+  'deleted pages are dropped at the byte limit or when space is short, without another write',
+  largeCase,
+  () => {
+    for (const redis of [deletedList(2 * MIB), deletedList(Infinity, true)]) {
+      const { machine, storage } = redis.opened;
+      machine.save();
+      const { parts, last } = getSaved(storage, 'redis')!;
+      const bytes = parts.reduce((sum, part) => sum + bytesOf(part), last.bytes);
+      assert(bytes < 3 * MIB, `${bytes} bytes`);
+      assert.throws(() => read(redis, 'llen a', 6), { code: 'COMPACTED' });
+    }
+  },
+);
 
 test('a watch passes the pages of a deleted collection without reading them', (t) => {
   const redis = deletedList(16 * MIB);

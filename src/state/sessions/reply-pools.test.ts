@@ -8,6 +8,7 @@ import { RELEASE, releaseOf } from '../../common/releases.ts';
 import { decodeCommand, encodeCommand, type Command } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
 import { append, checkSaved, open, register, run, set, textOf } from '#test/support/state/kv.js';
+import { largeCase } from '#test/support/full.js';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -223,26 +224,30 @@ test('while the small replies fill their pool, each session executes only its lo
   assert.equal(statuses(bench.run(other)), 'ok');
 });
 
-test('the replies of an earlier release keep their rules until the upgrade, which drops those above the bound', () => {
-  const bench = new Bench({}, OLD_RELEASE);
-  bench.put('redis/0/a', 10 * MIB);
-  bench.put('a', MIB);
-  const idle = Array.from({ length: 20 }, () => bench.first([touch('a')]));
-  for (const batch of idle) assert.equal(statuses(bench.run(batch)), 'ok');
-  bench.nowMs += replySparedMs;
-  const oversized = bench.first([redis(['GET', 'a'], ['GET', 'a'])]);
-  const recent = bench.first([touch('a')]);
-  for (const batch of [oversized, recent]) bench.run(batch);
-  assert.ok(bench.machine.recordedReplyBytes > 40 * MIB);
-  const restarted = bench.restarted();
-  for (const machine of [bench.machine, restarted]) machine.upgrade(RELEASE, bench.nowMs);
-  assert.equal(restarted.stateHash(), bench.restarted().stateHash());
-  assert.ok(bench.machine.recordedReplyBytes < POOLS_BYTES / 2);
-  assert.deepEqual(
-    [idle[0]!, oversized, recent].map((batch) => bench.run(batch).status),
-    ['results-lost', 'results-lost', 'ok'],
-  );
-});
+test(
+  'the replies of an earlier release keep their rules until the upgrade, which drops those above the bound',
+  largeCase,
+  () => {
+    const bench = new Bench({}, OLD_RELEASE);
+    bench.put('redis/0/a', 10 * MIB);
+    bench.put('a', MIB);
+    const idle = Array.from({ length: 20 }, () => bench.first([touch('a')]));
+    for (const batch of idle) assert.equal(statuses(bench.run(batch)), 'ok');
+    bench.nowMs += replySparedMs;
+    const oversized = bench.first([redis(['GET', 'a'], ['GET', 'a'])]);
+    const recent = bench.first([touch('a')]);
+    for (const batch of [oversized, recent]) bench.run(batch);
+    assert.ok(bench.machine.recordedReplyBytes > 40 * MIB);
+    const restarted = bench.restarted();
+    for (const machine of [bench.machine, restarted]) machine.upgrade(RELEASE, bench.nowMs);
+    assert.equal(restarted.stateHash(), bench.restarted().stateHash());
+    assert.ok(bench.machine.recordedReplyBytes < POOLS_BYTES / 2);
+    assert.deepEqual(
+      [idle[0]!, oversized, recent].map((batch) => bench.run(batch).status),
+      ['results-lost', 'results-lost', 'ok'],
+    );
+  },
+);
 
 test('the commands of bounded replies are malformed at an earlier cluster version', () => {
   const batch = {

@@ -16,6 +16,7 @@ import { ClientThreads } from './client-threads.ts';
 import { PortCopies } from './port-copies.ts';
 import { portSharing } from './shared-ports.ts';
 import { startWorker, type StartedThread, type StartThread } from './thread-worker.ts';
+import { largeCase } from '#test/support/full.js';
 
 const nothing = (): void => undefined;
 
@@ -199,7 +200,7 @@ test('a descriptor that no longer belongs to the port is not copied', async (t) 
   await assert.rejects(copies.copy(descriptor, other.port), /ended with code 1/);
 });
 
-test('no client is lost while the threads copy a port', async (t) => {
+test('no client is lost while the threads copy a port', largeCase, async (t) => {
   const threads = new ClientThreads({ ...common, count: 4, sharing: 'copy' });
   const listeners = [1, 2].map(() => echoListener(threads, 'localhost'));
   for (const listener of listeners) await listener.start();

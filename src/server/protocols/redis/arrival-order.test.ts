@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Service } from '../../service/service.ts';
 import { redisStage, type RawRedis } from '#test/support/server/protocols/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
 /** Returns a function that makes a server receive pipelines in order, while it can complete none of them. */
 async function stageWithDelays(t: TestContext) {
@@ -20,7 +21,7 @@ async function stageWithDelays(t: TestContext) {
   return { open: () => open(leader), inOrder };
 }
 
-test('no message overtakes a subscription', async (t) => {
+test('no message overtakes a subscription', largeCase, async (t) => {
   const { open, inOrder } = await stageWithDelays(t);
   const [sender, counter] = [await open(), await open()];
   for (const [subscribe, send, events] of [

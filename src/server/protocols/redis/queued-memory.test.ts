@@ -4,6 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { MemoryAccount } from '../../../common/memory-account.ts';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -20,7 +21,7 @@ for (const [padding, command, count] of [
   ['an empty line', `*2\r\n$3\r\nGET\r\n$16\r\n${KEY}\r\n${' '.repeat(1_000)}\r\n`, 20_000],
   ['the spaces in an inline command', `GET ${KEY}${' '.repeat(60_000)}\r\n`, 100],
 ] as const) {
-  test(`a queued command does not keep ${padding} in memory, which no limit counts`, async (t) => {
+  test(`a queued command does not keep ${padding} in memory, which no limit counts`, largeCase, async (t) => {
     const client = await (await redisStage(t)).open();
     const input = Buffer.from(command.repeat(count));
     await client.expect(['MULTI', '+OK']);

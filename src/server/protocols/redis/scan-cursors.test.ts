@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { redisStage, type RawRedis } from '#test/support/server/protocols/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
 const KEYS = Array.from({ length: 40 }, (_, at) => `key:${'long'.repeat(20)}:${at}`).sort();
 
@@ -19,7 +20,7 @@ async function scan(
   return found;
 }
 
-test('a scan continues on any server, in a block, and after its server has died', async (t) => {
+test('a scan continues on any server, in a block, and after its server has died', largeCase, async (t) => {
   const { open, cluster } = await redisStage(t, 3);
   const clients = [await open(0), await open(1), await open(2)];
   const on = (server: number): RawRedis => clients[server % 3] as RawRedis;
@@ -56,32 +57,36 @@ async function inScript(redis: RawRedis, name: string, command: string): Promise
   return (await redis.call([name, ONE_PAGE, '0', cursor, count])).replace(':', '$ ');
 }
 
-test('a scan passes between clients and scripts, on any server and through a failover', async (t) => {
-  const { open, cluster } = await redisStage(t, 3);
-  const clients = [await open(0), await open(1), await open(2)];
-  const on = (server: number): RawRedis => clients[server % 3] as RawRedis;
-  await on(0).call(['MSET', ...KEYS.flatMap((key) => [key, '1'])]);
-  let firstCount = 0;
-  for (const name of ['EVAL', 'EVAL_RO'])
-    for (const isScript of [() => true, (page: number) => page % 2 === 1, (page: number) => page > 8]) {
-      const send = (command: string, page: number): Promise<string> =>
-        isScript(page) ? inScript(on(page), name, command) : on(0).call(command);
-      assert.deepEqual(await scan(++firstCount, send), KEYS);
-    }
-  const inBlocks = await scan(7, async (command, page) => {
-    if (page % 2 === 0) return on(page).call(command);
-    await on(page).call('MULTI');
-    await inScript(on(page), 'EVAL', command);
-    return (await on(page).call('EXEC')).slice('*1 '.length).replace(':', '$ ');
-  });
-  assert.deepEqual(inBlocks, KEYS);
-  const leader = await cluster.leader();
-  const afterCrash = await scan(8, (command, page) => {
-    if (page === 3) cluster.crash(leader);
-    return inScript(on(page < 3 ? leader : leader + 1 + (page % 2)), 'EVAL', command);
-  });
-  assert.deepEqual(afterCrash, KEYS);
-});
+test(
+  'a scan passes between clients and scripts, on any server and through a failover',
+  largeCase,
+  async (t) => {
+    const { open, cluster } = await redisStage(t, 3);
+    const clients = [await open(0), await open(1), await open(2)];
+    const on = (server: number): RawRedis => clients[server % 3] as RawRedis;
+    await on(0).call(['MSET', ...KEYS.flatMap((key) => [key, '1'])]);
+    let firstCount = 0;
+    for (const name of ['EVAL', 'EVAL_RO'])
+      for (const isScript of [() => true, (page: number) => page % 2 === 1, (page: number) => page > 8]) {
+        const send = (command: string, page: number): Promise<string> =>
+          isScript(page) ? inScript(on(page), name, command) : on(0).call(command);
+        assert.deepEqual(await scan(++firstCount, send), KEYS);
+      }
+    const inBlocks = await scan(7, async (command, page) => {
+      if (page % 2 === 0) return on(page).call(command);
+      await on(page).call('MULTI');
+      await inScript(on(page), 'EVAL', command);
+      return (await on(page).call('EXEC')).slice('*1 '.length).replace(':', '$ ');
+    });
+    assert.deepEqual(inBlocks, KEYS);
+    const leader = await cluster.leader();
+    const afterCrash = await scan(8, (command, page) => {
+      if (page === 3) cluster.crash(leader);
+      return inScript(on(page < 3 ? leader : leader + 1 + (page % 2)), 'EVAL', command);
+    });
+    assert.deepEqual(afterCrash, KEYS);
+  },
+);
 
 test("a script's cursor outlasts a restart of the only server", async (t) => {
   const { open, cluster } = await redisStage(t);

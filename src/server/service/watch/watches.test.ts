@@ -231,28 +231,32 @@ test('watches of any start and distance get each change once, whole transactions
   }
 });
 
-test('after any compaction, a watch from the oldest transaction gets all of it, and an earlier watch is refused', () => {
-  let dropped = 0;
-  for (let version = 1; version <= 200; version += 3) {
-    // Files of about 20 changes, so that some begin in the middle of a transaction.
-    const bench = new Bench({ changeLogBytesMax: 100 }, undefined, { bytesMax: 16_000, msMax: Infinity });
-    for (let i = 0; i < 30; i++) bench.write('abcdefg'.split(''), true);
-    run(bench.machine, { command: 'compact', version }, 1);
-    const oldest = bench.machine.revisions.oldestWatchable() || 1;
-    assert.equal(oldest, version, 'compaction keeps the start of its transaction');
-    if (bench.machine.changes(1, 1) === 'compacted') dropped++;
-    const follower = bench.follow('', oldest, LIKE_ETCD);
-    bench.settle();
-    const first = oldest - ((oldest - 1) % 7);
-    assert.deepEqual(
-      versionsOf(follower),
-      Array.from({ length: 211 - first }, (_, i) => first + i),
-    );
-    if (oldest > 1) assert.throws(() => bench.follow('', oldest - 1, LIKE_ETCD), { code: 'COMPACTED' });
-    assert.equal(bench.service.watch.count, 1);
-  }
-  assert(dropped > 40, `only ${dropped} compactions dropped a file`);
-});
+test(
+  'after any compaction, a watch from the oldest transaction gets all of it, and an earlier watch is refused',
+  largeCase,
+  () => {
+    let dropped = 0;
+    for (let version = 1; version <= 200; version += 3) {
+      // Files of about 20 changes, so that some begin in the middle of a transaction.
+      const bench = new Bench({ changeLogBytesMax: 100 }, undefined, { bytesMax: 16_000, msMax: Infinity });
+      for (let i = 0; i < 30; i++) bench.write('abcdefg'.split(''), true);
+      run(bench.machine, { command: 'compact', version }, 1);
+      const oldest = bench.machine.revisions.oldestWatchable() || 1;
+      assert.equal(oldest, version, 'compaction keeps the start of its transaction');
+      if (bench.machine.changes(1, 1) === 'compacted') dropped++;
+      const follower = bench.follow('', oldest, LIKE_ETCD);
+      bench.settle();
+      const first = oldest - ((oldest - 1) % 7);
+      assert.deepEqual(
+        versionsOf(follower),
+        Array.from({ length: 211 - first }, (_, i) => first + i),
+      );
+      if (oldest > 1) assert.throws(() => bench.follow('', oldest - 1, LIKE_ETCD), { code: 'COMPACTED' });
+      assert.equal(bench.service.watch.count, 1);
+    }
+    assert(dropped > 40, `only ${dropped} compactions dropped a file`);
+  },
+);
 
 test('watches, waits for a change and waits for a lock share one limit, and release it', () => {
   const bench = new Bench();

@@ -7,6 +7,7 @@ import {
   Redis,
   type Parsed,
 } from '#test/support/state/redis/redis.js';
+import { largeCase } from '#test/support/full.js';
 
 /** The value of a field in the first item of an XINFO reply. */
 function infoField(reply: Parsed, name: string): Parsed | undefined {
@@ -39,7 +40,7 @@ test('XINFO GROUPS counts consumers without reading them', () => {
   assert.ok(workMs(4_000) < 4 * workMs(200));
 });
 
-test('approximate trimming keeps an excess of less than 100 entries and 4 KiB', () => {
+test('approximate trimming keeps an excess of less than 100 entries and 4 KiB', largeCase, () => {
   for (const [valueBytes, threshold, lengthMax] of [
     [1, 20, 119],
     [40, 20, 21],

@@ -47,7 +47,7 @@ const ONE_PAGE = "return redis.call('scan', ARGV[1], 'match', ARGV[2], 'count', 
 const page = (redis: Redis, cursor: string, pattern = '*'): [string, string[]] =>
   redis.call('eval', ONE_PAGE, 0, cursor, pattern) as [string, string[]];
 
-test('a loop visits each key and element once, however it converts its cursor', () => {
+test('a loop visits each key and element once, however it converts its cursor', largeCase, () => {
   const names = Array.from({ length: 500 }, (_, at) => keyAt(at));
   for (const conversion of CONVERSIONS) {
     const redis = filled(names.length);
@@ -67,7 +67,7 @@ test('a loop visits each key and element once, however it converts its cursor', 
   }
 });
 
-test('one script deletes a large database page by page', () => {
+test('one script deletes a large database page by page', largeCase, () => {
   const count = byTier(20_000, 20_000, 1_000_000);
   const redis = filled(count);
   assert.equal(redis.call('eval', loop("'scan'", "'unlink'", 'tonumber(c)'), 0), count);

@@ -169,7 +169,7 @@ test('numbers reach commands with all of their digits', () => {
   assert.equal(replyOf(`return string.format('%d', 1700000000000)`), encodeReply('1700000000000', 2));
 });
 
-test('damaged memory gives the same outcome in every sandbox, and no other exception', () => {
+test('damaged memory gives the same outcome in every sandbox, and no other exception', largeCase, () => {
   const setUp = (lua: Lua): void => {
     for (const open of [api.luaopen_base, api.luaopen_string]) lua.do(open);
     lua.do(api.lua_settop, 0);
