@@ -31,6 +31,17 @@ test('an attempt that keeps running ends the fault and the backoff when it recov
   assert.deepEqual(events, ['lost', 1, 'lost', 2, null, 'lost', 1]);
 });
 
+test('both callbacks get the number of failures, so a caller can give up', async () => {
+  const counts: number[] = [];
+  const failing = retry(() => Promise.reject(new RangeError('busy')), {
+    delayMs: 0,
+    faultOf: (error, failures) => (failures <= 2 ? faultOf(error) : null),
+    onFault: (_, failures) => counts.push(failures),
+  });
+  await assert.rejects(failing, RangeError);
+  assert.deepEqual(counts, [1, 2]);
+});
+
 test('the signal ends the wait of pause, poll and retry with an error, and repeat without one', async () => {
   const stop = new AbortController();
   const options = { delayMs: 2 ** 40, signal: stop.signal };

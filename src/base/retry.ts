@@ -14,11 +14,12 @@ export interface Polling extends Waiting {
   readonly delayMs: number | ((attempts: number) => number);
 }
 
+/** `failures` counts the attempts that have failed since the last recovery, including this one. */
 export interface Retrying extends Polling {
   /** Describes an error that a later attempt may not have. Returns null if the error is final. It can also throw another one. */
-  readonly faultOf: (error: unknown) => string | null | Promise<string | null>;
+  readonly faultOf: (error: unknown, failures: number) => string | null | Promise<string | null>;
   /** Receives each fault before the wait, and null once the fault is over. */
-  readonly onFault?: (fault: string | null) => void;
+  readonly onFault?: (fault: string | null, failures: number) => void;
 }
 
 export interface Attempt {
@@ -75,7 +76,7 @@ export async function retry<T>(action: (attempt: Attempt) => Promise<T>, options
   const { faultOf, onFault } = options;
   let failures = 0;
   const recovered = (): void => {
-    if (failures > 0) onFault?.(null);
+    if (failures > 0) onFault?.(null, 0);
     failures = 0;
   };
   for (;;) {
@@ -84,10 +85,10 @@ export async function retry<T>(action: (attempt: Attempt) => Promise<T>, options
       recovered();
       return result;
     } catch (error) {
-      const fault = await faultOf(error);
+      const fault = await faultOf(error, ++failures);
       if (fault === null) throw error;
-      onFault?.(fault);
+      onFault?.(fault, failures);
     }
-    await pause(delayAfter(++failures, options), options);
+    await pause(delayAfter(failures, options), options);
   }
 }

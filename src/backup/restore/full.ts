@@ -195,11 +195,10 @@ async function begin(
   // The cluster reports the records of a flush with OVERLOADED, and those of a deleted range as keys.
   const isRemoving = async (error: unknown): Promise<boolean> =>
     hasCode(error, 'OVERLOADED') || (hasCode(error, 'EXISTS') && (await hasOnlyDeletedKeys(client, signal)));
-  let faults = 0;
   return retry(() => promised<RpcRestore>(signal, (done) => restorer.begin(attempt, done)), {
     delayMs: REMOVAL_POLL_MS,
     faultOf: async (error) => ((await isRemoving(error)) ? messageOf(error) : null),
-    onFault: () => (faults++ === 0 ? onWait() : undefined),
+    onFault: (_, failures) => failures === 1 && onWait(),
   });
 }
 

@@ -67,10 +67,9 @@ export class ApiStatefulSet implements StatefulSet {
   async hasVolume(ordinal: number): Promise<boolean> {
     const { name, namespace } = this.#location;
     const path = `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${CLAIM}-${name}-${ordinal}`;
-    let failures = 0;
     const claim = await retry(() => this.#get(path, 'PersistentVolumeClaim'), {
       delayMs: RETRY_MS,
-      faultOf: (error) => (failures++ < CLAIM_RETRIES ? messageOf(error) : null),
+      faultOf: (error, failures) => (failures <= CLAIM_RETRIES ? messageOf(error) : null),
     });
     // A claim that was never bound, such as that of a pod which could not be scheduled, holds no data.
     return claim?.spec?.volumeName !== undefined;
