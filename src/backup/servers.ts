@@ -1,7 +1,7 @@
 /** Selects the servers from which backups are read, and connects to them. */
 import { addressText } from '../client/address.ts';
 import type { Client, ClusterServer, ConnectOptions } from '../client/index.ts';
-import { isRefusal, KvraftError, messageOf } from '../common/errors.ts';
+import { KvraftError, messageOf } from '../common/errors.ts';
 import { StorageError } from './storage/storage.ts';
 import type { BackupTarget } from './target.ts';
 
@@ -118,10 +118,12 @@ export async function atSomeServer<T>(
   return take(client);
 }
 
-/** True if the failure is specific to this server and the target can be restarted. Another server may run a later version. */
+/** Errors that every other server would return too. */
+const FINAL = ['ABORTED', 'INVALID_ARGUMENT', 'RESTORING', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
+
+/** True if the failure is specific to this server and the target can be restarted. */
 const canRetry = (error: unknown, target: Pick<BackupTarget, 'canRestart'>): boolean =>
   target.canRestart &&
   error instanceof KvraftError &&
   !(error instanceof StorageError) &&
-  !['ABORTED', 'RESTORING'].includes(error.code) &&
-  (!isRefusal(error) || error.code === 'UNSUPPORTED_VERSION');
+  !FINAL.includes(error.code);

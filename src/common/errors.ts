@@ -92,17 +92,6 @@ export function isSystemError(error: unknown): boolean {
 export const hasCode = (error: unknown, code: ErrorCode | `E${string}`): boolean =>
   (error as { readonly code?: unknown } | null)?.code === code;
 
-const refusals: readonly ErrorCode[] = [
-  'INVALID_ARGUMENT',
-  'INVALID_CONFIG',
-  'UNSUPPORTED_VERSION',
-  'UNAUTHENTICATED',
-  'PERMISSION_DENIED',
-];
-
-/** Whether waiting is useless, because the operator has to change the request, the credentials or the setup. */
-export const isRefusal = ({ code }: KvraftError): boolean => refusals.includes(code);
-
 /**
  * System errors that may clear without intervention, when another process exits, a network comes up or a disk recovers.
  */

@@ -6,7 +6,7 @@ import { counted } from '../../base/counted.ts';
 import type { AccessInfo, Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { Restorer } from '../../client/restorer.ts';
-import { hasCode, isRefusal, KvraftError, messageOf } from '../../common/errors.ts';
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
 import { wallTimeOf } from '../../state/backup/format.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
@@ -129,8 +129,7 @@ function explained(error: unknown): unknown {
       ? 'use --prefix "" to restore all keys alongside the existing ones'
       : code === 'RESTORING'
         ? 'resume that restore, or abandon it with kvraft restore --discard'
-        : // The backup's storage can report INVALID_CONFIG in the middle of a restore.
-          isRefusal(error) && code !== 'INVALID_CONFIG'
+        : ['UNSUPPORTED_VERSION', 'INVALID_ARGUMENT', 'UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(code)
           ? null
           : 'run the same command again to resume; until then the cluster may hold part of the backup and reject clients';
   const message = next === null ? error.message : `${error.message}; ${next}`;

@@ -1,7 +1,7 @@
 /** `kvraft export redis --follow`: keeps Redis equal to a recent state of kvraft, through failures of both. */
 import { retry, type Attempt } from '../../../base/retry.ts';
 import { ReplyError } from '../../../api/collections/commands.ts';
-import { isRefusal, KvraftError } from '../../../common/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { asksToSwitch } from '../../stop-signal.ts';
 import { ChangeTracker } from './changes/change-tracker.ts';
 import { ComparisonNeeded, Refusal, replacedCluster, TargetFailure } from './failures.ts';
@@ -21,6 +21,8 @@ const SPOOLED_BYTES_MAX = 1024 * 1024 * 1024;
 const FIRST_COPIES_MAX = 3;
 /** A switch fails if writes continue for this long after Redis has caught up. */
 const LAST_WRITES_MS_MAX = 3_000;
+/** Errors of kvraft that waiting does not fix. */
+const FINAL = ['INVALID_CONFIG', 'UNSUPPORTED_VERSION', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
 
 export interface FollowOptions extends MirrorOptions, CopyOptions {
   /** Removes the time limit that follows the stop signal. */
@@ -63,7 +65,8 @@ export class ExportFollower {
       signal: stopped,
       delayMs: RETRY_MS,
       faultOf: (error) =>
-        error instanceof KvraftError && !(stopped.aborted || error instanceof Refusal || isRefusal(error))
+        error instanceof KvraftError &&
+        !(stopped.aborted || error instanceof Refusal || FINAL.includes(error.code))
           ? `kvraft: ${error.message}`
           : null,
       onFault: this.#onFault,
