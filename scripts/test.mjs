@@ -37,6 +37,10 @@ const [shard, shards] = (values.shard ?? '1/1').split('/').map(Number);
 if (!(Number.isInteger(shard) && Number.isInteger(shards) && shard >= 1 && shard <= shards))
   refuse(`--shard takes a number and a count, such as 2/3, but not ${String(values.shard)}`);
 
+// The other tiers reuse the names of the full tier's passes, with smaller sizes.
+if (values.record && ![tiers.quick, tiers.smoke, tiers.full].includes(tier))
+  refuse('--record needs the quick, smoke or full tier');
+
 const isReleaseCheck =
   tier === tiers.full && words.length === 0 && changes === null && !allowsSkips && !values.list;
 const commit = isReleaseCheck ? cleanCommit(root) : null;
@@ -60,8 +64,9 @@ function filesOf(pass) {
 if (passes.length === 0) console.log(`the changes since ${String(values.since)} affect no test of this tier`);
 else if (values.list)
   for (const pass of passes) {
-    for (const file of filesOf(pass)) console.log(`${pass.name} ${file}`);
-    console.error(`${pass.name}: ${estimateOf(pass, jobsOf(filesOf(pass)))}`);
+    const listed = filesOf(pass);
+    for (const file of listed) console.log(`${pass.name} ${file}`);
+    console.error(`${pass.name}: ${estimateOf(pass, jobsOf(listed))}`);
   }
 else {
   const journal = isReleaseCheck ? new Journal(root, commit) : undefined;

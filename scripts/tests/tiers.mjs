@@ -55,8 +55,11 @@ const PRODUCTION_SIZE = [
 /** Every file that is named above. A test checks that they exist, because a renamed one would silently leave its pass. */
 export const NAMED_FILES = [...SLOW_IN_GATE, ...SLOW_WHEN_DEPLOYED, ...NEEDS_MACHINE, ...PRODUCTION_SIZE];
 
-/** The quick tests of a layer share a process, because loading and compiling its code costs more than most of its tests. */
-const layerOf = (file) => file.split('/', 2).join('/');
+/** These have so many quick tests that their layer would be the last job to finish. */
+const LARGE_AREAS = ['dist/server/protocols/redis', 'dist/server/protocols', 'dist/state/redis'];
+
+const areaOf = (file) =>
+  LARGE_AREAS.find((area) => file.startsWith(`${area}/`)) ?? file.split('/', 2).join('/');
 
 const isSlow = (file) => file.endsWith('.slow.test.js');
 const isSmoke = (file) => file.startsWith('dist/test/smoke/');
@@ -74,7 +77,7 @@ const runsWhenDeployed = (file) => isQuick(file) || isInSmokeTier(file) || SLOW_
 
 /** Only real servers have client threads, and opening the data of a release does not depend on them. */
 const servesClients = (file) =>
-  isOutsideSrc(file) &&
+  file.startsWith('dist/test/') &&
   !file.startsWith('dist/test/released/') &&
   (isSmoke(file) || /Cluster\b/.test(textOf(file)));
 
@@ -85,11 +88,11 @@ const shrinksInQuick = (file) => imports(file, ['sample', 'largeCase']);
 const growsInFull = (file) => imports(file, ['full', 'byTier']) || isUpgrade(file);
 const growsInSoak = (file) => imports(file, ['soak', 'byTier']) || isUpgrade(file);
 
-/** Quick unit tests share a process with their layer. Every other file has its own. */
+/** Quick unit tests share a process with their area, so its code is loaded and compiled once. Every other file has its own. */
 export function jobsOf(files) {
   const jobs = new Map();
   for (const file of files) {
-    const name = (!file.startsWith('dist/test/') && isQuick(file) ? layerOf(file) : file).replace(
+    const name = (!file.startsWith('dist/test/') && isQuick(file) ? areaOf(file) : file).replace(
       /^dist\/|\.test\.js$/g,
       '',
     );
