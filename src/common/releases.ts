@@ -172,6 +172,8 @@ const FEATURES = {
   leaseReads: 5,
   /** A record in the log can follow a gap, so that two writes can be in flight. */
   logGaps: 5,
+  /** A server reports that it is still freeing disk space, so that writes wait instead of being refused. */
+  spaceFreeing: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -238,8 +238,8 @@ const codecs: Codecs = {
   },
   DiskSpace: {
     type: 25,
-    fields: (m) => [SPACE_LEVELS.indexOf(m.level)],
-    parse: (f) => ({ type: 'DiskSpace', level: f.choice(SPACE_LEVELS) }),
+    fields: (m) => [SPACE_LEVELS.indexOf(m.level), ...(m.isFreeing === undefined ? [] : [m.isFreeing])],
+    parse: (f) => ({ type: 'DiskSpace', level: f.choice(SPACE_LEVELS), ...(f.hasMore && { isFreeing: f.bool() }) }),
   },
   ForwardOverdue: {
     type: 28,

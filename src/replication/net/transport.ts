@@ -95,6 +95,8 @@ export interface StallNotice {
 export interface SpaceNotice {
   readonly type: 'DiskSpace';
   readonly level: SpaceLevel;
+  /** True if the disk is nearly full only until the sender has freed space, for which writes can wait. Since release 6. */
+  readonly isFreeing?: boolean;
 }
 
 /** Asks for a `FitnessReport`. Sent only to builds that support release 5. */

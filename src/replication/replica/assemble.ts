@@ -57,9 +57,9 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   };
   const releaseNow = (): number => release.current;
   const waitsForStore = (): boolean => mustWaitForStore(parts, reserve.backlogBytesMax);
-  /** Only the leader of a bootstrapped cluster accepts proposals, and only while its store keeps up. */
+  /** Only the leader of a bootstrapped cluster accepts proposals, and only while its store and the disks keep up. */
   const mayPropose = (): boolean => {
-    const isReady = engine.clusterId !== '' && !requests.clockKeeper.isHolding;
+    const isReady = engine.clusterId !== '' && !requests.clockKeeper.isHolding && !reserve.holdsProposals;
     return node.role === 'leader' && isReady && !isBehind(parts, reserve.backlogBytesMax);
   };
 
@@ -84,6 +84,7 @@ export function assemble<Result, Engine extends ReplicaEngine>(
     ...{ sliced, stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
     voters: () => engine.voters,
     sizeRefusal: (bytes) => reserve.sizeRefusal(bytes),
+    uncommittedBytesMax: () => reserve.backlogBytesMax,
     onCheckWithoutCommand: loop.onClockCheck,
   });
   const applier = new EntryApplier({

@@ -156,7 +156,7 @@ export class PeerHandler<Result> implements TransportHandler {
         loop.requests.clockKeeper.onResponse(from, message);
         break;
       case 'DiskSpace':
-        loop.reserve.onNotice(from, message.level);
+        loop.reserve.onNotice(from, message);
         break;
       case 'FitnessRequest':
         loop.fitness.onRequest(from);

@@ -345,7 +345,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     reserve.tick(nowMs);
     wal.allowGaps(supports(release.current, 'logGaps') && !compaction.hasLaggingReader);
     timeBroadcaster.tick(nowMs);
-    longWork.tick(nowMs, isFull(this.#parts));
+    longWork.tick(nowMs, isFull(this.#parts) || reserve.holdsProposals);
     requests.tick(nowMs, this.leaderContact.allowanceMs);
     const { overdueForward } = requests;
     if (overdueForward !== null) this.fitness.reportOverdue(nowMs, overdueForward);

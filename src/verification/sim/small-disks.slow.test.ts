@@ -86,3 +86,34 @@ test('disks that data has filled accept deletes, and then new data, across a pow
     stage.finish();
   }
 });
+
+for (const through of ['leader', 'follower'])
+  test(`a burst of writes through the ${through} waits while the disks can hold its data`, () => {
+    for (let seed = 1; seed <= byTier(1, 3, 20); seed++) {
+      const stage = new Stage(seed, {
+        servers: 3,
+        diskBytes: 2_000_000,
+        segmentBytes: 65_536,
+        checkpointBytes: 1_000_000,
+        requestTimeoutMs: 60_000,
+        clientTimeoutMs: 60_000,
+        mixesReleases: false,
+      });
+      stage.startAll();
+      const leader = stage.leader();
+      const server = through === 'leader' ? leader : stage.server((leader.id + 1) % 3);
+      const value = 'v'.repeat(10_000);
+      const codes: string[] = [];
+      // The values take 60% of a disk, and each is replaced twice.
+      const [keys, writes] = [120, 360];
+      for (let at = 0; at < writes; at++) {
+        const invocation = { kind: 'set', key: `${at % keys}`, value } as const;
+        const done = (answer: ReturnType<typeof stage.clients.call>) =>
+          void codes.push(answer.ok ? 'ok' : answer.code);
+        stage.clients.send(`c${at}`, server, invocation, done, 'versioned');
+      }
+      stage.until('all writes are answered', () => codes.length === writes);
+      assert.deepEqual(new Set(codes), new Set(['ok']), `seed ${seed}`);
+      stage.finish();
+    }
+  });

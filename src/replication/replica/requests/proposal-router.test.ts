@@ -20,6 +20,7 @@ function leader(): {
     backlog: number;
     entryBytesMax: number;
     uncommittedBytes: number;
+    uncommittedBytesMax: number;
     isConnected: boolean;
     /** How many bytes of a sliced command have been applied. */
     arrivedBytes: number;
@@ -35,6 +36,7 @@ function leader(): {
     backlog: 0,
     entryBytesMax: Infinity,
     uncommittedBytes: 0,
+    uncommittedBytesMax: Infinity,
     isConnected: true,
     arrivedBytes: 0,
   };
@@ -69,6 +71,7 @@ function leader(): {
     logTimeMs: () => 0,
     backlog: () => state.backlog,
     sizeRefusal: (entryBytes) => (entryBytes > state.entryBytesMax ? 'too large' : ''),
+    uncommittedBytesMax: () => state.uncommittedBytesMax,
     schedule: () => undefined,
     wholeBytesMax: 100,
     sliceBytes: 100,
@@ -285,4 +288,17 @@ test("batches are spaced out as the store's backlog grows, long before writes st
     return batchesIn(1_000);
   });
   assert.deepEqual(batches, [1_000, 1_000, 250, 28, 10]);
+});
+
+test('a burst enters the log only as fast as it is committed, if the disk has little space', () => {
+  const { router, state } = leader();
+  state.uncommittedBytesMax = 1_500;
+  for (let added = 0; added < 50; added++) router.add(new Uint8Array(90), Infinity, () => assert.fail());
+  const proposed = [0, 1, 2, 3].map(() => {
+    state.uncommittedBytes = 0;
+    router.send(true, 0);
+    router.send(true, 0);
+    return state.proposed;
+  });
+  assert.deepEqual(proposed, [2, 4, 6, 6]);
 });

@@ -39,6 +39,8 @@ export interface ProposalRouterOptions {
   readonly backlog: () => number;
   /** Why the disk cannot take this many bytes of entries although it accepts fewer, or empty. */
   readonly sizeRefusal: (bytes: number) => string;
+  /** While the leader's uncommitted entries take more than this, further proposals wait, so that a burst cannot fill a disk. */
+  readonly uncommittedBytesMax: () => number;
   /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
   readonly traces?: Traces;
@@ -144,14 +146,20 @@ export class ProposalRouter<Result> {
     this.#pace.began(nowMs, outgoing.length);
     for (const chunk of this.#chunks(this.#withoutSliced(outgoing))) {
       const ids = chunk.map(({ id }) => id);
-      this.#handOver(encodeProposals(chunk), ids, null);
+      if (this.#canSend(mayPropose)) this.#handOver(encodeProposals(chunk), ids, null);
+      else for (const id of ids) this.#proposals.returnUnsent(id);
     }
   }
 
   /** Whether there is a leader that will accept or explicitly reject proposals now. */
   #canSend(mayPropose: boolean): boolean {
     const { node } = this.#options;
-    return node.role === 'leader' ? mayPropose || this.refusal !== '' : node.leaderId !== NO_MEMBER;
+    if (node.role !== 'leader') return node.leaderId !== NO_MEMBER;
+    return (mayPropose && this.#hasLogSpace) || this.refusal !== '';
+  }
+
+  get #hasLogSpace(): boolean {
+    return this.#options.node.uncommittedBytes <= this.#options.uncommittedBytesMax();
   }
 
   /** Hands large commands to the slice sender, and returns the rest. */
@@ -203,7 +211,7 @@ export class ProposalRouter<Result> {
     if (node.role !== 'leader') return refuse('not-leader');
     const refusal = this.#refusalOf(forward.data);
     if (refusal !== '') return refuse('no-space', refusal);
-    if (!mayPropose || boot === null) return refuse('overloaded');
+    if (!mayPropose || !this.#hasLogSpace || boot === null) return refuse('overloaded');
     const index = node.propose(forward.data, logTimeMs());
     if (typeof index !== 'number') return refuse(index === 'overloaded' ? 'overloaded' : 'not-leader');
     this.#taken.add(from, boot, forward.proposal);

@@ -69,6 +69,7 @@ interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithout
   /** Whether this server is the leader and accepts proposals. */
   readonly mayPropose: () => boolean;
   readonly sizeRefusal: ProposalRouterOptions['sizeRefusal'];
+  readonly uncommittedBytesMax: ProposalRouterOptions['uncommittedBytesMax'];
   /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
   /** Returns the cluster version. */
@@ -114,6 +115,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
       logTimeMs: () => logTime.nowMs(),
       backlog: () => store.dirtyBytes / options.dirtyBytesMax,
       sizeRefusal: hooks.sizeRefusal,
+      uncommittedBytesMax: hooks.uncommittedBytesMax,
       schedule,
       traces,
     });

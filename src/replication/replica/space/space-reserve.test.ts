@@ -1,71 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RELEASE, releaseOf } from '../../../common/releases.ts';
 import type { SpaceLevel } from '../../../common/state-machine.ts';
-import { assess, levelOfQuorum, remedyFor, SpaceReserve, type DiskUsage } from './space-reserve.ts';
+import { SpaceReserve } from './space-reserve.ts';
 
 const MIB = 1024 * 1024;
-
-/** The level of a large disk, whose reserve is 256 MiB. All sizes are in MiB. */
-function levelAt(usage: Partial<DiskUsage>, before: SpaceLevel = 'ample'): SpaceLevel {
-  const sizes = {
-    logBytes: 128,
-    segmentBytes: 64,
-    stateBytes: 9_000,
-    freePageBytes: 0,
-    dirtyBytes: 0,
-    reserveBytesMin: 8,
-    ...usage,
-  };
-  const bytes = Object.fromEntries(Object.entries(sizes).map(([name, size]) => [name, size * MIB]));
-  return assess(bytes as unknown as DiskUsage, before).level;
-}
-
-test('the level of a disk counts what the log and the next checkpoint will take', () => {
-  const levels = [512, 511, 256, 255].map((freeBytes) => levelAt({ freeBytes }));
-  assert.deepEqual(levels, ['ample', 'short', 'short', 'nearly-full']);
-  assert.equal(levelAt({ freeBytes: 300, dirtyBytes: 23 }), 'nearly-full');
-  assert.equal(levelAt({ freeBytes: 300, logBytes: 80 }), 'nearly-full');
-  assert.equal(levelAt({ freeBytes: 196, logBytes: 4, stateBytes: 0 }), 'ample', 'a small, empty disk');
-  assert.equal(levelAt({ freeBytes: 7, logBytes: 1, segmentBytes: 0.25, stateBytes: 0 }), 'nearly-full');
-});
-
-test('deleting helps only if the state is large enough', () => {
-  const disk = {
-    freeBytes: 10 * MIB,
-    logBytes: 128 * MIB,
-    segmentBytes: 64 * MIB,
-    freePageBytes: 0,
-    dirtyBytes: 0,
-    reserveBytesMin: 8 * MIB,
-  };
-  const remedy = (state: number): string => remedyFor({ ...disk, stateBytes: state * MIB }, 'nearly-full');
-  assert.deepEqual([remedy(2), remedy(500)], ['add-space', 'delete']);
-});
-
-test('a nearly full disk recovers with a margin, to which free pages contribute only a part', () => {
-  assert.equal(levelAt({ freeBytes: 319 }, 'nearly-full'), 'nearly-full');
-  assert.equal(levelAt({ freeBytes: 320 }, 'nearly-full'), 'short');
-  assert.equal(levelAt({ freeBytes: 250, freePageBytes: 300 }, 'nearly-full'), 'short');
-  assert.equal(levelAt({ freeBytes: 80, freePageBytes: 8_000 }, 'nearly-full'), 'short');
-  assert.equal(levelAt({ freeBytes: 63, freePageBytes: 8_000 }), 'nearly-full');
-});
-
-test('free pages never replace the smallest reserve', () => {
-  for (const stateBytes of [40, 130, 240]) {
-    const disk = { logBytes: 2, segmentBytes: 1, stateBytes, freePageBytes: stateBytes };
-    assert.equal(levelAt({ ...disk, freeBytes: 7.9 }), 'nearly-full');
-    assert.equal(levelAt({ ...disk, freeBytes: 8 }), 'short');
-    assert.equal(levelAt({ ...disk, freeBytes: 9.9 }, 'nearly-full'), 'nearly-full');
-    assert.equal(levelAt({ ...disk, freeBytes: 10 }, 'nearly-full'), 'short');
-  }
-});
-
-test('a cluster has the best level that a quorum of its connected servers has', () => {
-  assert.equal(levelOfQuorum(['nearly-full', 'ample', 'ample'], 2), 'ample');
-  assert.equal(levelOfQuorum(['nearly-full', 'ample', 'short'], 2), 'short');
-  assert.equal(levelOfQuorum(['nearly-full', 'ample'], 2), 'nearly-full');
-  assert.equal(levelOfQuorum(['ample'], 2), 'ample');
-});
 
 test('ticks stop computing the level of the cluster once every disk has recovered', () => {
   const reported: SpaceLevel[] = [];
@@ -78,9 +17,9 @@ test('ticks stop computing the level of the cluster once every disk has recovere
   };
   const hooks = { engine: { voters: { members: [0, 1], quorum: 2 } }, release: () => 4 };
   const reserve = new SpaceReserve(parts as never, hooks as never);
-  const recoveries = [() => reserve.onNotice(1, 'ample'), () => reserve.onConnected(1)];
+  const recoveries = [() => reserve.onNotice(1, { level: 'ample' }), () => reserve.onConnected(1)];
   for (const recover of recoveries) {
-    reserve.onNotice(1, 'nearly-full');
+    reserve.onNotice(1, { level: 'nearly-full' });
     reserve.tick(0);
     recover();
     for (let ticks = 0; ticks < 3; ticks++) reserve.tick(0);
@@ -126,8 +65,9 @@ test('a disk that keeps becoming short is logged once, with the space that is al
   assert.deepEqual(lines, [{ freeBytes: 520 * MIB, pendingBytes: 16 * MIB, reserveBytes: 256 * MIB }]);
 });
 
-/** A server with a reserve of 256 MiB. `tickAt` applies an entry, and returns `mustWait` and what the reserve has started. */
-function shortServer(entryBytes = 0) {
+/** A server with a reserve of 256 MiB. `tickAt` applies an entry, which takes a millisecond, and returns `mustWait` and what the reserve has started. */
+function shortServer(entryBytes = 0, release = RELEASE) {
+  const notices: object[] = [];
   const calls: string[] = [];
   const disk = { freeBytes: 200 * MIB };
   const store = {
@@ -158,22 +98,27 @@ function shortServer(entryBytes = 0) {
   const parts = {
     store,
     wal,
-    space: { isFull: false },
+    node: { id: 0 },
+    space: { isFull: false, refusal: '' },
+    clock: { monotonicMs: () => store.position.index },
     machine: { space: user },
-    logger: { warn: () => undefined },
+    transport: { send: (_: number, notice: object) => notices.push(notice) },
+    logger: { warn: () => undefined, info: () => undefined },
   };
-  const reserve = new SpaceReserve(parts as never, { engine: { members: [] }, release: () => 3 } as never);
+  const engine = { members: [0, 1], voters: { members: [0], quorum: 1 } };
+  const reserve = new SpaceReserve(parts as never, { engine, release: () => release } as never);
   const tickAt = (freeMib: number): unknown[] => {
     disk.freeBytes = freeMib * MIB;
     reserve.tick(store.position.index++);
     return [reserve.mustWait, ...calls.splice(0)];
   };
-  return { reserve, store, user, tickAt };
+  return { reserve, store, user, notices, space: parts.space, tickAt };
 }
 
 test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
   const { reserve, store, user, tickAt } = shortServer();
   assert.deepEqual(tickAt(200), [false, 'reclaim']);
+  while (reserve.level !== 'nearly-full') tickAt(200);
   user.unsavedBytes = 33 * MIB;
   assert.deepEqual(tickAt(200), [true, 'checkpoint']);
   user.unsavedBytes = 0;
@@ -203,4 +148,50 @@ test('entries that change nothing also wait for a checkpoint, before their log t
     store.durablePosition.index = store.position.index;
     assert.equal(reserve.mustWait, false);
   }
+});
+
+test('changes wait for a checkpoint before it would take the reserve, also while the space is ample', () => {
+  const { reserve, user, tickAt } = shortServer();
+  assert.deepEqual([tickAt(1_056), reserve.level], [[false], 'ample']);
+  user.unsavedBytes = 200 * MIB;
+  assert.equal(reserve.mustWait, false);
+  user.unsavedBytes++;
+  assert.deepEqual(tickAt(1_056), [true, 'checkpoint']);
+  assert.equal(reserve.backlogBytesMax, 200 * MIB);
+});
+
+test('below the reserve, proposals wait for as long as a checkpoint is pending or space is being freed', () => {
+  const { reserve, store, tickAt } = shortServer();
+  const after = (ms: number, freeMib: number): string => {
+    for (let ticks = 0; ticks < ms; ticks++) tickAt(freeMib);
+    return `${reserve.level}${reserve.holdsProposals ? ', held' : ''}`;
+  };
+  const waiters: (() => void)[] = [];
+  store.whenDurable = (done) => void waiters.push(done);
+  assert.equal(after(2_000, 100), 'short, held');
+  for (const done of waiters.splice(0)) done();
+  assert.equal(after(7_000, 100), 'short, held', 'slow checkpoints free space slowly');
+  assert.equal(after(1, 300), 'short');
+
+  store.whenDurable = (done) => done();
+  for (const freeMib of [200, 210, 220]) assert.equal(after(1_000, freeMib), 'short, held');
+  assert.equal(after(1_000, 221), 'nearly-full');
+  assert.equal(after(1, 300), 'nearly-full', 'recovering takes a margin');
+});
+
+test('nothing waits for a disk on which a write has failed', () => {
+  const { reserve, space, tickAt } = shortServer();
+  space.refusal = 'the disk is full';
+  tickAt(0);
+  assert.deepEqual([reserve.level, reserve.holdsProposals], ['nearly-full', false]);
+});
+
+test('peers learn that a server is freeing space, or that it is nearly full if they cannot wait for it', () => {
+  const [before, since] = [-1, 0].map((offset) => {
+    const { notices, tickAt } = shortServer(0, releaseOf('spaceFreeing') + offset);
+    tickAt(200);
+    return notices;
+  });
+  assert.deepEqual(before, [{ type: 'DiskSpace', level: 'nearly-full' }]);
+  assert.deepEqual(since, [{ type: 'DiskSpace', level: 'nearly-full', isFreeing: true }]);
 });

@@ -2,43 +2,45 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { supports } from '../../../common/releases.ts';
-import { SPACE_LEVELS, type SpaceLevel, type StateMachine } from '../../../common/state-machine.ts';
-import type { Transport } from '../../net/transport.ts';
+import type { SpaceLevel, StateMachine } from '../../../common/state-machine.ts';
+import type { SpaceNotice, Transport } from '../../net/transport.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Store } from '../../store/store.ts';
 import type { Wal } from '../../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
+import { Freeing } from './freeing.ts';
+import {
+  assess,
+  levelOfQuorum,
+  remedyFor,
+  RESERVE_BYTES_MAX,
+  RESERVE_FREE_SHARE,
+  spaceLevelOf,
+  type ServerLevel,
+  type Shortage,
+} from './space-levels.ts';
 import type { MemberView } from '../members/voters.ts';
 
 const MIB = 1024 * 1024;
 
-/** The reserve is a share of the space that the server uses or could use. Beyond a base, a smaller share is enough. */
-const RESERVE_SHARE = 1 / 8;
-const RESERVE_BASE_BYTES = 32 * MIB;
-const RESERVE_SHARE_BEYOND_BASE = 1 / 24;
-const RESERVE_BYTES_MAX = 256 * MIB;
-/** It must hold a few of the largest entries even if another program leaves little. This is a share of the largest log segment. */
+/** The reserve must hold a few of the largest entries even if another program leaves little. This is a share of the largest log segment. */
 const RESERVE_SEGMENT_SHARE_MIN = 1 / 8;
 /** A log segment takes at most these shares of the usable space, and of the space that the state leaves. */
 const SEGMENT_SHARE = 1 / 64;
 const SEGMENT_FREE_SHARE = 1 / 8;
-/** In multiples of the reserve: the space below which it is short, and the space at which a disk stops being nearly full. */
-const SHORT_BELOW = 2;
-const RECOVERED_FROM = 1.25;
-/** A checkpoint writes its changes to a journal and to the database. */
-const WRITTEN_PER_DIRTY = 2;
-/** The log needs its current segment and the next one. */
-const LOG_SEGMENTS_MIN = 2;
-/** Only small values can use free database pages, so these count in part, and this share of the reserve must be free anyway. */
-const FREE_PAGES_WEIGHT = 1 / 2;
-const RESERVE_FREE_SHARE = 1 / 4;
 /** With less than this share of the reserve free, garbage is collected before any more entries are applied. */
 const URGENT_SHARE = 1 / 2;
 /** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
 const DIRTY_RESERVE_SHARE = 1 / 8;
 const DIRTY_SLACK_SHARE = 1 / 4;
-/** While space is short, the entries that wait to be applied may take this share of what is left of the reserve. */
+/** The changes and the entries that wait for a checkpoint can each take this share of the space above the reserve. */
+const SPARE_SHARE = 1 / 4;
+/** The limits of memory apply long before changes take this much. */
+const SPARE_BYTES_UNLIMITED = 1024 * MIB;
+/** Without such space, the entries that wait to be applied can take this share of what is left of the reserve. */
 const BACKLOG_RESERVE_SHARE = 1 / 8;
+/** Writes keep waiting for a server that gains at least this share of its reserve at a time. */
+const GAIN_RESERVE_SHARE = 1 / 64;
 /** With less space in the log, a removal would wait there instead of being refused. */
 const REMOVAL_LOG_BYTES_MIN = 4 * 1024;
 /** A disk that is still full after this long has nothing more to free. */
@@ -48,77 +50,6 @@ const WRITTEN_BYTES_PER_MS = MIB;
 const INTERVAL_MS = 1_000;
 /** A disk can become short before every checkpoint, so this is logged at most once per interval. */
 const SHORT_LOG_INTERVAL_MS = 600_000;
-
-/** A measurement of one server's disk. */
-export interface DiskUsage {
-  readonly freeBytes: number;
-  readonly logBytes: number;
-  readonly segmentBytes: number;
-  readonly stateBytes: number;
-  /** The part of `stateBytes` that free database pages take. */
-  readonly freePageBytes: number;
-  readonly dirtyBytes: number;
-  readonly reserveBytesMin: number;
-}
-
-export interface Assessment {
-  readonly level: SpaceLevel;
-  readonly reserveBytes: number;
-  /** The part of the free space that the next checkpoint and the log will take. */
-  readonly pendingBytes: number;
-  /** How much more can be written before the log has to use as little space as it can. It may be negative. */
-  readonly slackBytes: number;
-}
-
-const reserveOf = (usableBytes: number): number =>
-  Math.min(
-    RESERVE_SHARE * usableBytes,
-    RESERVE_BASE_BYTES + RESERVE_SHARE_BEYOND_BASE * usableBytes,
-    RESERVE_BYTES_MAX,
-  );
-
-/** Decides how full a disk is. `before` is its previous level. */
-export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
-  const { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, dirtyBytes } = usage;
-  const reserveBytes = Math.max(usage.reserveBytesMin, reserveOf(freeBytes + logBytes + stateBytes));
-  const pendingBytes =
-    WRITTEN_PER_DIRTY * dirtyBytes + Math.max(0, LOG_SEGMENTS_MIN * segmentBytes - logBytes);
-  const available = freeBytes - pendingBytes;
-  const margin = before === 'nearly-full' ? RECOVERED_FROM : 1;
-  // The smallest reserve is for large entries, and the log cannot use free pages.
-  const freeBytesMin = Math.max(RESERVE_FREE_SHARE * reserveBytes, usage.reserveBytesMin);
-  const isNearlyFull =
-    available < Math.max(margin * reserveBytes - FREE_PAGES_WEIGHT * freePageBytes, margin * freeBytesMin);
-  const aboveShort = available - SHORT_BELOW * reserveBytes;
-  const level = isNearlyFull ? 'nearly-full' : aboveShort < 0 ? 'short' : 'ample';
-  // The log grows by a whole segment at a time.
-  return { level, reserveBytes, pendingBytes, slackBytes: aboveShort - segmentBytes };
-}
-
-/** What helps a disk that lacks space: deleting keys, or only more space. */
-export type SpaceRemedy = 'delete' | 'add-space';
-
-export interface Shortage {
-  readonly freeBytes: number;
-  readonly remedy: SpaceRemedy;
-}
-
-/** Deleting helps if the disk would have a better level without the state. */
-export function remedyFor(usage: DiskUsage, level: SpaceLevel): SpaceRemedy {
-  const freeBytes = usage.freeBytes + usage.stateBytes;
-  const emptied = { ...usage, freeBytes, stateBytes: 0, freePageBytes: 0, dirtyBytes: 0 };
-  return assess(emptied, level).level === level ? 'add-space' : 'delete';
-}
-
-/** The best level that a quorum of servers has. With fewer servers than that, it is the worst of their levels. */
-export function levelOfQuorum(levels: readonly SpaceLevel[], quorum: number): SpaceLevel {
-  let missing = Math.min(quorum, levels.length);
-  for (const candidate of SPACE_LEVELS) {
-    for (const level of levels) if (level === candidate) missing--;
-    if (missing <= 0) return candidate;
-  }
-  return 'nearly-full';
-}
 
 interface ReserveParts {
   readonly node: { readonly id: MemberId };
@@ -161,10 +92,14 @@ export class SpaceReserve {
   onStuck: () => void = () => undefined;
   readonly #parts: ReserveParts;
   readonly #hooks: ReserveHooks;
-  #level: SpaceLevel = 'ample';
-  #quorumLevel: SpaceLevel = 'ample';
+  #level: ServerLevel = 'ample';
+  #quorumLevel: ServerLevel = 'ample';
+  /** Null unless the level is `freeing`. */
+  #freeing: Freeing | null = null;
+  /** See `SPARE_SHARE`. It is negative below the reserve. */
+  #spareBytes = Infinity;
   /** The levels of the peers that lack space. */
-  readonly #peerLevels = new Map<MemberId, SpaceLevel>();
+  readonly #peerLevels = new Map<MemberId, ServerLevel>();
   /** False while this server has only ever had ample space, which its peers assume. */
   #hasReported = false;
   /** True if any server lacked space at the last tick. */
@@ -187,7 +122,12 @@ export class SpaceReserve {
   }
 
   get level(): SpaceLevel {
-    return this.#level;
+    return spaceLevelOf(this.#level);
+  }
+
+  /** True if the leader must keep proposals waiting, until a quorum has either freed enough space or is nearly full. */
+  get holdsProposals(): boolean {
+    return this.#quorumLevel === 'freeing';
   }
 
   /**
@@ -218,33 +158,30 @@ export class SpaceReserve {
   }
 
   /**
-   * True if applying entries must wait for a checkpoint. Removals need space until then, and could use up the reserve faster than
-   * they free any. On a full disk they do not wait, because the checkpoint may fit only with them.
+   * True if applying entries must wait for a checkpoint, so that it fits. Even removals need space until then, and could use up the
+   * reserve faster than they free any. On a full disk they do not wait, because the checkpoint may fit only with them.
    */
   get mustWait(): boolean {
-    if (this.shortage === null) return false;
+    if (this.#spareBytes === Infinity) return false;
     const { store, space, machine } = this.#parts;
     if (store.checkpointError !== null || space.isFull) return false;
-    const spareBytes = DIRTY_SLACK_SHARE * (this.shortage.freeBytes - this.reserveBytes);
-    if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, spareBytes)) return true;
-    if (this.#replayBytes > Math.max(this.backlogBytesMax, spareBytes)) return true;
+    if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, this.#spareBytes)) return true;
+    if (this.#replayBytes > this.backlogBytesMax) return true;
     return this.#isBelow(URGENT_SHARE) && machine.space?.isDefragmenting === true;
   }
 
   /**
-   * How much of the log may wait to be applied, and how much may then wait for a checkpoint. Neither part can be compacted, so
-   * they would take the space that removals need.
+   * How much of the log can wait to be committed, how much to be applied, and how much for a checkpoint. No such part can be
+   * compacted, so they would take the space that the checkpoint and removals need.
    */
   get backlogBytesMax(): number {
-    if (this.shortage === null) return Infinity;
-    const leftBytes = Math.min(this.shortage.freeBytes, this.reserveBytes);
-    // Even a full disk must let removals through.
-    return BACKLOG_RESERVE_SHARE * Math.max(leftBytes, RESERVE_FREE_SHARE * this.reserveBytes);
+    return this.#spareBytes === Infinity ? Infinity : Math.max(this.#backlogBytesMin, this.#spareBytes);
   }
 
   tick(nowMs: number): void {
-    if (nowMs >= this.#measureAtMs) this.#measure(nowMs);
-    if (this.#isBelow(URGENT_SHARE) && !this.#isReclaiming) this.#reclaim();
+    if (nowMs >= this.#measureAtMs || this.mustWait) this.#measure(nowMs);
+    const isFreeing = this.#level === 'freeing';
+    if ((isFreeing || this.#isBelow(URGENT_SHARE)) && !this.#isReclaiming) this.#reclaim();
     if (this.#hasReported && nowMs >= this.#repeatAtMs) {
       this.#repeatAtMs = nowMs + INTERVAL_MS;
       // A notice can be lost, and the cluster version can rise.
@@ -258,15 +195,15 @@ export class SpaceReserve {
     const isAnyShort = this.#level !== 'ample' || this.#peerLevels.size > 0;
     if (isAnyShort || this.#wasAnyShort) {
       this.#quorumLevel = this.#clusterLevel();
-      this.#parts.machine.space?.report(this.#level, this.#quorumLevel);
+      this.#parts.machine.space?.report(this.level, spaceLevelOf(this.#quorumLevel));
     }
     this.#wasAnyShort = isAnyShort;
     this.#checkStuck(nowMs);
   }
 
-  onNotice(from: MemberId, level: SpaceLevel): void {
+  onNotice(from: MemberId, { level, isFreeing }: Omit<SpaceNotice, 'type'>): void {
     if (level === 'ample') this.#peerLevels.delete(from);
-    else this.#peerLevels.set(from, level);
+    else this.#peerLevels.set(from, isFreeing === true ? 'freeing' : level);
   }
 
   /** The peer may have restarted with more space, in which case it reports nothing. */
@@ -286,6 +223,12 @@ export class SpaceReserve {
   /** Whether less than this share of the reserve is free. */
   #isBelow(share: number): boolean {
     return this.shortage !== null && this.shortage.freeBytes < share * this.reserveBytes;
+  }
+
+  get #backlogBytesMin(): number {
+    const leftBytes = Math.min(this.shortage?.freeBytes ?? Infinity, this.reserveBytes);
+    // Even a full disk must let removals through.
+    return BACKLOG_RESERVE_SHARE * Math.max(leftBytes, RESERVE_FREE_SHARE * this.reserveBytes);
   }
 
   get #dirtyBytes(): number {
@@ -308,7 +251,7 @@ export class SpaceReserve {
   }
 
   #measure(nowMs: number): void {
-    const { store, wal, space, machine, logger } = this.#parts;
+    const { store, wal, space, machine } = this.#parts;
     const freeBytes = store.files.freeBytes?.() ?? Infinity;
     this.#measureAtMs = nowMs + INTERVAL_MS;
     if (freeBytes === Infinity) return wal.limitSegments(Infinity);
@@ -333,9 +276,11 @@ export class SpaceReserve {
       dirtyBytes,
       reserveBytesMin,
     };
-    const { level, reserveBytes, pendingBytes, slackBytes } = assess(usage, this.#level);
+    const { level, reserveBytes, pendingBytes, slackBytes } = assess(usage, this.level);
     this.#measureAtMs = nowMs + Math.min(INTERVAL_MS, slackBytes / WRITTEN_BYTES_PER_MS);
     this.reserveBytes = reserveBytes;
+    const spareBytes = SPARE_SHARE * (freeBytes - reserveBytes);
+    this.#spareBytes = spareBytes < SPARE_BYTES_UNLIMITED ? spareBytes : Infinity;
     this.isConserving = slackBytes < 0;
     wal.conserveSpace(this.isConserving);
     machine.space?.fitTo(this.usableBytes);
@@ -348,17 +293,27 @@ export class SpaceReserve {
           };
     // Large checkpoints need much temporary space.
     const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
-    if (isDue || this.#replayBytes > this.backlogBytesMax) store.checkpoint();
-    if (level === this.#level) return;
-    const fields = {
-      freeBytes: Math.max(0, freeBytes),
-      pendingBytes,
-      reserveBytes: Math.round(reserveBytes),
-    };
+    if (isDue || this.#replayBytes > Math.max(this.#backlogBytesMin, spareBytes / 2)) store.checkpoint();
+    const next = level === 'nearly-full' ? this.#levelBelowReserve(nowMs, freeBytes) : level;
+    if (next !== this.#level) this.#changeLevel(next, nowMs, Math.max(0, freeBytes), pendingBytes);
+  }
+
+  #levelBelowReserve(nowMs: number, freeBytes: number): ServerLevel {
+    const { store, clock, space } = this.#parts;
+    if (this.#level === 'nearly-full' || space.refusal !== '') return 'nearly-full';
+    this.#freeing ??= new Freeing(store, clock);
+    const gainBytesMin = GAIN_RESERVE_SHARE * this.reserveBytes;
+    return this.#freeing.hasFailed(nowMs, freeBytes, gainBytesMin) ? 'nearly-full' : 'freeing';
+  }
+
+  #changeLevel(level: ServerLevel, nowMs: number, freeBytes: number, pendingBytes: number): void {
+    const { logger } = this.#parts;
+    const fields = { freeBytes, pendingBytes, reserveBytes: Math.round(this.reserveBytes) };
+    if (level !== 'freeing') this.#freeing = null;
     if (level === 'nearly-full')
       logger.warn(fields, 'the disk is nearly full: remove data or add disk space');
     else if (this.#level === 'nearly-full') logger.info(fields, 'the disk is no longer nearly full');
-    else if (level === 'short' && nowMs >= this.#logShortAtMs) {
+    else if (level !== 'ample' && nowMs >= this.#logShortAtMs) {
       this.#logShortAtMs = nowMs + SHORT_LOG_INTERVAL_MS;
       logger.warn(fields, 'the disk is low on space, so the history may be compacted early');
     }
@@ -369,8 +324,12 @@ export class SpaceReserve {
 
   #notify(member: MemberId): void {
     const { node, transport } = this.#parts;
-    if (member !== node.id && supports(this.#hooks.release(), 'spaceReserve'))
-      transport.send(member, { type: 'DiskSpace', level: this.#level });
+    const release = this.#hooks.release();
+    if (member === node.id || !supports(release, 'spaceReserve')) return;
+    const isFreeing = this.#level === 'freeing';
+    // A leader that cannot be asked to wait has to refuse writes.
+    const notice = { type: 'DiskSpace', level: isFreeing ? 'nearly-full' : this.level } as const;
+    transport.send(member, supports(release, 'spaceFreeing') ? { ...notice, isFreeing } : notice);
   }
 
   #reclaim(): void {
@@ -409,7 +368,7 @@ export class SpaceReserve {
   }
 
   /** Writes can continue as long as the servers that have space can commit them. */
-  #clusterLevel(): SpaceLevel {
+  #clusterLevel(): ServerLevel {
     const { node, transport } = this.#parts;
     if (!supports(this.#hooks.release(), 'spaceReserve')) return 'ample';
     const { members, quorum } = this.#hooks.engine.voters;

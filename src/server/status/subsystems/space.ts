@@ -4,7 +4,7 @@ import { ageText } from '../../../base/age-text.ts';
 import { bytesText } from '../../../common/input/parse-bytes.ts';
 import { RAISE_OPEN_FILES } from '../../../common/process-limits.ts';
 import type { SpaceLevel } from '../../../common/state-machine.ts';
-import type { SpaceRemedy } from '../../../replication/replica/space/space-reserve.ts';
+import type { SpaceRemedy } from '../../../replication/replica/space/space-levels.ts';
 import type { PinnedSpace } from '../../../replication/store/store.ts';
 import { perCluster, perServer, type Facts } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
