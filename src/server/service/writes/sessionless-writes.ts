@@ -11,6 +11,7 @@ import type { WriteOutcome, WriteResult, WriteTerms } from '../requests.ts';
 import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
 import { PendingRenewals } from './pending-renewals.ts';
 import { isRedis, noteFullDisk, type Proposer } from './proposer.ts';
+import { onlyRemoves } from './removals.ts';
 import { ServerSession } from './server-session.ts';
 import type { MemoryAccount } from '../../../common/memory-account.ts';
 
@@ -74,6 +75,9 @@ export class SessionlessWrites {
     terms?: WriteTerms,
   ): void {
     const { machine, clock, gate, policy, authorizer, proposer } = this.#parts;
+    const refusal = proposer.spaceRefusal(ops);
+    if (refusal !== null && isDivisible({ ops, terms }) && ops.some(onlyRemoves))
+      return this.#writeRemovals(ops, refusal, deadlineMs, done, principal);
     // Fast path: most writes only change keys.
     const reportsAccesses = gate.auditor !== null || !machine.quotas.isEmpty;
     const isPlain = ops.every(isPlainWrite) && !(reportsAccesses && ops.some(isRedis));
@@ -85,10 +89,29 @@ export class SessionlessWrites {
     };
     const origin = { principal, checkedAt: machine.access.version, beganMs: clock.monotonicMs(), terms };
     const call = callOf(proposer.signed(ops, principal), deadlineMs, answer, origin);
-    const refusal = proposer.spaceRefusal(ops);
     if (refusal !== null) return this.#failLater(call, refusal);
     if (!policy.hasUnknownLease(ops)) return this.#admit(call);
     authorizer.catchUp(deadlineMs, (error) => (error === null ? this.#admit(call) : fail(call, error)));
+  }
+
+  /** Runs only the removals of a pipeline, so that its other requests cannot keep a full disk full. */
+  #writeRemovals(
+    ops: readonly Op[],
+    refusal: KvraftError,
+    deadlineMs: number,
+    done: (outcome: WriteOutcome) => void,
+    principal: Principal,
+  ): void {
+    const refusals = new Map<number, KvraftError>();
+    const removals = ops.filter((op, at) => {
+      if (onlyRemoves(op)) return true;
+      refusals.set(at, refusal);
+      noteFullDisk(refusal, [op], principal);
+      return false;
+    });
+    const answer = (outcome: WriteOutcome): void =>
+      done(outcome.ok ? withRefused(outcome, ops, refusals) : outcome);
+    this.write(removals, deadlineMs, answer, principal);
   }
 
   #failLater(call: Call, error: KvraftError): void {
@@ -110,12 +133,10 @@ export class SessionlessWrites {
     const { machine, policy, authorizer } = this.#parts;
     const current = this.#withCurrentUser(call);
     if (current !== call) return this.#admit(current);
-    const { ops, principal, terms } = call;
+    const { principal } = call;
     const denial = policy.denial(principal, call);
-    // A `check` operation counts as part of the write that follows it.
-    const isDivisible = ops.length > 1 && terms === undefined && !ops.some(({ op }) => op === 'check');
     if (
-      isDivisible &&
+      isDivisible(call) &&
       (denial === null || denial.code === 'PERMISSION_DENIED' || denial.code === 'TOO_LARGE')
     )
       return this.#admitEach(call);
@@ -135,15 +156,7 @@ export class SessionlessWrites {
     });
     const answer = (outcome: WriteOutcome): void => {
       if (!outcome.ok) return fail(call, outcome.error);
-      let next = 0;
-      const results = ops.map((_op, at) => {
-        if (refusals.has(earlier.length + at)) return NOT_APPLIED;
-        // The principal may have lost more permissions while the call waited.
-        const refusal = outcome.refusals?.get(next);
-        if (refusal !== undefined) refusals.set(earlier.length + at, refusal);
-        return outcome.results[next++] as WriteResult;
-      });
-      done({ ...outcome, results: [...earlier, ...results], refusals });
+      done(withRefused(outcome, ops, refusals, earlier));
     };
     const { stampMs, access } = this.#parts.machine;
     if (admitted.length === 0) return principal.guard.run(answer, { ok: true, results: [], stampMs });
@@ -187,6 +200,28 @@ export class SessionlessWrites {
     });
     return { ...outcome, results };
   }
+}
+
+/** Whether the operations of a call are independent. A `check` operation counts as part of the write that follows it. */
+const isDivisible = ({ ops, terms }: Pick<Call, 'ops' | 'terms'>): boolean =>
+  ops.length > 1 && terms === undefined && !ops.some(({ op }) => op === 'check');
+
+/** Extends the outcome of the admitted operations to all of `ops`. The indexes of `refusals` count the `earlier` results too. */
+function withRefused(
+  outcome: Extract<WriteOutcome, { readonly ok: true }>,
+  ops: readonly Op[],
+  refusals: Map<number, KvraftError>,
+  earlier: readonly WriteResult[] = [],
+): WriteOutcome {
+  let next = 0;
+  const results = ops.map((_op, at) => {
+    if (refusals.has(earlier.length + at)) return NOT_APPLIED;
+    // The principal may have lost more permissions while the call waited.
+    const refusal = outcome.refusals?.get(next);
+    if (refusal !== undefined) refusals.set(earlier.length + at, refusal);
+    return outcome.results[next++] as WriteResult;
+  });
+  return { ...outcome, results: [...earlier, ...results], refusals };
 }
 
 const isPlainWrite = ({ op }: Op): boolean =>
