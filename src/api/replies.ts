@@ -217,4 +217,4 @@ export const fittingReply = (reply: Uint8Array): Uint8Array =>
       )
     : reply;
 
-export type ExceededLimit = SettingName;
+export type ExceededLimit = SettingName | 'requestChanges';

@@ -174,6 +174,8 @@ const FEATURES = {
   logGaps: 5,
   /** A server reports that it is still freeing disk space, so that writes wait instead of being refused. */
   spaceFreeing: 6,
+  /** Servers report how much one entry can change on their disks, and the leader limits Redis requests to that. */
+  changeLimit: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

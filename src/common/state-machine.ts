@@ -91,6 +91,11 @@ export interface StateMachine<Result = unknown> {
   /** A replicated limit on the size of the log, which overrides that of the replica's options. */
   readonly logBytesMax?: number | undefined;
   readonly space?: SpaceUser;
+  /**
+   * Receives how many bytes one entry can add to a checkpoint on the disks of a quorum, or Infinity. As with `space`, only the
+   * `deadlineCommand` can depend on it. Since release 6.
+   */
+  limitChanges?(bytesMax: number): void;
   readonly memory?: MemoryRecord;
   /** Loads the in-memory state from the storage, after opening it and after installing a snapshot. */
   load(): void;

@@ -238,8 +238,14 @@ const codecs: Codecs = {
   },
   DiskSpace: {
     type: 25,
-    fields: (m) => [SPACE_LEVELS.indexOf(m.level), ...(m.isFreeing === undefined ? [] : [m.isFreeing])],
-    parse: (f) => ({ type: 'DiskSpace', level: f.choice(SPACE_LEVELS), ...(f.hasMore && { isFreeing: f.bool() }) }),
+    fields: (m) =>
+      [SPACE_LEVELS.indexOf(m.level), m.isFreeing, m.changeBytesMax].filter((it) => it !== undefined),
+    parse: (f) => ({
+      type: 'DiskSpace',
+      level: f.choice(SPACE_LEVELS),
+      ...(f.hasMore && { isFreeing: f.bool() }),
+      ...(f.hasMore && { changeBytesMax: f.uint() }),
+    }),
   },
   ForwardOverdue: {
     type: 28,

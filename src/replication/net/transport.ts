@@ -91,12 +91,14 @@ export interface StallNotice {
   readonly elapsedMs: number;
 }
 
-/** Reports how full the sender's disk is. It is sent once a second, unless the sender has always had ample space. Since release 4. */
+/** Reports how full the sender's disk is. It is sent once a second, unless the sender has never lacked space. Since release 4. */
 export interface SpaceNotice {
   readonly type: 'DiskSpace';
   readonly level: SpaceLevel;
   /** True if the disk is nearly full only until the sender has freed space, for which writes can wait. Since release 6. */
   readonly isFreeing?: boolean;
+  /** How much one entry can change on the sender's disk. Absent without a limit, and without `isFreeing`. Since release 6. */
+  readonly changeBytesMax?: number;
 }
 
 /** Asks for a `FitnessReport`. Sent only to builds that support release 5. */

@@ -9,6 +9,7 @@ const names = [
   'backup',
   'backupReport',
   'backupSchedule',
+  'changeLimit',
   'clock',
   'expiryMigration',
   'memberMemory',

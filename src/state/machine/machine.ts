@@ -224,6 +224,10 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.nearlyFull.value === true;
   }
 
+  limitChanges(bytesMax: number): void {
+    this.#parts.changeLimit.wantedBytes = bytesMax;
+  }
+
   /** The byte quota on all keys, or null if there is none. */
   get spaceQuota(): number | null {
     return this.#parts.quotas.matching('')[0]?.limits.bytes ?? null;
@@ -544,6 +548,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.#parts.quotas.load();
     this.#parts.settings.load();
     this.#parts.nearlyFull.load();
+    this.#parts.changeLimit.load();
     this.#parts.alarms.load();
     this.#parts.redis.load();
     this.#parts.redis.observer?.loaded();

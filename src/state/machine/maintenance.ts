@@ -13,6 +13,7 @@ import type { Migration } from '../legacy/migration.ts';
 import type { MetadataEntry } from '../format/metadata.ts';
 import type { KvOptions } from '../options.ts';
 import type { Quotas } from '../keys/quotas.ts';
+import type { ChangeLimit } from '../redis/change-limit.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
 import type { Reply } from '../../api/replies.ts';
@@ -43,6 +44,7 @@ interface MaintenanceParts {
   readonly redis: RedisState;
   readonly space: FileSpace;
   readonly nearlyFull: MetadataEntry<boolean>;
+  readonly changeLimit: ChangeLimit;
 }
 
 /**
@@ -63,7 +65,7 @@ export class Maintenance {
   /** The log time of the next deadline, or null. */
   nextMs(): number | null {
     const { keys, removal, access, migration, quotas, sessions, history, redis } = this.#parts;
-    if (this.#hasSpaceChanged || this.#parts.eviction.isDue) return 0;
+    if (this.#hasSpaceChanged || this.#parts.changeLimit.due !== null || this.#parts.eviction.isDue) return 0;
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
       const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs(), redis.nextMs);
@@ -85,23 +87,34 @@ export class Maintenance {
   command(nowMs: number, release: number): ExpireCommand {
     if (!supports(release, 'extendedCommands')) return { command: 'expire' };
     const { history, removal, space, eviction } = this.#parts;
+    const changeBytesMax = this.#parts.changeLimit.due;
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;
     return {
       command: 'expire',
       ...(this.#mayScan ? {} : { scans: false }),
       ...history.dueCompaction(nowMs),
       ...(this.#hasSpaceChanged ? { isNearlyFull: space.isNearlyFull } : {}),
+      ...(changeBytesMax === null ? {} : { changeBytesMax }),
       ...(eviction.isDue ? { victims: eviction.choose(nowMs) } : {}),
       ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
     };
   }
 
   run(
-    { scans, oldest, oldestRedis, isNearlyFull, purges = Infinity, victims = [] }: ExpireCommand,
+    {
+      scans,
+      oldest,
+      oldestRedis,
+      isNearlyFull,
+      changeBytesMax,
+      purges = Infinity,
+      victims = [],
+    }: ExpireCommand,
     stampMs: number,
   ): Reply {
     const { options, keys, known, removal, access, migration, quotas, sessions, redis } = this.#parts;
     if (isNearlyFull !== undefined) this.#parts.nearlyFull.value = isNearlyFull;
+    if (changeBytesMax !== undefined) this.#parts.changeLimit.set(changeBytesMax);
     if (oldest !== undefined) known.compact(oldest);
     if (oldestRedis !== undefined) this.#parts.history.compactRedis(oldestRedis);
     const before = keys.count;

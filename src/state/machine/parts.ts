@@ -21,6 +21,7 @@ import { MetadataEntry } from '../format/metadata.ts';
 import type { KvOptions } from '../options.ts';
 import { Quotas } from '../keys/quotas.ts';
 import { BatchCache } from '../redis/batch-cache.ts';
+import { ChangeLimit } from '../redis/change-limit.ts';
 import { RedisExecutor } from '../redis/executor.ts';
 import { LiveImport } from '../redis/live-import.ts';
 import { WORKING_SET_SHARE } from '../redis/request-memory.ts';
@@ -90,6 +91,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     settings,
     alarms: new Alarms(storage, hash),
     space: new FileSpace(storage, history, redis.pages),
+    changeLimit: new ChangeLimit(storage, hash),
     nearlyFull: new MetadataEntry<boolean>(storage, hash, 'nearlyFull'),
   };
   const keys = new KeySpace(base);
@@ -118,6 +120,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     settings,
     state: redis,
     cache,
+    changeLimit: base.changeLimit,
     pastAt: (version) => new PastCollections(past, version),
     release: host.release,
   });

@@ -19,3 +19,13 @@ export class LimitExceeded extends Aborted {
     this.setting = setting;
   }
 }
+
+/** Aborts a request that exceeds the `ChangeLimit`. */
+export class TooManyChanges extends Aborted {
+  constructor(bytesMax: number) {
+    super(
+      `OOM the disks have space to rewrite only ${bytesMax} bytes at a time, so nothing was executed: ` +
+        'change fewer elements or keys with each request, delete the whole key, or add disk space',
+    );
+  }
+}

@@ -25,6 +25,8 @@ const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set:
 /** A read-only request cannot spill the pages in which it sorts, so they can take only this share of `redisChangesBytesMax`. */
 const READ_ONLY_SHARE = 3 / 8;
 
+const NO_PAGES: readonly number[] = [];
+
 /** Reads a page of an earlier version that is no longer stored. */
 export type RemovedPages = (key: string) => Uint8Array;
 
@@ -90,6 +92,17 @@ export class Collection implements Pages, PageHolder {
     return this.#store.workingSetBytes;
   }
 
+  /** The pages that `writePages` will write or remove. */
+  get changedPages(): Iterable<number> {
+    return this.#changed ?? NO_PAGES;
+  }
+
+  /** The size of the keys and values in one of `changedPages`, or 0 if the page is new. */
+  rewrittenBytesOf(page: number): number {
+    if (page > this.#lastCommittedPage) return 0;
+    return this.#nodes?.get(page)?.ownBytes ?? 0;
+  }
+
   /** Prepares the decoded collection for another request, which is charged as if it had decoded the record itself. */
   reopen(): this {
     this.#used = null;
@@ -135,7 +148,10 @@ export class Collection implements Pages, PageHolder {
     if (!isScheduled) {
       workingSet.changed(this, node.page === 0 ? 0 : workingBytesOf(node));
       // A committed page must not be overwritten before the request commits, so it can only be spilled under a new number.
-      if (workingSet.hasSpilled && node.page <= this.#lastCommittedPage) this.free(node);
+      if (workingSet.hasSpilled && node.page !== 0 && node.page <= this.#lastCommittedPage) {
+        workingSet.relocated(node.ownBytes);
+        this.free(node);
+      }
       if (node.page === 0) (this.#used ??= new Map()).set((node.page = ++this.#lastPage), this.#drops);
       changed.add(node.page);
     }

@@ -28,8 +28,9 @@ import { failed, type ExceededLimit, type OpResult } from '../../api/replies.ts'
 import type { Settings } from '../cluster/settings.ts';
 import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
-import { Aborted, LimitExceeded } from './aborted.ts';
+import { Aborted, LimitExceeded, TooManyChanges } from './aborted.ts';
 import type { BatchCache } from './batch-cache.ts';
+import type { ChangeLimit } from './change-limit.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { isKeepCommand, keepScript, type KeepCommand } from './commands/scripts.ts';
@@ -90,6 +91,7 @@ interface ExecutorParts {
   readonly quotas: Pick<Quotas, 'find' | 'evictionOf'>;
   readonly state: RedisState;
   readonly cache: BatchCache;
+  readonly changeLimit: ChangeLimit;
   readonly liveImport: LiveImport;
   readonly clock: ClusterClock;
   readonly access: AccessView;
@@ -145,6 +147,7 @@ export class RedisExecutor {
     if (release !== this.#workRelease) this.#work = this.#newWork();
     this.#workRelease = release;
     this.#work.beginEntry(index);
+    this.#parts.changeLimit.beginEntry();
   }
 
   /**
@@ -155,7 +158,7 @@ export class RedisExecutor {
    * - `quota-exceeded`, `no-space` or `deferred`, without a reply: nothing was changed.
    */
   run(request: RedisRequest): OpResult {
-    const { txn, keys, state, cache, clock, access, liveImport } = this.#parts;
+    const { txn, keys, state, cache, clock, access, liveImport, changeLimit } = this.#parts;
     if (request.tag !== undefined && state.observer !== null)
       return state.observer.executing(request.tag, () => this.run({ ...request, tag: undefined }));
     const work = this.#work;
@@ -172,9 +175,11 @@ export class RedisExecutor {
     work.begin(this.#parts.settings.values, commands);
     const direct = hasShortcuts && !liveImport.isActive ? this.#runAsPut(request, permissions) : null;
     if (direct !== null) return direct;
-    // The start and the end of an import change keys without their slots.
-    const known = cache.begin(!hasShortcuts || isImport(request, this.#workRelease));
+    // The start and the end of an import change keys without their slots. It can neither split nor skip the writes of its source.
+    const imports = isImport(request, this.#workRelease);
+    const known = cache.begin(!hasShortcuts || imports);
     work.workingSet.canSpill = true;
+    work.workingSet.changeBytesMax = imports ? Infinity : changeLimit.bytesMax;
     const context: Context = {
       state,
       work,
@@ -197,8 +202,11 @@ export class RedisExecutor {
     };
     const db = new Database(context, request.database, request.resp, known);
     const isChanged = watched?.some((key) => this.#hasChanged(key, this.#current)) === true;
-    const reply = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abortLogged);
+    const outcome = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abortLogged);
     this.spentMs += work.end();
+    const admission = outcome instanceof Aborted ? 'admitted' : changeLimit.admit(db);
+    const reply = typeof admission === 'string' ? outcome : admission;
+    if (reply instanceof TooManyChanges) db.exceeded = 'requestChanges';
     const isAborted = reply instanceof Aborted;
     const value =
       reply === OK
@@ -209,9 +217,10 @@ export class RedisExecutor {
             this.#pulse,
           );
     const success: OpResult = { status: 'ok', version: 0, value, flags: 0 };
-    let result = txn.fitsReply(value.length)
-      ? this.#commit(isAborted ? null : db, success)
-      : failed('deferred');
+    let result =
+      admission !== 'deferred' && txn.fitsReply(value.length)
+        ? this.#commit(isAborted ? null : db, success)
+        : failed('deferred');
     work.workingSet.end();
     const blocked = isAborted ? null : blockedOf(db, request);
     if (db.accesses !== null && result.status !== 'deferred') result = { ...result, accesses: db.accesses };

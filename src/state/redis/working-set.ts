@@ -4,6 +4,7 @@
  *
  * Spilling assigns page numbers and collection ids, and a dropped page is charged again, so these counts must depend only on what the request does, never on a cache.
  */
+import { TooManyChanges } from './aborted.ts';
 
 /** A collection, as far as its memory is concerned. */
 export interface PageHolder {
@@ -29,6 +30,9 @@ export class WorkingSet {
   changedBytes = 0;
   /** The approximate memory that spilling has freed. */
   spilledBytes = 0;
+  /** The `ChangeLimit` of the request, and the size of the committed pages that it has moved to new numbers. */
+  changeBytesMax = Infinity;
+  relocatedBytes = 0;
   /** The approximate memory of the pages that have been loaded since they were last dropped. */
   loadedBytes = 0;
   /** The collections that have gained nodes since they last dropped them, and since they last spilled. */
@@ -54,6 +58,12 @@ export class WorkingSet {
     if (pageBytes >= FILED_PAGE_BYTES_MIN) this.spilledBytes += pageBytes - REFERENCE_BYTES;
   }
 
+  /** Such a page can reach the disk before the request ends, so the limit cannot wait until then. */
+  relocated(pageBytes: number): void {
+    this.relocatedBytes += pageBytes;
+    if (this.relocatedBytes > this.changeBytesMax) throw new TooManyChanges(this.changeBytesMax);
+  }
+
   /** Call this only between operations on trees. */
   shrink(bytesMax: number): void {
     if (this.loadedBytes > UNCHANGED_SHARE * bytesMax) {
@@ -68,7 +78,7 @@ export class WorkingSet {
   end(): void {
     if (this.#spillers !== null) for (const holder of this.#spillers) holder.removeUncommitted();
     this.#loaders = this.#changers = this.#spillers = null;
-    this.loadedBytes = this.changedBytes = this.spilledBytes = 0;
+    this.loadedBytes = this.changedBytes = this.spilledBytes = this.relocatedBytes = 0;
   }
 
   #spill(): void {

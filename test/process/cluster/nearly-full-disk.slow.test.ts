@@ -157,6 +157,32 @@ for (const replies of ['acknowledged', 'unacknowledged'])
     assert.ok(disk.freeBytes > 0);
   });
 
+test('a burst waits, and no removal from a hash that has filled the disk can take the rest', { skip }, async (t) => {
+  const [RedisPort = 0] = await freePorts(1);
+  await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
+  using disk = mountFor(cluster, 0);
+  disk.remount('size=64m');
+  cluster.startAll();
+  await cluster.leader();
+  const redis = redisClient(t, RedisPort);
+  const value = 'v'.repeat(1_000);
+  let fields = 0;
+  const add = () => isAccepted(redis.hset('hash', ...times(250, () => [`${fields++}`, value]).flat()));
+  // Each of these rewrites about four times its own size.
+  assert.deepEqual(new Set(await Promise.all(times(64, add))), new Set([true]));
+  while (await add());
+  const length = await redis.hlen('hash');
+  const removed = times(Math.floor(length / 4), (at) => `${4 * at}`);
+  await assert.rejects(redis.hdel('hash', ...removed), /OOM the disks have space to rewrite only/);
+  const [parts, singles] = [removed.slice(0, 2_000), removed.slice(2_000)];
+  await Promise.all(times(10, (at) => redis.hdel('hash', ...parts.slice(200 * at, 200 * (at + 1)))));
+  await Promise.all(singles.map((field) => redis.hdel('hash', field)));
+  assert.equal(await redis.hlen('hash'), length - removed.length);
+  await redis.del('hash');
+  await until('writes resume', add);
+  assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
+});
+
 /** Fills a disk until less than the smallest reserve is left, even once the log has shrunk. */
 async function nearlyFill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<void> {
   const { walBytesOnDisk = 0 } = (await cluster.status(id)) ?? {};

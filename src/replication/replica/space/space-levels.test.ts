@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SpaceLevel } from '../../../common/state-machine.ts';
-import { assess, levelOfQuorum, remedyFor, type DiskUsage } from './space-levels.ts';
+import {
+  assess,
+  changeLimitOf,
+  changeLimitOfQuorum,
+  levelOfQuorum,
+  remedyFor,
+  type DiskUsage,
+} from './space-levels.ts';
 
 const MIB = 1024 * 1024;
 
@@ -66,4 +73,15 @@ test('a cluster has the best level that a quorum of its connected servers has', 
   assert.equal(levelOfQuorum(['nearly-full', 'ample'], 2), 'nearly-full');
   assert.equal(levelOfQuorum(['nearly-full', 'ample', 'freeing'], 2), 'freeing');
   assert.equal(levelOfQuorum(['ample'], 2), 'ample');
+});
+
+test('an entry can change at most a third of the free space, and the limit rarely moves', () => {
+  let limit = Infinity;
+  const limitAt = (freeBytes: number, stateBytes = 1_000): number =>
+    (limit = changeLimitOf({ freeBytes, stateBytes, dirtyBytes: 0 } as DiskUsage, 100, limit));
+  const limits = [3_000, 2_400, 1_900, 1_600, 2_300, 3_600, 0, 5_000, 6_000].map((free) => limitAt(free));
+  assert.deepEqual(limits, [Infinity, 600, 600, 400, 400, 900, 25, 1_250, Infinity]);
+  assert.equal(limitAt(0, 20), Infinity, 'a small state needs no limit');
+  assert.equal(changeLimitOfQuorum([5, Infinity, 70], 2), 70);
+  assert.equal(changeLimitOfQuorum([5], 2), 5);
 });

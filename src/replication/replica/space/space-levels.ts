@@ -18,6 +18,11 @@ const LOG_SEGMENTS_MIN = 2;
 /** Only small values can use free database pages, so these count in part, and this share of the reserve must be free anyway. */
 const FREE_PAGES_WEIGHT = 1 / 2;
 export const RESERVE_FREE_SHARE = 1 / 4;
+/** One entry can change at most this share of the free space. The changes that already wait for a checkpoint can take half of it. */
+const CHANGE_FREE_SHARE = 1 / 3;
+/** Each new limit takes a log entry, so it is set to this share of what is possible, and rises only by this factor or more. */
+const CHANGE_LIMIT_SHARE = 3 / 4;
+const CHANGE_LIMIT_RISE = 1.5;
 
 /** The levels of a server, best first. One that is `freeing` is below its reserve, but is still recovering space by itself. */
 const SERVER_LEVELS = ['ample', 'short', 'freeing', 'nearly-full'] as const;
@@ -96,3 +101,17 @@ export function levelOfQuorum(levels: readonly ServerLevel[], quorum: number): S
   }
   return 'nearly-full';
 }
+
+/** How many bytes one entry can change on a disk, or Infinity if it could rewrite the whole state. `before` is the previous result. */
+export function changeLimitOf(usage: DiskUsage, reserveBytes: number, before: number): number {
+  // Even a full disk must let small removals through.
+  const bytesMin = Math.ceil(RESERVE_FREE_SHARE * reserveBytes);
+  const possible = Math.max(bytesMin, CHANGE_FREE_SHARE * usage.freeBytes);
+  if (possible >= (before === Infinity ? 1 : 2) * (usage.stateBytes + usage.dirtyBytes)) return Infinity;
+  const wanted = Math.max(bytesMin, Math.round(CHANGE_LIMIT_SHARE * possible));
+  return wanted < CHANGE_LIMIT_RISE * before && CHANGE_LIMIT_SHARE * before <= wanted ? before : wanted;
+}
+
+/** The highest limit that a quorum of servers has. With fewer servers than that, it is the lowest of their limits. */
+export const changeLimitOfQuorum = (limits: readonly number[], quorum: number): number =>
+  limits.toSorted((a, b) => (a > b ? -1 : 1))[Math.min(quorum, limits.length) - 1] ?? Infinity;

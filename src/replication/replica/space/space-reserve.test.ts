@@ -55,7 +55,7 @@ test('a disk that keeps becoming short is logged once, with the space that is al
     machine: {},
     logger: { warn: (fields: object) => lines.push(fields) },
   };
-  const reserve = new SpaceReserve(parts as never, { engine: { members: [] }, release: () => 3 } as never);
+  const reserve = new SpaceReserve(parts as never, { engine: { members: [], voters: { members: [] } }, release: () => 3 } as never);
   const levels = [8, 0, 8].map((dirtyMib, nowMs) => {
     store.dirtyBytes = dirtyMib * MIB;
     reserve.tick(nowMs);
@@ -68,6 +68,7 @@ test('a disk that keeps becoming short is logged once, with the space that is al
 /** A server with a reserve of 256 MiB. `tickAt` applies an entry, which takes a millisecond, and returns `mustWait` and what the reserve has started. */
 function shortServer(entryBytes = 0, release = RELEASE) {
   const notices: object[] = [];
+  const limits: number[] = [];
   const calls: string[] = [];
   const disk = { freeBytes: 200 * MIB };
   const store = {
@@ -101,7 +102,7 @@ function shortServer(entryBytes = 0, release = RELEASE) {
     node: { id: 0 },
     space: { isFull: false, refusal: '' },
     clock: { monotonicMs: () => store.position.index },
-    machine: { space: user },
+    machine: { space: user, limitChanges: (bytesMax: number) => limits.push(bytesMax) },
     transport: { send: (_: number, notice: object) => notices.push(notice) },
     logger: { warn: () => undefined, info: () => undefined },
   };
@@ -112,7 +113,7 @@ function shortServer(entryBytes = 0, release = RELEASE) {
     reserve.tick(store.position.index++);
     return [reserve.mustWait, ...calls.splice(0)];
   };
-  return { reserve, store, user, notices, space: parts.space, tickAt };
+  return { reserve, store, user, notices, limits, space: parts.space, tickAt };
 }
 
 test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
@@ -193,5 +194,17 @@ test('peers learn that a server is freeing space, or that it is nearly full if t
     return notices;
   });
   assert.deepEqual(before, [{ type: 'DiskSpace', level: 'nearly-full' }]);
-  assert.deepEqual(since, [{ type: 'DiskSpace', level: 'nearly-full', isFreeing: true }]);
+  assert.deepEqual(since, [{ type: 'DiskSpace', level: 'nearly-full', isFreeing: true, changeBytesMax: 64 * MIB }]);
+});
+
+test('after a large change, garbage is collected until another one of the same limit fits', () => {
+  const { user, limits, tickAt } = shortServer();
+  assert.deepEqual(tickAt(4_000), [false]);
+  user.unsavedBytes = 1_000 * MIB;
+  assert.deepEqual(tickAt(4_000), [true, 'checkpoint']);
+  assert.deepEqual(tickAt(1_900), [true, 'checkpoint', 'urgent']);
+  user.unsavedBytes = 0;
+  assert.deepEqual(tickAt(1_900), [true, 'urgent']);
+  assert.deepEqual(tickAt(2_100), [false]);
+  assert.deepEqual([...new Set(limits)], [1_000 * MIB, 475 * MIB]);
 });

@@ -11,6 +11,8 @@ import type { DiskSpace } from './disk-space.ts';
 import { Freeing } from './freeing.ts';
 import {
   assess,
+  changeLimitOf,
+  changeLimitOfQuorum,
   levelOfQuorum,
   remedyFor,
   RESERVE_BYTES_MAX,
@@ -66,7 +68,7 @@ interface ReserveParts {
   >;
   readonly space: Pick<DiskSpace, 'isFull' | 'refusal'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly machine: Pick<StateMachine, 'space'>;
+  readonly machine: Pick<StateMachine, 'space' | 'limitChanges'>;
   readonly transport: Pick<Transport, 'send' | 'connected'>;
   readonly logger: Logger;
 }
@@ -76,6 +78,18 @@ interface ReserveHooks {
   /** Returns the cluster version. */
   readonly release: () => number;
 }
+
+/** What a server tells its peers about its disk. */
+interface DiskReport {
+  readonly level: ServerLevel;
+  readonly changeBytesMax: number;
+}
+
+/** Peers assume this until they get a report. */
+const PLENTY: DiskReport = { level: 'ample', changeBytesMax: Infinity };
+
+const isPlenty = ({ level, changeBytesMax }: DiskReport): boolean =>
+  level === 'ample' && changeBytesMax === Infinity;
 
 /** Measures this server's disk, exchanges the result with its peers, and frees what it can while space is short. */
 export class SpaceReserve {
@@ -98,9 +112,13 @@ export class SpaceReserve {
   #freeing: Freeing | null = null;
   /** See `SPARE_SHARE`. It is negative below the reserve. */
   #spareBytes = Infinity;
-  /** The levels of the peers that lack space. */
-  readonly #peerLevels = new Map<MemberId, ServerLevel>();
-  /** False while this server has only ever had ample space, which its peers assume. */
+  #freeBytes = Infinity;
+  #changeBytesMax = Infinity;
+  /** The most that an entry which waits to be applied can change. Its limit was set before the entries ahead of it took their space. */
+  #waitingChangeBytes = 0;
+  /** The reports other than `PLENTY`. */
+  readonly #peers = new Map<MemberId, DiskReport>();
+  /** False while this server has only ever had plenty of space. */
   #hasReported = false;
   /** True if any server lacked space at the last tick. */
   #wasAnyShort = false;
@@ -167,7 +185,7 @@ export class SpaceReserve {
     if (store.checkpointError !== null || space.isFull) return false;
     if (this.#dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * this.reserveBytes, this.#spareBytes)) return true;
     if (this.#replayBytes > this.backlogBytesMax) return true;
-    return this.#isBelow(URGENT_SHARE) && machine.space?.isDefragmenting === true;
+    return this.#isUrgent && machine.space?.isDefragmenting === true;
   }
 
   /**
@@ -181,7 +199,7 @@ export class SpaceReserve {
   tick(nowMs: number): void {
     if (nowMs >= this.#measureAtMs || this.mustWait) this.#measure(nowMs);
     const isFreeing = this.#level === 'freeing';
-    if ((isFreeing || this.#isBelow(URGENT_SHARE)) && !this.#isReclaiming) this.#reclaim();
+    if ((isFreeing || this.#isUrgent) && !this.#isReclaiming) this.#reclaim();
     if (this.#hasReported && nowMs >= this.#repeatAtMs) {
       this.#repeatAtMs = nowMs + INTERVAL_MS;
       // A notice can be lost, and the cluster version can rise.
@@ -192,23 +210,21 @@ export class SpaceReserve {
       }
     }
     // While any server lacks space, the cluster's level also changes with the connections and the membership.
-    const isAnyShort = this.#level !== 'ample' || this.#peerLevels.size > 0;
-    if (isAnyShort || this.#wasAnyShort) {
-      this.#quorumLevel = this.#clusterLevel();
-      this.#parts.machine.space?.report(this.level, spaceLevelOf(this.#quorumLevel));
-    }
+    const isAnyShort = this.#level !== 'ample' || this.#changeBytesMax < Infinity || this.#peers.size > 0;
+    if (isAnyShort || this.#wasAnyShort) this.#assessCluster();
     this.#wasAnyShort = isAnyShort;
     this.#checkStuck(nowMs);
   }
 
-  onNotice(from: MemberId, { level, isFreeing }: Omit<SpaceNotice, 'type'>): void {
-    if (level === 'ample') this.#peerLevels.delete(from);
-    else this.#peerLevels.set(from, isFreeing === true ? 'freeing' : level);
+  onNotice(from: MemberId, { level, isFreeing, changeBytesMax = Infinity }: Omit<SpaceNotice, 'type'>): void {
+    const report: DiskReport = { level: isFreeing === true ? 'freeing' : level, changeBytesMax };
+    if (isPlenty(report)) this.#peers.delete(from);
+    else this.#peers.set(from, report);
   }
 
   /** The peer may have restarted with more space, in which case it reports nothing. */
   onConnected(peer: MemberId): void {
-    this.#peerLevels.delete(peer);
+    this.#peers.delete(peer);
     if (this.#hasReported) this.#notify(peer);
   }
 
@@ -225,8 +241,13 @@ export class SpaceReserve {
     return this.shortage !== null && this.shortage.freeBytes < share * this.reserveBytes;
   }
 
+  /** Whether garbage must be collected before the next entry, which might not fit otherwise. */
+  get #isUrgent(): boolean {
+    return this.#isBelow(URGENT_SHARE) || this.#freeBytes < 2 * this.#waitingChangeBytes;
+  }
+
   get #backlogBytesMin(): number {
-    const leftBytes = Math.min(this.shortage?.freeBytes ?? Infinity, this.reserveBytes);
+    const leftBytes = Math.min(this.#freeBytes, this.reserveBytes);
     // Even a full disk must let removals through.
     return BACKLOG_RESERVE_SHARE * Math.max(leftBytes, RESERVE_FREE_SHARE * this.reserveBytes);
   }
@@ -279,6 +300,7 @@ export class SpaceReserve {
     const { level, reserveBytes, pendingBytes, slackBytes } = assess(usage, this.level);
     this.#measureAtMs = nowMs + Math.min(INTERVAL_MS, slackBytes / WRITTEN_BYTES_PER_MS);
     this.reserveBytes = reserveBytes;
+    this.#freeBytes = Math.max(0, freeBytes);
     const spareBytes = SPARE_SHARE * (freeBytes - reserveBytes);
     this.#spareBytes = spareBytes < SPARE_BYTES_UNLIMITED ? spareBytes : Infinity;
     this.isConserving = slackBytes < 0;
@@ -294,21 +316,32 @@ export class SpaceReserve {
     // Large checkpoints need much temporary space.
     const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
     if (isDue || this.#replayBytes > Math.max(this.#backlogBytesMin, spareBytes / 2)) store.checkpoint();
-    const next = level === 'nearly-full' ? this.#levelBelowReserve(nowMs, freeBytes) : level;
-    if (next !== this.#level) this.#changeLevel(next, nowMs, Math.max(0, freeBytes), pendingBytes);
+    if (supports(this.#hooks.release(), 'changeLimit'))
+      this.#limitChanges(changeLimitOf(usage, reserveBytes, this.#changeBytesMax), nowMs);
+    const next = level === 'nearly-full' ? this.#levelBelowReserve(nowMs) : level;
+    if (next !== this.#level) this.#changeLevel(next, nowMs, pendingBytes);
   }
 
-  #levelBelowReserve(nowMs: number, freeBytes: number): ServerLevel {
+  #limitChanges(bytesMax: number, nowMs: number): void {
+    const earlierBytes = this.mustWait ? this.#waitingChangeBytes : 0;
+    this.#waitingChangeBytes = Math.max(earlierBytes, bytesMax === Infinity ? 0 : bytesMax);
+    if (bytesMax === this.#changeBytesMax) return;
+    this.#changeBytesMax = bytesMax;
+    this.#hasReported = true;
+    this.#repeatAtMs = nowMs;
+  }
+
+  #levelBelowReserve(nowMs: number): ServerLevel {
     const { store, clock, space } = this.#parts;
     if (this.#level === 'nearly-full' || space.refusal !== '') return 'nearly-full';
     this.#freeing ??= new Freeing(store, clock);
     const gainBytesMin = GAIN_RESERVE_SHARE * this.reserveBytes;
-    return this.#freeing.hasFailed(nowMs, freeBytes, gainBytesMin) ? 'nearly-full' : 'freeing';
+    return this.#freeing.hasFailed(nowMs, this.#freeBytes, gainBytesMin) ? 'nearly-full' : 'freeing';
   }
 
-  #changeLevel(level: ServerLevel, nowMs: number, freeBytes: number, pendingBytes: number): void {
+  #changeLevel(level: ServerLevel, nowMs: number, pendingBytes: number): void {
     const { logger } = this.#parts;
-    const fields = { freeBytes, pendingBytes, reserveBytes: Math.round(this.reserveBytes) };
+    const fields = { freeBytes: this.#freeBytes, pendingBytes, reserveBytes: Math.round(this.reserveBytes) };
     if (level !== 'freeing') this.#freeing = null;
     if (level === 'nearly-full')
       logger.warn(fields, 'the disk is nearly full: remove data or add disk space');
@@ -329,7 +362,8 @@ export class SpaceReserve {
     const isFreeing = this.#level === 'freeing';
     // A leader that cannot be asked to wait has to refuse writes.
     const notice = { type: 'DiskSpace', level: isFreeing ? 'nearly-full' : this.level } as const;
-    transport.send(member, supports(release, 'spaceFreeing') ? { ...notice, isFreeing } : notice);
+    const limit = this.#changeBytesMax < Infinity && { changeBytesMax: this.#changeBytesMax };
+    transport.send(member, supports(release, 'spaceFreeing') ? { ...notice, isFreeing, ...limit } : notice);
   }
 
   #reclaim(): void {
@@ -340,7 +374,7 @@ export class SpaceReserve {
     this.#reclaimedState = state;
     if (space.isFull || this.#isBelow(RESERVE_FREE_SHARE)) machine.space?.shed();
     // A backup keeps the files that it reads, so rewriting them would only take more space.
-    if (!isPinned) machine.space?.reclaim(this.#isBelow(URGENT_SHARE));
+    if (!isPinned) machine.space?.reclaim(this.#isUrgent);
     this.#isReclaiming = true;
     store.whenDurable(() => (this.#isReclaiming = false));
   }
@@ -368,13 +402,18 @@ export class SpaceReserve {
   }
 
   /** Writes can continue as long as the servers that have space can commit them. */
-  #clusterLevel(): ServerLevel {
-    const { node, transport } = this.#parts;
-    if (!supports(this.#hooks.release(), 'spaceReserve')) return 'ample';
+  #assessCluster(): void {
+    const { node, transport, machine } = this.#parts;
     const { members, quorum } = this.#hooks.engine.voters;
-    const levels = members
+    const own = { level: this.#level, changeBytesMax: this.#changeBytesMax };
+    const reports = members
       .filter((member) => member === node.id || transport.connected(serverOf(member)))
-      .map((member) => (member === node.id ? this.#level : (this.#peerLevels.get(member) ?? 'ample')));
-    return levelOfQuorum(levels, quorum);
+      .map((member) => (member === node.id ? own : (this.#peers.get(member) ?? PLENTY)));
+    const release = this.#hooks.release();
+    const levels = reports.map(({ level }) => level);
+    this.#quorumLevel = supports(release, 'spaceReserve') ? levelOfQuorum(levels, quorum) : 'ample';
+    machine.space?.report(this.level, spaceLevelOf(this.#quorumLevel));
+    const limits = reports.map(({ changeBytesMax }) => changeBytesMax);
+    if (supports(release, 'changeLimit')) machine.limitChanges?.(changeLimitOfQuorum(limits, quorum));
   }
 }

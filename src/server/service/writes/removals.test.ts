@@ -73,7 +73,7 @@ test('the removals of a pipeline are executed although its other writes are refu
   const service = new TestService(clock, machine, {
     reserve,
     propose: (command, _deadlineMs, done) =>
-      clock.defer(() => done({ ok: true, result: machine.apply(command, 1, true, ++index), stampMs: 1 })),
+      clock.defer(() => done({ ok: true, result: machine.apply(command, 1, true, ++index) })),
   });
   const write = (...ops: Op[]): unknown => {
     const outcomes: WriteOutcome[] = [];

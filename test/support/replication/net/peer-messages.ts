@@ -142,7 +142,11 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
   LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint, isContinuous: bool }),
   ClockRequest: of<Of<'ClockRequest'>>('ClockRequest', { term: uint, logTimeMs: uint }),
   ClockResponse: of<Of<'ClockResponse'>>('ClockResponse', { term: uint, logTimeMs: uint, wallMs: uint }),
-  DiskSpace: of<Of<'DiskSpace'>>('DiskSpace', { level: fc.constantFrom(...SPACE_LEVELS), isFreeing: fc.boolean() }),
+  DiskSpace: of<Of<'DiskSpace'>>('DiskSpace', {
+    level: fc.constantFrom(...SPACE_LEVELS),
+    isFreeing: fc.boolean(),
+    changeBytesMax: uint,
+  }),
   FitnessRequest: of<Of<'FitnessRequest'>>('FitnessRequest', {}),
   FitnessReport: of<Of<'FitnessReport'>>('FitnessReport', {
     defect: fc.constantFrom(...DEFECTS),
