@@ -1,3 +1,4 @@
+import { statfsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import type { Series } from '../../api/http/series.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -7,7 +8,7 @@ import { Shared } from '../../base/shared.ts';
 import { freeBytes } from '../../replication/wal/free-space.ts';
 import { askAll } from '../peers/admin-client.ts';
 import { findProblems } from '../problems/problems.ts';
-import type { ServerParts, Usage } from '../status/parts.ts';
+import type { DiskUse, ServerParts, Usage } from '../status/parts.ts';
 import type { Activity } from '../service/activity/activity.ts';
 import { CounterTimes } from './counter-times.ts';
 import { Holders, type HoldersParts } from './holders.ts';
@@ -95,6 +96,21 @@ export class Diagnostics {
       const message = `server ${server} runs an older version of kvraft that keeps no time series`;
       throw new KvraftError('UNSUPPORTED_VERSION', message);
     });
+  }
+
+  /** Measures the data disk now, because the last sample may be older than what has filled it. Undefined if its size is unknown. */
+  diskUse(): DiskUse | undefined {
+    const { wal, store, dataDirectory } = this.#parts;
+    try {
+      const space = statfsSync(dataDirectory);
+      // The used blocks have the same unit as the available ones.
+      space.bavail = space.blocks - space.bfree;
+      const usedBytes = freeBytes(dataDirectory, space);
+      const ownBytes = wal.bytesOnDisk + store.bytesOnDisk + (store.pinned?.bytes ?? 0);
+      return usedBytes === Infinity ? undefined : { ownBytes, otherBytes: Math.max(0, usedBytes - ownBytes) };
+    } catch {
+      return undefined;
+    }
   }
 
   stop(): void {

@@ -361,6 +361,14 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       cluster({ diskSpace: 'short', diskFreeBytes: 2 ** 30 }),
       /low on space \(1 GiB free\).*kvraft du.*delete keys/,
     ],
+    [
+      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 25, otherBytes: 2 ** 27 } }),
+      /=> add disk space, or delete files outside .* uses 32 MiB of its disk, and other files 128 MiB\); or delete keys/,
+    ],
+    [
+      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 27, otherBytes: 2 ** 25 } }),
+      /=> `kvraft du` shows what uses the space/,
+    ],
     [cluster({}, { diskSpace: 'nearly-full' }), /^warning \[1\] .* nearly full =>/],
   ],
   'cluster-full': [

@@ -22,7 +22,8 @@ const REMEDIES = {
   keyBytesMax:
     'use shorter keys; unless the client uses Redis or etcd, you can raise it with kvraft settings set keyBytesMax <value> (before cluster version 5, in the configuration)',
   storageQuota: 'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set',
-  diskSpace: 'follow the advice for the disks or the etcd alarm in kvraft status',
+  diskSpace:
+    'if writes still fail, delete keys (kvraft du shows the largest), add disk space, or clear any etcd alarm',
   requestChanges: 'change fewer elements or keys with each request, delete whole keys, or add disk space',
   rateQuota: 'raise the quota with kvraft quota set <prefix> --requests <number>',
   watches: 'spread watches and blocked commands over more connections and servers',

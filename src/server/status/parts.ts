@@ -64,12 +64,20 @@ export interface ServerParts {
   };
   readonly diagnostics: {
     readonly diskFreeBytes: number | null;
+    diskUse(): DiskUse | undefined;
     readonly inodes: Usage | null;
     readonly stateFileBytes: number;
     readonly problems: { read(): readonly Problem[] };
   };
   readonly listeners: { readonly tlsUsage: TlsUsage | null; status(): readonly ListenerStatus[] };
   readonly integrity: { status(): IntegrityStatus };
+}
+
+export interface DiskUse {
+  /** The size of the server's log and state. */
+  readonly ownBytes: number;
+  /** What all other files take on the same file system. */
+  readonly otherBytes: number;
 }
 
 export interface Usage {

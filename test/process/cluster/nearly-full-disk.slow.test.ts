@@ -157,31 +157,35 @@ for (const replies of ['acknowledged', 'unacknowledged'])
     assert.ok(disk.freeBytes > 0);
   });
 
-test('a burst waits, and no removal from a hash that has filled the disk can take the rest', { skip }, async (t) => {
-  const [RedisPort = 0] = await freePorts(1);
-  await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
-  using disk = mountFor(cluster, 0);
-  disk.remount('size=64m');
-  cluster.startAll();
-  await cluster.leader();
-  const redis = redisClient(t, RedisPort);
-  const value = 'v'.repeat(1_000);
-  let fields = 0;
-  const add = () => isAccepted(redis.hset('hash', ...times(250, () => [`${fields++}`, value]).flat()));
-  // Each of these rewrites about four times its own size.
-  assert.deepEqual(new Set(await Promise.all(times(64, add))), new Set([true]));
-  while (await add());
-  const length = await redis.hlen('hash');
-  const removed = times(Math.floor(length / 4), (at) => `${4 * at}`);
-  await assert.rejects(redis.hdel('hash', ...removed), /OOM the disks have space to rewrite only/);
-  const [parts, singles] = [removed.slice(0, 2_000), removed.slice(2_000)];
-  await Promise.all(times(10, (at) => redis.hdel('hash', ...parts.slice(200 * at, 200 * (at + 1)))));
-  await Promise.all(singles.map((field) => redis.hdel('hash', field)));
-  assert.equal(await redis.hlen('hash'), length - removed.length);
-  await redis.del('hash');
-  await until('writes resume', add);
-  assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
-});
+test(
+  'a burst waits, and no removal from a hash that has filled the disk can take the rest',
+  { skip },
+  async (t) => {
+    const [RedisPort = 0] = await freePorts(1);
+    await using cluster = await ProcessCluster.create(1, {}, () => ({ RedisPort }));
+    using disk = mountFor(cluster, 0);
+    disk.remount('size=64m');
+    cluster.startAll();
+    await cluster.leader();
+    const redis = redisClient(t, RedisPort);
+    const value = 'v'.repeat(1_000);
+    let fields = 0;
+    const add = () => isAccepted(redis.hset('hash', ...times(250, () => [`${fields++}`, value]).flat()));
+    // Each of these rewrites about four times its own size.
+    assert.deepEqual(new Set(await Promise.all(times(64, add))), new Set([true]));
+    while (await add());
+    const length = await redis.hlen('hash');
+    const removed = times(Math.floor(length / 4), (at) => `${4 * at}`);
+    await assert.rejects(redis.hdel('hash', ...removed), /OOM the disks have space to rewrite only/);
+    const [parts, singles] = [removed.slice(0, 2_000), removed.slice(2_000)];
+    await Promise.all(times(10, (at) => redis.hdel('hash', ...parts.slice(200 * at, 200 * (at + 1)))));
+    await Promise.all(singles.map((field) => redis.hdel('hash', field)));
+    assert.equal(await redis.hlen('hash'), length - removed.length);
+    await redis.del('hash');
+    await until('writes resume', add);
+    assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');
+  },
+);
 
 /** Fills a disk until less than the smallest reserve is left, even once the log has shrunk. */
 async function nearlyFill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<void> {
@@ -217,6 +221,7 @@ test('every protocol can remove data, but not add any, while a majority lacks sp
   assert.deepEqual((await status()).match(/^\w+ \[.*\]\n[^(\n]*\w/gm), [
     'warning [disk-low]\n  server 0 has a disk that is nearly full',
   ]);
+  assert.match(await status(), /server\s+0\s+uses[^]*other\s+files\s+1[23]\d(\.\d)?\s+MiB/);
   const lease = await client.lease({ ttl: 600_000 });
   await client.put('leased', 'v', { lease });
   for (const key of ['rpc', 'text', 'memcached', 'http', 'etcd/1', 'etcd/2', 'range/1', 'stays'])

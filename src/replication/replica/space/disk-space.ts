@@ -7,6 +7,10 @@ export interface DiskSpaceParts {
   readonly logger: Logger;
 }
 
+/** Removes the paths from a `refusal`, for users who must not learn the layout of the machine. */
+export const withoutPaths = (refusal: string): string =>
+  refusal.replace(/ '.*[\\/].*'| in \S*[\\/].*?(?=: )/g, '');
+
 /**
  * Tracks whether this server's disk accepts writes: the log must have reserved its next segment, and the last
  * checkpoint must have succeeded. The log and the store retry on their own.

@@ -55,7 +55,10 @@ test('a disk that keeps becoming short is logged once, with the space that is al
     machine: {},
     logger: { warn: (fields: object) => lines.push(fields) },
   };
-  const reserve = new SpaceReserve(parts as never, { engine: { members: [], voters: { members: [] } }, release: () => 3 } as never);
+  const reserve = new SpaceReserve(
+    parts as never,
+    { engine: { members: [], voters: { members: [] } }, release: () => 3 } as never,
+  );
   const levels = [8, 0, 8].map((dirtyMib, nowMs) => {
     store.dirtyBytes = dirtyMib * MIB;
     reserve.tick(nowMs);
@@ -107,7 +110,7 @@ function shortServer(entryBytes = 0, release = RELEASE) {
     logger: { warn: () => undefined, info: () => undefined },
   };
   const engine = { members: [0, 1], voters: { members: [0], quorum: 1 } };
-  const reserve = new SpaceReserve(parts as never, { engine, release: () => release } as never);
+  const reserve = new SpaceReserve(parts as never, { engine, release: () => release });
   const tickAt = (freeMib: number): unknown[] => {
     disk.freeBytes = freeMib * MIB;
     reserve.tick(store.position.index++);
@@ -194,7 +197,9 @@ test('peers learn that a server is freeing space, or that it is nearly full if t
     return notices;
   });
   assert.deepEqual(before, [{ type: 'DiskSpace', level: 'nearly-full' }]);
-  assert.deepEqual(since, [{ type: 'DiskSpace', level: 'nearly-full', isFreeing: true, changeBytesMax: 64 * MIB }]);
+  assert.deepEqual(since, [
+    { type: 'DiskSpace', level: 'nearly-full', isFreeing: true, changeBytesMax: 64 * MIB },
+  ]);
 });
 
 test('after a large change, garbage is collected until another one of the same limit fits', () => {
@@ -207,4 +212,19 @@ test('after a large change, garbage is collected until another one of the same l
   assert.deepEqual(tickAt(1_900), [true, 'urgent']);
   assert.deepEqual(tickAt(2_100), [false]);
   assert.deepEqual([...new Set(limits)], [1_000 * MIB, 475 * MIB]);
+});
+
+test('clients learn why a disk rejects writes, but not where its files are', () => {
+  const { reserve, space } = shortServer();
+  for (const [refusal, shown] of [
+    ["ENOSPC: no space left on device, open '/srv/my data/log/7'", 'ENOSPC: no space left on device, open'],
+    ["EROFS: read-only file system, rename 'data/a' -> 'data/b'", 'EROFS: read-only file system, rename'],
+    [
+      'cannot open the state in /srv/my data/state-1: EIO: i/o error',
+      'cannot open the state: EIO: i/o error',
+    ],
+  ] as const) {
+    space.refusal = refusal;
+    assert.equal(reserve.refusal, shown);
+  }
 });

@@ -7,7 +7,7 @@ import type { SpaceNotice, Transport } from '../../net/transport.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Store } from '../../store/store.ts';
 import type { Wal } from '../../wal/wal-types.ts';
-import type { DiskSpace } from './disk-space.ts';
+import { withoutPaths, type DiskSpace } from './disk-space.ts';
 import { Freeing } from './freeing.ts';
 import {
   assess,
@@ -162,7 +162,9 @@ export class SpaceReserve {
   /** Why proposals are rejected, or empty. Removals are accepted on a full disk, because they can make the next checkpoint fit. */
   get refusal(): string {
     const { space } = this.#parts;
-    return this.acceptsOnlyRemovals && space.isFull && this.#hasLogSpace ? '' : space.refusal;
+    const { refusal } = space;
+    if (refusal === '' || (this.acceptsOnlyRemovals && space.isFull && this.#hasLogSpace)) return '';
+    return withoutPaths(refusal);
   }
 
   /** Why this many bytes of entries are rejected, or empty. A removal that does not fit into the log of a full disk would block all later ones. */

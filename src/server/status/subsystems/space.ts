@@ -8,6 +8,7 @@ import type { SpaceRemedy } from '../../../replication/replica/space/space-level
 import type { PinnedSpace } from '../../../replication/store/store.ts';
 import { perCluster, perServer, type Facts } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
+import type { DiskUse } from '../parts.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOutage, type HealthFields } from './health.ts';
 import { stepForObstacle, type IntegrityFields } from './integrity.ts';
@@ -20,6 +21,8 @@ export interface SpaceFields {
   readonly diskSpace?: SpaceLevel;
   /** Absent while the space is ample, and before version 0.5.0. */
   readonly spaceRemedy?: SpaceRemedy;
+  /** What takes the space of the data disk. Absent while the space is ample, and before version 0.6.0. */
+  readonly diskUse?: DiskUse;
   /** Present while a backup reads this server's state. */
   readonly pinnedByBackup?: PinnedSpace;
   /** True while the cluster refuses writes that add data, because too few servers have space. Absent before version 0.4.0. */
@@ -35,6 +38,11 @@ export const fields: Fields<SpaceFields> = {
   },
   diskSpace: { read: ({ replica }) => replica.reserve.level, othersSee: all },
   spaceRemedy: { read: ({ replica }) => replica.reserve.shortage?.remedy, othersSee: all },
+  diskUse: {
+    read: ({ replica, diagnostics }) =>
+      replica.reserve.shortage === null ? undefined : diagnostics.diskUse(),
+    othersSee: all,
+  },
   pinnedByBackup: { read: ({ store }) => store.pinned ?? undefined, othersSee: all },
   refusesNewData: { read: ({ machine }) => machine.isNearlyFull, othersSee: all },
   alarms: { read: ({ machine }) => machine.alarms.active, othersSee: all },
@@ -66,16 +74,29 @@ export const OLD_COPIES_TAKE_SPACE = 'the files from before its rebuild take the
 
 const ADD_SPACE = 'add disk space, or delete files outside the data directory';
 
-function stepForRefusal(
-  { refusal, lowResources = [], spaceRemedy }: Status,
-  { command }: Facts<Status>,
-): string {
+/** A server's own journal, and the files that it is freeing or receiving, count as other files. They take less than this. */
+const OTHER_SHARE_MIN = 1 / 2;
+const OTHER_BYTES_MIN = 4 * 1024 * 1024;
+
+/** Names the other files on the disks of these servers, if they take enough to matter. Otherwise it is empty. */
+function otherFiles(servers: readonly Status[]): string {
+  const notes = servers.flatMap(({ id, diskUse }) => {
+    const { ownBytes = 0, otherBytes = 0 } = diskUse ?? {};
+    return otherBytes < Math.max(OTHER_SHARE_MIN * ownBytes, OTHER_BYTES_MIN)
+      ? []
+      : `server ${id} uses ${bytesText(ownBytes)} of its disk, and other files ${bytesText(otherBytes)}`;
+  });
+  return notes.length === 0 ? '' : ` (${notes.join('; ')})`;
+}
+
+function stepForRefusal(server: Status, { command }: Facts<Status>): string {
+  const { refusal, lowResources = [], spaceRemedy } = server;
   if (/E[MN]FILE|too many open files/i.test(refusal)) return RAISE_OPEN_FILES;
   if (!/ENOSPC|EDQUOT|disk is full|quota exceeded/i.test(refusal))
     return 'check that its volume is mounted writable and has no I/O errors, and that its user is allowed to write the data directory';
   if (lowResources.some(({ resource }) => resource === 'inodes')) return FREE_INODES;
   const deleteKeys = `; if you can do neither, delete keys, starting with the newest: ${command('du')} shows them`;
-  return ADD_SPACE + (spaceRemedy === 'delete' ? deleteKeys : '');
+  return ADD_SPACE + otherFiles([server]) + (spaceRemedy === 'delete' ? deleteKeys : '');
 }
 
 /** The step that frees space on at least one of these servers. */
@@ -84,10 +105,13 @@ function stepForSpace(servers: readonly Status[], facts: Facts<Status>): string 
   const remedies = servers.flatMap(({ refusal, spaceRemedy = 'delete' }) =>
     refusal === '' ? spaceRemedy : [],
   );
-  if (remedies.length === 0 || isOutage(facts) || (leader?.refusal ?? '') !== '') return ADD_SPACE;
+  const others = otherFiles(servers);
+  const addSpace = ADD_SPACE + others;
+  if (remedies.length === 0 || isOutage(facts) || (leader?.refusal ?? '') !== '') return addSpace;
   if (!remedies.includes('delete'))
-    return `${ADD_SPACE}; the keys and their history take too little space to matter`;
+    return `${addSpace}; the keys and their history take too little space to matter`;
   const first = servers.some(isPinned) ? 'stop the running backup, or wait until it ends; ' : '';
+  if (others !== '') return `${first}${addSpace}; or delete keys: ${command('du')} shows them`;
   return `${first}${command('du')} shows what uses the space: delete keys, or add disk space`;
 }
 
