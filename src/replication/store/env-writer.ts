@@ -11,6 +11,7 @@ import { EnvReader } from './lmdb-reader.ts';
 import { EnvStates } from './lmdb-states.ts';
 import type { EntryTree } from './lmdb-tree.ts';
 import { verifyBeforeWrite } from './lmdb-write-check.ts';
+import { growthOf } from './lmdb-write-size.ts';
 import { withLinks } from './long-keys.ts';
 import { decodePosition, encodePosition } from './position-record.ts';
 import { sealedBytes, sealValue } from './sealed-value.ts';
@@ -207,6 +208,7 @@ export class EnvWriter {
     const written = position === null ? entries : [...entries, { key: POSITION_KEY, value: position }];
     let lastKey = this.#readLatest((tree) => {
       verifyBeforeWrite(tree, written);
+      this.#assertFits(tree, written);
       return position === null ? lastKeyOf(tree) : LAST_KEY;
     });
     this.#suspect = true;
@@ -249,16 +251,22 @@ export class EnvWriter {
     if (this.#suspect) this.#env.transactionSync(() => undefined);
   }
 
+  /** Throws if the disk has no space for a transaction. LMDB would print its failure to stderr, between the lines of the log. */
+  #assertFits(tree: EntryTree, records: readonly StoredRecord[]): void {
+    const freeBytes = this.#freeBytes;
+    if (keysWithin(freeBytes) === FULL_DISK_KEYS && growthOf(tree, records) > freeBytes) throw diskFull();
+  }
+
   /**
-   * Throws if the last write hit a full disk and no space has been freed since, because LMDB would only print
-   * the same error again. An occasional attempt is let through, since LMDB may have pages to reuse.
+   * Throws if the last write hit a full disk despite `#assertFits` and no space has been freed since, because LMDB
+   * would only print the same error again. An occasional attempt is let through, since LMDB may have pages to reuse.
    */
   #assertDiskSpace(): void {
     const lack = this.#lack;
     if (lack === null || ++lack.tries % TRIES_PER_PROBE === 0) return;
     const free = freeIn(this.#directory);
     if (free > lack.freeBytes || free === Infinity) return;
-    throw Object.assign(new Error('the disk is full'), { code: 'ENOSPC' });
+    throw diskFull();
   }
 
   /**
@@ -273,6 +281,8 @@ export class EnvWriter {
     return this.#buffer;
   }
 }
+
+const diskFull = (): Error => Object.assign(new Error('the disk is full'), { code: 'ENOSPC' });
 
 const keysWithin = (freeBytes: number): number =>
   Math.max(FULL_DISK_KEYS, Math.floor(freeBytes / FREE_BYTES_PER_KEY));

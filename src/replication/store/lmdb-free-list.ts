@@ -1,7 +1,7 @@
 /**
- * Reads LMDB's list of free pages from the data file. The list is a B+ tree, and each of its values is an array of i64: a
- * count, then that many items. An item is a page number, 0 for nothing, or the negated length of a run of pages that
- * starts at the next item. All numbers are little-endian.
+ * Reads LMDB's list of free pages from the data file. The list is a B+ tree whose keys are the transactions that freed them. Each
+ * value is an array of i64: a count, then that many items. An item is a page number, 0 for nothing, or the negated length of a
+ * run of pages that starts at the next item. All numbers are little-endian.
  */
 import type { Meta } from './lmdb-layout.ts';
 import type { PageFile } from './lmdb-page-file.ts';
@@ -44,6 +44,19 @@ export class FreePages {
     for (const [id, runs] of values) if (!this.#values.has(id)) this.#count(runs, 1);
     this.#values = values;
     return this;
+  }
+
+  /** The number of pages that the next transaction can reuse if no reader needs them: all but those that the last one has freed. */
+  reusable(meta: Meta): number {
+    let pages = 0;
+    for (const leaf of this.#leaves(meta, meta.free.root, meta.free.depth)) {
+      for (let index = 0; index < leaf.count; index++) {
+        const freedBy = readInt64(viewOf(Buffer.from(leaf.key(index), 'latin1')), 0);
+        const runs = freedBy < meta.transaction ? this.#runsOf(meta, leaf, index) : [];
+        for (let at = 1; at < runs.length; at += 2) pages += runs[at] as number;
+      }
+    }
+    return pages;
   }
 
   /** Whether the file has all pages in use. LMDB does not write a page that one transaction both allocates and frees. */

@@ -62,6 +62,11 @@ export class EntryTree {
     return this.#meta;
   }
 
+  /** See `FreePages.reusable`. */
+  get reusablePages(): number {
+    return this.#free.reusable(this.#meta);
+  }
+
   /** Switches to the latest state. */
   reload(): void {
     const meta = this.file.meta();
