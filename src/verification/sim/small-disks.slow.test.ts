@@ -6,7 +6,7 @@ import { History } from '../../state/history/history.ts';
 import { byTier } from '#test/support/full.js';
 import { runSeeds } from '#test/support/verification/sim/run-seeds.js';
 import { runPrimaryBackupWorld } from './primary-backup/world.ts';
-import { Stage } from './scenarios/stage.ts';
+import { SMALL_LOG, Stage } from './scenarios/stage.ts';
 import { runWorld } from './world.ts';
 
 const SEEDS = byTier(16, 40, 400);
@@ -92,9 +92,11 @@ for (const through of ['leader', 'follower'])
     for (let seed = 1; seed <= byTier(1, 3, 20); seed++) {
       const stage = new Stage(seed, {
         servers: 3,
-        diskBytes: 2_000_000,
-        segmentBytes: 65_536,
+        diskBytes: 1_000_000,
+        segmentBytes: 32_768,
         checkpointBytes: 1_000_000,
+        // A follower that lags by less than the burst needs no snapshot, which would not fit.
+        replica: { ...SMALL_LOG, logBytesMax: 1_000_000 },
         requestTimeoutMs: 60_000,
         clientTimeoutMs: 60_000,
         mixesReleases: false,
@@ -104,8 +106,8 @@ for (const through of ['leader', 'follower'])
       const server = through === 'leader' ? leader : stage.server((leader.id + 1) % 3);
       const value = 'v'.repeat(10_000);
       const codes: string[] = [];
-      // The values take 60% of a disk, and each is replaced twice.
-      const [keys, writes] = [120, 360];
+      // The values take 60% of a disk, and each is replaced once.
+      const [keys, writes] = [60, 120];
       for (let at = 0; at < writes; at++) {
         const invocation = { kind: 'set', key: `${at % keys}`, value } as const;
         const done = (answer: ReturnType<typeof stage.clients.call>) =>

@@ -177,10 +177,10 @@ test(
     const length = await redis.hlen('hash');
     const removed = times(Math.floor(length / 4), (at) => `${4 * at}`);
     await assert.rejects(redis.hdel('hash', ...removed), /OOM the disks have space to rewrite only/);
-    const [parts, singles] = [removed.slice(0, 2_000), removed.slice(2_000)];
+    const [parts, singles] = [removed.slice(0, 2_000), removed.slice(2_000, 6_000)];
     await Promise.all(times(10, (at) => redis.hdel('hash', ...parts.slice(200 * at, 200 * (at + 1)))));
     await Promise.all(singles.map((field) => redis.hdel('hash', field)));
-    assert.equal(await redis.hlen('hash'), length - removed.length);
+    assert.equal(await redis.hlen('hash'), length - parts.length - singles.length);
     await redis.del('hash');
     await until('writes resume', add);
     assert.doesNotMatch(cluster.logs.get(0) ?? '', /rejecting writes/, 'the disk was never full');

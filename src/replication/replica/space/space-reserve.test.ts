@@ -116,7 +116,7 @@ function shortServer(entryBytes = 0, release = RELEASE) {
     reserve.tick(store.position.index++);
     return [reserve.mustWait, ...calls.splice(0)];
   };
-  return { reserve, store, user, notices, limits, space: parts.space, tickAt };
+  return { reserve, store, wal, user, notices, limits, space: parts.space, tickAt };
 }
 
 test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
@@ -227,4 +227,13 @@ test('clients learn why a disk rejects writes, but not where its files are', () 
     space.refusal = refusal;
     assert.equal(reserve.refusal, shown);
   }
+});
+
+test('a removal can use the last free space for the log, until a write has failed', () => {
+  const { reserve, wal, space, tickAt } = shortServer();
+  Object.assign(wal, { unusedBytes: 10_000 });
+  while (!reserve.acceptsOnlyRemovals) tickAt(1);
+  assert.equal(reserve.sizeRefusal(200_000), '');
+  space.isFull = true;
+  assert.match(reserve.sizeRefusal(200_000), /at most 5000 bytes/);
 });

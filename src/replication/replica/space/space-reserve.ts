@@ -30,7 +30,7 @@ const RESERVE_SEGMENT_SHARE_MIN = 1 / 8;
 /** A log segment takes at most these shares of the usable space, and of the space that the state leaves. */
 const SEGMENT_SHARE = 1 / 64;
 const SEGMENT_FREE_SHARE = 1 / 8;
-/** With less than this share of the reserve free, garbage is collected before any more entries are applied. */
+/** If the next entry could leave less than this share of the reserve free, garbage is collected before any more entries are applied. */
 const URGENT_SHARE = 1 / 2;
 /** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
 const DIRTY_RESERVE_SHARE = 1 / 8;
@@ -170,8 +170,11 @@ export class SpaceReserve {
   /** Why this many bytes of entries are rejected, or empty. A removal that does not fit into the log of a full disk would block all later ones. */
   sizeRefusal(bytes: number): string {
     if (!this.acceptsOnlyRemovals) return '';
+    const { wal, space } = this.#parts;
+    // Until a write has failed, the log can still grow, as while garbage collection takes most of the free space.
+    const logBytes = wal.unusedBytes + (space.isFull ? 0 : this.#freeBytes / 2);
     // The logs of the other servers may have less space.
-    const bytesMax = Math.floor(Math.max(this.#parts.wal.unusedBytes, REMOVAL_LOG_BYTES_MIN) / 2);
+    const bytesMax = Math.floor(Math.max(logBytes, REMOVAL_LOG_BYTES_MIN) / 2);
     return bytes > bytesMax
       ? `the disk is full, so delete data first, with at most ${bytesMax} bytes of requests at a time`
       : '';
@@ -238,14 +241,10 @@ export class SpaceReserve {
     if (this.isStuck) this.onStuck();
   }
 
-  /** Whether less than this share of the reserve is free. */
-  #isBelow(share: number): boolean {
-    return this.shortage !== null && this.shortage.freeBytes < share * this.reserveBytes;
-  }
-
-  /** Whether garbage must be collected before the next entry, which might not fit otherwise. */
+  /** Whether garbage must be collected before the next entry, which might otherwise leave too little space to do so. */
   get #isUrgent(): boolean {
-    return this.#isBelow(URGENT_SHARE) || this.#freeBytes < 2 * this.#waitingChangeBytes;
+    const entryBytes = this.#waitingChangeBytes;
+    return this.#freeBytes - entryBytes < Math.max(URGENT_SHARE * this.reserveBytes, entryBytes);
   }
 
   get #backlogBytesMin(): number {
@@ -374,7 +373,7 @@ export class SpaceReserve {
     const state = `${store.position.index} ${space.isFull} ${isPinned}`;
     if (state === this.#reclaimedState) return;
     this.#reclaimedState = state;
-    if (space.isFull || this.#isBelow(RESERVE_FREE_SHARE)) machine.space?.shed();
+    if (space.isFull || this.#freeBytes < RESERVE_FREE_SHARE * this.reserveBytes) machine.space?.shed();
     // A backup keeps the files that it reads, so rewriting them would only take more space.
     if (!isPinned) machine.space?.reclaim(this.#isUrgent);
     this.#isReclaiming = true;
