@@ -3,7 +3,7 @@ import { NO_MEMBER, serverOf, type HardState } from '../raft/types.ts';
 import { SEGMENT_HEADER_BYTES, decodeSegmentHeader, type LogRecord, type LogPosition } from './format.ts';
 import { SLOTS_FILE, decodeSlots, type Slot } from './hard-state-slots.ts';
 import { readLog } from './recovery.ts';
-import { scanSegment, type FoundEntry, type ScannedRecord } from './scan.ts';
+import { SegmentScan, type FoundEntry, type ScannedRecord } from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 import { sequenceOf } from './segment.ts';
 import type { Vfs } from './vfs.ts';
@@ -56,10 +56,15 @@ function* dumpFile(bytes: SegmentBytes, name: string): Generator<string> {
     return;
   }
   yield `${name}: segment ${header.sequence}, id ${hex(header.id)}, ${bytes.size} bytes`;
-  const { records, end, problem, strays } = scanSegment(bytes, header.id);
-  for (const record of records) yield `  ${at(record.offset)}  ${recordText(record)}`;
-  yield records.length + strays.length === 0 ? '  not used yet' : `  ${at(end)}  end: ${problem}`;
-  for (const { offset, durable } of strays) {
+  const scan = new SegmentScan(bytes, header.id);
+  for (const record of scan.records()) yield `  ${at(record.offset)}  ${recordText(record)}`;
+  const isUnused = scan.first === undefined && scan.strays().next().done === true;
+  if (isUnused) {
+    yield '  not used yet';
+    return;
+  }
+  yield `  ${at(scan.end)}  end: ${scan.problem}`;
+  for (const { offset, durable } of scan.strays()) {
     yield `  ${at(offset)}  the header of a record is intact here; durable to ${positionText(durable)}`;
   }
 }

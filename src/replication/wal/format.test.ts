@@ -13,7 +13,7 @@ import {
   type LogRecord,
 } from './format.ts';
 import { readerOf } from '../../verification/sim/disk-file.ts';
-import { scanSegment, type FoundEntry, type SegmentScan } from './scan.ts';
+import { SegmentScan, type FoundEntry } from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 import { textOf } from '#test/support/replication/wal/wal-bench.js';
 
@@ -68,8 +68,10 @@ function withData(record: LogRecord<FoundEntry>, segment: Buffer): LogRecord {
   return { type: 'entry', entry: { ...entry, data: segment.subarray(dataStart, dataEnd) } };
 }
 
-const scanOf = (segment: Uint8Array, id: number): SegmentScan =>
-  scanSegment(new SegmentBytes(readerOf(segment)), id);
+function scanOf(segment: Uint8Array, id: number) {
+  const scan = new SegmentScan(new SegmentBytes(readerOf(segment)), id);
+  return { records: [...scan.records()], strays: [...scan.strays()], end: scan.end, problem: scan.problem };
+}
 
 test('every record round-trips with its durable position', () => {
   const property = fc.property(fc.array(records, { minLength: 1, maxLength: 8 }), (list) => {

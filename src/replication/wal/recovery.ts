@@ -13,7 +13,7 @@ import {
 } from './format.ts';
 import { SLOTS_FILE, readSlots, type Slot } from './hard-state-slots.ts';
 import { LogState, NO_HARD_STATE } from './log-state.ts';
-import { durableClaims, endsOf, scanSegment, type ScannedRecord, type SegmentScan } from './scan.ts';
+import { SegmentScan, type ScannedRecord } from './scan.ts';
 import { SegmentBytes } from './segment-bytes.ts';
 import { dropEntriesFrom, segmentName, sequenceOf } from './segment.ts';
 import type { Vfs } from './vfs.ts';
@@ -46,9 +46,17 @@ export interface FoundLog {
   readonly knownDurable: LogPosition;
 }
 
-interface ScannedSegment extends SegmentScan {
+interface ScannedSegment extends Pick<SegmentScan, 'first' | 'last' | 'end' | 'problem'>, Tail {
   readonly header: SegmentHeader;
   readonly path: string;
+}
+
+/** What recovery needs of the intact headers that follow a segment's chain. */
+interface Tail {
+  /** See `FoundSegment`. */
+  readonly tailEnd: number;
+  /** The durable positions in those headers that can decide whether the log is damaged. */
+  readonly strayClaims: readonly LogPosition[];
 }
 
 /**
@@ -64,15 +72,10 @@ export function readLog(vfs: Vfs, directory: string): FoundLog {
   }
   checkSequence(directory, names);
   const replay = new Replay(vfs, directory);
-  const scans = names.map((name) => {
-    const segment = scan(vfs, directory, name);
-    replay.add(segment);
-    // A log may have millions of records, so keep only the first and last of each finished segment.
-    return { ...segment, records: endsOf(segment.records) };
-  });
+  const scans = names.map((name) => scan(vfs, directory, name, replay));
   const knownDurable = checkDurable(directory, scans, newestSlot);
   scans.forEach((segment, at) => checkSuccession(scans[at - 1], segment));
-  return { ...replay.finish(newestSlot), newestSlot, knownDurable };
+  return { ...replay.finish(scans, newestSlot), newestSlot, knownDurable };
 }
 
 function checkSequence(directory: string, names: readonly string[]): void {
@@ -85,17 +88,49 @@ function checkSequence(directory: string, names: readonly string[]): void {
   });
 }
 
-function scan(vfs: Vfs, directory: string, name: string): ScannedSegment {
+function scan(vfs: Vfs, directory: string, name: string, replay: Replay): ScannedSegment {
   const path = `${directory}/${name}`;
   const reader = vfs.openReader(path);
   try {
     const bytes = new SegmentBytes(reader);
     const header = readHeader(bytes, path, name);
-    return { ...scanSegment(bytes, header.id), header, path };
+    const segment = new SegmentScan(bytes, header.id);
+    replay.add(header, path, segment.records());
+    const { first, last, end, problem } = segment;
+    return { first, last, end, problem, header, path, ...readTail(segment, header.sequence) };
   } finally {
     reader.close();
   }
 }
+
+/**
+ * One damaged record can be followed by a million headers. Of their claims about their own segment, only two matter: the nearest one
+ * beyond the chain, which an error names, and the furthest. Only the segment's first write refers to another segment.
+ */
+function readTail(scan: SegmentScan, sequence: number): Tail {
+  let tailEnd = scan.end;
+  let nearest = Infinity;
+  let furthest = -Infinity;
+  const others: LogPosition[] = [];
+  for (const { offset, durable } of scan.strays()) {
+    tailEnd = offset + RECORD_HEADER_BYTES;
+    if (durable.segment === sequence) {
+      if (durable.offset > scan.end) nearest = Math.min(nearest, durable.offset);
+      furthest = Math.max(furthest, durable.offset);
+    } else if (!others.some((other) => comparePositions(other, durable) === 0)) others.push(durable);
+  }
+  const own = [nearest, furthest].filter(Number.isFinite).map((offset) => ({ segment: sequence, offset }));
+  return { tailEnd, strayClaims: [...others, ...own] };
+}
+
+/**
+ * Returns the durable positions that the segment records. Its last record gives the furthest one in this
+ * segment, its first record gives the end of the previous segment, and stray headers give more.
+ */
+const durableClaims = ({ first, last, strayClaims }: ScannedSegment): LogPosition[] => [
+  ...[first, last].flatMap((record) => record?.durable ?? []),
+  ...strayClaims,
+];
 
 /** Reads a segment's header, and checks it against the name and size of the file. Throws `LOG_DAMAGED`. */
 export function readHeader(bytes: SegmentBytes, path: string, name: string): SegmentHeader {
@@ -147,11 +182,11 @@ function checkDurable(
 
 /** Checks that a segment starts with a base record that links to the end of the previous segment. */
 function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedSegment): void {
-  if (previous !== undefined && previous.records.length === 0) {
+  if (previous !== undefined && previous.first === undefined) {
     const why = `the segment has no records, but ${segment.path} exists, which is created only after the first record`;
     throw damaged(previous.path, SEGMENT_HEADER_BYTES, why);
   }
-  const opening = segment.records[0];
+  const opening = segment.first;
   if (opening === undefined) return;
   if (opening.record.type !== 'base') {
     throw damaged(
@@ -165,7 +200,7 @@ function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedS
   const linked =
     durable.segment === previous.header.sequence &&
     durable.offset === previous.end &&
-    previousCrc === previous.records.at(-1)?.crc;
+    previousCrc === previous.last?.crc;
   if (!linked) {
     throw damaged(
       segment.path,
@@ -175,6 +210,8 @@ function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedS
   }
 }
 
+type ReplayedSegment = Pick<FoundSegment, 'header' | 'path' | 'lastIndex'>;
+
 /**
  * Replays the records of all segments. A contradiction between records is reported only at the end, because
  * the segment checks may give a more precise error.
@@ -182,7 +219,7 @@ function checkSuccession(previous: ScannedSegment | undefined, segment: ScannedS
 class Replay {
   readonly #directory: string;
   readonly #state = new LogState();
-  readonly #segments: FoundSegment[] = [];
+  readonly #segments: ReplayedSegment[] = [];
   readonly #entries: EntryIndex;
   /** The index before the first of `#entries`. Entries up to it were in segments that have been removed. */
   #goneIndex = 0;
@@ -193,31 +230,25 @@ class Replay {
     this.#directory = directory;
   }
 
-  add({ header, path, records, end, strays }: ScannedSegment): void {
-    const segment: FoundSegment = {
-      header,
-      path,
-      started: records.length > 0,
-      end,
-      lastCrc: records.at(-1)?.crc ?? this.#segments.at(-1)?.lastCrc ?? 0,
-      tailEnd: (strays.at(-1)?.offset ?? end - RECORD_HEADER_BYTES) + RECORD_HEADER_BYTES,
-      lastIndex: 0,
-    };
-    const opening = records[0]?.record;
-    if (this.#segments.length === 0 && opening !== undefined) {
-      this.#state.apply(opening);
-      this.#goneIndex = this.#state.lastIndex;
-    }
+  add(header: SegmentHeader, path: string, records: Iterable<ScannedRecord>): void {
+    const segment = { header, path, lastIndex: 0 };
     this.#segments.push(segment);
     let previousEnd = SEGMENT_HEADER_BYTES;
     for (const record of records) {
+      if (this.#segments.length === 1 && previousEnd === SEGMENT_HEADER_BYTES) {
+        this.#state.apply(record.record);
+        this.#goneIndex = this.#state.lastIndex;
+      }
       this.#entries.addGap(record.offset - previousEnd);
       this.#record(segment, record);
       previousEnd = record.end;
     }
   }
 
-  finish(newestSlot: Slot | null): Omit<FoundLog, 'newestSlot' | 'knownDurable'> {
+  finish(
+    scans: readonly ScannedSegment[],
+    newestSlot: Slot | null,
+  ): Omit<FoundLog, 'newestSlot' | 'knownDurable'> {
     if (this.#contradiction !== null) throw this.#contradiction;
     const state = this.#state;
     const { baseIndex, baseTerm, lastIndex } = state;
@@ -235,10 +266,16 @@ class Replay {
     const commitIndex = Math.max(baseIndex, Math.min(lastIndex, state.hardState.commitIndex));
     state.hardState = { ...state.hardState, commitIndex };
     const recovered = { hardState: state.hardState, baseIndex, baseTerm, lastIndex };
-    return { recovered, entries: this.#entries, state, segments: this.#segments };
+    let lastCrc = 0;
+    const segments = scans.map(({ header, path, last, end, tailEnd }, at): FoundSegment => {
+      lastCrc = last?.crc ?? lastCrc;
+      const started = last !== undefined;
+      return { header, path, started, end, lastCrc, tailEnd, lastIndex: this.#segments[at]?.lastIndex ?? 0 };
+    });
+    return { recovered, entries: this.#entries, state, segments };
   }
 
-  #record(segment: FoundSegment, { record, offset, end }: ScannedRecord): void {
+  #record(segment: ReplayedSegment, { record, offset, end }: ScannedRecord): void {
     if (this.#contradiction !== null) return;
     const contradiction = this.#state.contradiction(record);
     if (contradiction !== null) {

@@ -8,7 +8,6 @@ import {
   decodeRecord,
   decodeRecordHeader,
   type LogRecord,
-  type LogPosition,
   type RecordHeader,
 } from './format.ts';
 import type { SegmentBytes } from './segment-bytes.ts';
@@ -23,31 +22,59 @@ export interface ScannedRecord extends RecordHeader {
   readonly record: LogRecord<FoundEntry>;
 }
 
-/** The contents of a segment: a chain of intact records, each holding the previous one's checksum, and then a tail. */
-export interface SegmentScan {
-  readonly records: readonly ScannedRecord[];
-  /** The offset after the last record of the chain. */
-  readonly end: number;
-  /** The reason why the chain ends at `end`. */
-  readonly problem: string;
-  /** Intact headers at or after `end`. Their records are corrupt or follow a missing record. */
-  readonly strays: readonly RecordHeader[];
-}
-
 /**
- * Reads a segment while its records are intact and chained, then searches the rest for further headers. Their
- * durable positions decide whether the break is a torn tail or damage.
+ * Reads a segment: a chain of intact records, each holding the previous one's checksum, and then a tail. A segment can have a million
+ * records, so only the first and the last are kept.
  */
-export function scanSegment(segment: SegmentBytes, segmentId: number): SegmentScan {
-  const records: ScannedRecord[] = [];
-  let end = SEGMENT_HEADER_BYTES;
-  for (;;) {
-    const next = readRecord(segment, end, segmentId, records.at(-1));
-    if (typeof next === 'string') {
-      return { records, end, problem: next, strays: findStrays(segment, segmentId, end) };
+export class SegmentScan {
+  /** The ends of the chain so far. They can be the same record. */
+  first: ScannedRecord | undefined;
+  last: ScannedRecord | undefined;
+  /** The reason why the chain ends at `end`, once `records` has finished. */
+  problem = '';
+  readonly #segment: SegmentBytes;
+  readonly #segmentId: number;
+
+  constructor(segment: SegmentBytes, segmentId: number) {
+    this.#segment = segment;
+    this.#segmentId = segmentId;
+  }
+
+  /** The offset after the last record of the chain. */
+  get end(): number {
+    return this.last?.end ?? SEGMENT_HEADER_BYTES;
+  }
+
+  /** Yields the records while they are intact and chained. */
+  *records(): Generator<ScannedRecord, void> {
+    for (;;) {
+      const next = readRecord(this.#segment, this.end, this.#segmentId, this.last);
+      if (typeof next === 'string') {
+        this.problem = next;
+        return;
+      }
+      this.first ??= next;
+      this.last = next;
+      yield next;
     }
-    records.push(next);
-    end = next.end;
+  }
+
+  /**
+   * After `records`, yields the intact headers at or after `end`. Their records are corrupt or follow a missing record, and their
+   * durable positions decide whether the break is a torn tail or damage.
+   */
+  *strays(): Generator<RecordHeader, void> {
+    const id = Buffer.alloc(4);
+    id.writeUInt32LE(this.#segmentId);
+    for (const { chunk, at } of this.#segment.chunks(this.end, RECORD_HEADER_BYTES)) {
+      // Search for the segment id first: it is a cheap test, and other data can match it only by guessing.
+      for (let found = chunk.indexOf(id); found >= 0; found = chunk.indexOf(id, found + 1)) {
+        const offset = found - RECORD_ID_OFFSET;
+        if (offset < 0 || offset % RECORD_ALIGNMENT !== 0) continue;
+        const header = decodeRecordHeader(chunk, offset, this.#segmentId);
+        if (header !== null) yield { ...header, offset: at + offset, end: at + header.end };
+      }
+    }
   }
 }
 
@@ -89,33 +116,4 @@ function withoutData(record: LogRecord, offset: number): LogRecord<FoundEntry> {
     type: 'entry',
     entry: { index, term, type, stampMs, dataStart, dataEnd: dataStart + data.length },
   };
-}
-
-/**
- * Returns the durable positions that the segment records. Its last record gives the furthest one in this
- * segment, its first record gives the end of the previous segment, and each stray header gives one more.
- */
-export function durableClaims({ records, strays }: SegmentScan): LogPosition[] {
-  return [...endsOf(records), ...strays].map(({ durable }) => durable);
-}
-
-/** Returns the first and last record, which may be the same, or an empty array if there are none. */
-export function endsOf(records: readonly ScannedRecord[]): ScannedRecord[] {
-  return [...records.slice(0, 1), ...records.slice(-1)];
-}
-
-function findStrays(segment: SegmentBytes, segmentId: number, from: number): RecordHeader[] {
-  const strays: RecordHeader[] = [];
-  const id = Buffer.alloc(4);
-  id.writeUInt32LE(segmentId);
-  for (const { chunk, at } of segment.chunks(from, RECORD_HEADER_BYTES)) {
-    // Search for the segment id first: it is a cheap test, and other data can match it only by guessing.
-    for (let found = chunk.indexOf(id); found >= 0; found = chunk.indexOf(id, found + 1)) {
-      const offset = found - RECORD_ID_OFFSET;
-      if (offset < 0 || offset % RECORD_ALIGNMENT !== 0) continue;
-      const header = decodeRecordHeader(chunk, offset, segmentId);
-      if (header !== null) strays.push({ ...header, offset: at + offset, end: at + header.end });
-    }
-  }
-  return strays;
 }

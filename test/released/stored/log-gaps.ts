@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '#dist/replication/wal/format.js';
 import { nodeVfs } from '#dist/replication/wal/node-vfs.js';
-import { scanSegment } from '#dist/replication/wal/scan.js';
+import { SegmentScan } from '#dist/replication/wal/scan.js';
 import { SegmentBytes } from '#dist/replication/wal/segment-bytes.js';
 import { sequenceOf } from '#dist/replication/wal/segment.js';
 
@@ -16,7 +16,7 @@ export function entriesAfterGaps(root: string): number[] {
       const bytes = new SegmentBytes(reader);
       const header = decodeSegmentHeader(bytes.view(0, SEGMENT_HEADER_BYTES));
       if (typeof header === 'string') throw new Error(`${name}: ${header}`);
-      const { records } = scanSegment(bytes, header.id);
+      const records = [...new SegmentScan(bytes, header.id).records()];
       return records.flatMap(({ offset, record }, at) =>
         record.type === 'entry' && offset > (records[at - 1]?.end ?? offset) ? record.entry.index : [],
       );
