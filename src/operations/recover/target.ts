@@ -8,6 +8,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { recordOf } from '../../replication/replica/log/envelope.ts';
 import { AddressBook } from '../../replication/replica/members/address-book.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
+import { unappliedChanges } from '../../replication/replica/open/open-data-directory.ts';
 import { verifyClosedStore } from '../../replication/store/lmdb-scrub.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
@@ -193,7 +194,7 @@ async function record(config: AuditConfig, mode: RecoveryMode, clusterId: string
 
 /** The addresses in the state, and in the log entries that follow it. */
 function addressesIn({ store, initial }: StoppedServer): KnownAddress[] {
-  const logged = initial.entries.flatMap((entry) => {
+  const logged = unappliedChanges(initial).flatMap((entry) => {
     const record = recordOf(entry);
     return record?.record === 'servers' ? Object.entries(record.entries) : [];
   });

@@ -16,7 +16,10 @@ export interface InitialLog {
   readonly baseIndex: number;
   readonly baseTerm: number;
   readonly entries: readonly Entry[];
-  /** The last index applied to the state machine; at least `baseIndex`. */
+  /**
+   * The last index applied to the state machine. It can be below `baseIndex` only if the entries in between are committed and `stored`.
+   * No Ready returns those: the caller reads them with `entriesWithin`.
+   */
   readonly appliedIndex: number;
   /**
    * Log time at `appliedIndex`, in milliseconds. If the log is empty after a compaction, this is the only
@@ -24,7 +27,13 @@ export interface InitialLog {
    */
   readonly appliedStampMs?: number;
   /** Where the entries from an earlier base up to `baseIndex`, and those that are evicted later, can be read. */
-  readonly stored?: { readonly storage: LogStorage; readonly baseIndex: number; readonly baseTerm: number };
+  readonly stored?: {
+    readonly storage: LogStorage;
+    readonly baseIndex: number;
+    readonly baseTerm: number;
+    /** The entries after `appliedIndex`, up to the start of `entries`, that change the configuration. Other entries among them are ignored. */
+    readonly changes?: readonly Entry[];
+  };
 }
 
 /** The configuration without members. */

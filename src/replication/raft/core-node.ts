@@ -53,7 +53,7 @@ export abstract class CoreNode<M = unknown> {
     this.#writtenIndex = state.log.lastIndex;
     this.#softState = { role: state.role, leaderId: state.leaderId };
     this.#hardState = this.#currentHardState();
-    this.#handedOut = state.appliedIndex;
+    this.#handedOut = Math.max(state.appliedIndex, state.log.evictedIndex);
   }
 
   /** Once this is set, the caller must stop using the node, and must not restart it with the same log. */
@@ -302,10 +302,14 @@ export abstract class CoreNode<M = unknown> {
     if (index >= log.firstIndex) log.compact(index);
   }
 
-  /** Frees entries that are applied and durable, until the rest fit in `bytesMax` of memory. Requires `InitialLog.stored`. */
-  evict(bytesMax: number): void {
+  /**
+   * Frees entries that are applied and durable, until the rest fit in `bytesMax` of memory. Durable entries that a Ready has returned to
+   * be applied follow, until the rest fit in `unappliedBytesMax`. Requires `InitialLog.stored`.
+   */
+  evict(bytesMax: number, unappliedBytesMax = Infinity): void {
     const { log, appliedIndex, persistedIndex } = this.#state;
     log.evict(Math.min(appliedIndex, persistedIndex), bytesMax);
+    log.evict(Math.min(this.#handedOut, persistedIndex), unappliedBytesMax);
   }
 
   #takeCommitted(): Entry[] {

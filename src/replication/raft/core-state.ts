@@ -56,7 +56,8 @@ export abstract class CoreState<M = unknown> {
     this.persistedIndex = this.log.lastIndex;
     this.unstableIndex = this.log.lastIndex + 1;
     assert(this.commitIndex <= this.log.lastIndex, 'committed entries are in the log');
-    assert(appliedIndex >= baseIndex, 'the log has no gap after the applied index');
+    assert(appliedIndex + 1 >= this.log.firstIndex, 'the log has no gap after the applied index');
+    assert(appliedIndex >= baseIndex || this.commitIndex > baseIndex, 'the last committed entry is loaded');
   }
 
   abstract readonly id: MemberId;

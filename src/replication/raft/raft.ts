@@ -70,7 +70,7 @@ export class Raft extends CoreState<Message> {
     this.restTicks = config.restTicks ?? 1;
     this.confs = new ConfHistory(initial.appliedIndex, initial.confState);
     this.tracker = new Tracker(config.id, config);
-    for (const entry of initial.entries) {
+    for (const entry of [...(initial.stored?.changes ?? []), ...initial.entries]) {
       if (entry.index > initial.appliedIndex) this.#activate(entry);
     }
     this.becomeFollower(this.term, NO_MEMBER);

@@ -121,7 +121,9 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   const memoryReports = new MemoryReports(parts, requests);
 
   // The callbacks of the log and the store.
-  parts.storedLog.onDamage = (error, lastIndex) => {
+  parts.storedLog.onDamage = (error, firstIndex, lastIndex) => {
+    // The state cannot advance past a damaged entry that it has yet to apply.
+    if (firstIndex > store.position.index) store.fail(error);
     damage.report(error);
     compaction.discardThrough(lastIndex);
   };

@@ -218,9 +218,8 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    */
   #install({ snapshot, hardState }: Ready<CoreMessage>): void {
     const { wal, store, machine } = this.#parts;
-    const { unapplied, snapshots, release, sliced, requests } = this.#components;
+    const { snapshots, release, sliced, requests } = this.#components;
     assert(snapshot !== null && hardState !== null, 'a snapshot moves the commit index');
-    unapplied.clear();
     // The core has already replaced its log, so the server must not vote again unless the log on disk follows.
     this.damage.withoutQuarantine(() => {
       snapshots.take(snapshot.index).commit();
@@ -388,6 +387,7 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
    */
   #quarantinedTurn(): void {
     this.#withdraw();
+    this.#components.compaction.evict();
     this.engine.beginTurn();
     while (this.#node.hasReady()) this.#process(this.#node.ready());
     this.#watchLeadership();

@@ -13,11 +13,16 @@ import type { EngineName } from '../../replication/replica/members/identity.ts';
 import { foundingConf, Membership } from '../../replication/replica/members/membership.ts';
 import {
   openDataDirectory,
+  unappliedChanges,
   type OpenPart,
   type ReplicaSetup,
 } from '../../replication/replica/open/open-data-directory.ts';
 import { confOf } from '../../replication/replica/apply/log-replay.ts';
-import { lastPosition, type StoppedMember } from '../../replication/replica/recovery/new-cluster.ts';
+import {
+  lastPosition,
+  unappliedEntries,
+  type StoppedMember,
+} from '../../replication/replica/recovery/new-cluster.ts';
 import { prepareRecovery } from '../../replication/replica/recovery/recover-server.ts';
 import { RequestGuard } from '../../state/fatal/request-guard.ts';
 import { Skipper } from '../../state/fatal/skipper.ts';
@@ -50,17 +55,17 @@ export function describeStopped(server: StoppedServer): Survivor {
   const { initial, store, identity, engine } = server;
   const { index: lastIndex, term: lastTerm, stampMs: lastStampMs } = lastPosition(server);
   const conf =
-    initial.entries.map(confOf).findLast((each) => each !== null) ??
+    unappliedChanges(initial)
+      .map(confOf)
+      .findLast((each) => each !== null) ??
     new Membership(store).loadConf() ??
     (engine === 'raft' ? foundingConf(identity.foundingServers) : NO_CONF);
   const log = { ...initial.hardState, lastIndex, lastTerm, lastStampMs };
-  const { backupLocation, ...survivor } = describeSurvivor(
-    server,
-    log,
-    conf,
-    lastWriteIn(initial.entries.toReversed()),
-  );
-  const location = initial.entries.reduce(backupLocationAfter, backupLocation);
+  let lastWrite: string | undefined;
+  for (const entry of unappliedEntries(server)) lastWrite = lastWriteIn([entry]) ?? lastWrite;
+  const { backupLocation, ...survivor } = describeSurvivor(server, log, conf, lastWrite);
+  let location = backupLocation;
+  for (const entry of unappliedEntries(server)) location = backupLocationAfter(location, entry);
   return { ...survivor, ...(location !== undefined && { backupLocation: location }) };
 }
 

@@ -69,12 +69,12 @@ export async function readFolder(folder: DataFolder): Promise<FolderContents> {
   );
   try {
     const { hardState, appliedIndex, appliedStampMs } = initial;
-    // A server loads only the entries after its state. The earlier ones must be readable too.
+    // A server applies only the entries after its state. The earlier ones must be readable too.
     const { baseIndex } = initial.stored;
-    const entries = [...wal.entries.read(baseIndex + 1, appliedIndex + 1), ...initial.entries];
+    const entries = [...wal.entries.read(baseIndex + 1, initial.baseIndex + 1), ...initial.entries];
     const membership = new Membership(store);
     const sliced = new SlicedCommands(store);
-    for (const entry of initial.entries) execute(entry, machine, membership, sliced);
+    for (const entry of entries.slice(appliedIndex - baseIndex)) execute(entry, machine, membership, sliced);
     machine.save(Infinity);
     // The history is written in the background, and the state check reads it from disk.
     const { files } = store;

@@ -9,16 +9,25 @@ import type { ReplicaOptions } from '../options.ts';
 import type { SpaceReserve } from '../space/space-reserve.ts';
 
 interface UnappliedParts {
-  readonly node: { applied(index: number): void };
+  readonly node: Pick<CoreNode, 'applied' | 'entriesWithin'>;
   readonly store: Store;
   readonly options: ReplicaOptions;
 }
 
-/** Committed entries that are waiting to be applied, until the store has capacity for them. */
+type ApplyLoop = Pick<LongWork, 'mustYield' | 'stampMs'>;
+
+/** The limits of the entries that are read from the log at once. */
+const BATCH_ENTRIES_MAX = 4_096;
+const BATCH_BYTES_MAX = 1024 * 1024;
+
+/**
+ * Committed entries that are waiting to be applied, until the store has capacity for them. They stay in the log, which reads a long
+ * backlog from the disk, as after a start.
+ */
 export class Unapplied {
   readonly #parts: UnappliedParts;
   readonly #execute: (entry: Entry) => void;
-  #entries: Entry[] = [];
+  #lastIndex = 0;
 
   /** `execute` applies one entry to the state machine. */
   constructor(parts: UnappliedParts, execute: (entry: Entry) => void) {
@@ -27,34 +36,43 @@ export class Unapplied {
   }
 
   get isEmpty(): boolean {
-    return this.#entries.length === 0;
+    return this.#parts.store.position.index >= this.#lastIndex;
   }
 
+  /** Notes the committed entries of a Ready. All entries before them are committed too. */
   add(entries: readonly Entry[]): void {
-    for (const entry of entries) this.#entries.push(entry);
-  }
-
-  /** Discards the entries, because a snapshot replaces them. */
-  clear(): void {
-    this.#entries = [];
+    this.#lastIndex = entries.at(-1)?.index ?? this.#lastIndex;
   }
 
   /** Applies entries until the store reaches its limit of dirty bytes or the disk has to free space, or until the event loop has to run. */
-  apply(loop: Pick<LongWork, 'mustYield' | 'stampMs'>, reserve: Pick<SpaceReserve, 'mustWait'>): void {
-    const { node, store, options } = this.#parts;
-    let count = 0;
-    for (const entry of this.#entries) {
-      if (store.dirtyBytes > options.dirtyBytesMax || loop.mustYield || reserve.mustWait) break;
-      if (entry.index !== store.position.index + 1)
-        assert(false, `entry ${entry.index} follows the applied state`);
+  apply(loop: ApplyLoop, reserve: Pick<SpaceReserve, 'mustWait'>): void {
+    const { node, store } = this.#parts;
+    const before = store.position.index;
+    let entries: readonly Entry[] | null = null;
+    for (let at = 0; !this.isEmpty && !this.#mustPause(loop, reserve); at++) {
+      const next = store.position.index + 1;
+      if (entries === null || at === entries.length) {
+        entries = node.entriesWithin(
+          next,
+          Math.min(this.#lastIndex + 1 - next, BATCH_ENTRIES_MAX),
+          BATCH_BYTES_MAX,
+        );
+        at = 0;
+      }
+      const entry = entries[at];
+      // The read has failed, and the log has reported that. The next turn tries again.
+      if (entry === undefined) break;
+      if (entry.index !== next) assert(false, `entry ${entry.index} follows the applied state`);
       loop.stampMs = entry.stampMs;
       this.#execute(entry);
       store.advance({ index: entry.index, term: entry.term, stampMs: entry.stampMs });
-      count++;
     }
-    if (count === 0) return;
-    this.#entries = count === this.#entries.length ? [] : this.#entries.slice(count);
-    node.applied(store.position.index);
+    if (store.position.index > before) node.applied(store.position.index);
+  }
+
+  #mustPause(loop: ApplyLoop, reserve: Pick<SpaceReserve, 'mustWait'>): boolean {
+    const { store, options } = this.#parts;
+    return store.dirtyBytes > options.dirtyBytesMax || loop.mustYield || reserve.mustWait;
   }
 }
 
@@ -68,7 +86,7 @@ export interface StoreParts {
 
 /** Whether the store is so far behind that no proposals are accepted until it catches up. */
 export function isFull({ node, wal, store, machine, options }: StoreParts): boolean {
-  // A restart loads all entries after the durable state.
+  // A restart replays all entries after the durable state.
   const logBytes = Math.max(node.logBytes, wal.entries.bytesAfter(store.durablePosition.index));
   return (
     store.dirtyBytes > options.dirtyBytesMax || logBytes > 4 * (machine.logBytesMax ?? options.logBytesMax)

@@ -7,8 +7,8 @@ import type { Wal } from '../../wal/wal-types.ts';
 
 /** Lets the core read entries back from the log on disk. A failed read is reported, because the core cannot handle an exception. */
 export class StoredLog implements LogStorage {
-  /** Called if an entry at or below `lastIndex` is damaged. */
-  onDamage: (error: KvraftError, lastIndex: number) => void = () => undefined;
+  /** Called if an entry from `firstIndex` to `lastIndex` is damaged. */
+  onDamage: (error: KvraftError, firstIndex: number, lastIndex: number) => void = () => undefined;
   readonly #entries: Wal['entries'];
   readonly #failures: FailureLog;
 
@@ -36,7 +36,7 @@ export class StoredLog implements LogStorage {
       const damage = damageOfRead(error);
       if (damage === null)
         this.#failures.failed('log-read', 'cannot read the log', { error: messageOf(error) });
-      else this.onDamage(damage, to - 1);
+      else this.onDamage(damage, from + entries.length, to - 1);
     }
     return entries;
   }

@@ -5,7 +5,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { Prng } from '../../../base/prng.ts';
 import type { Transport } from '../../net/transport.ts';
 import type { InitialLog } from '../../raft/config.ts';
-import { NO_MEMBER } from '../../raft/types.ts';
+import { NO_MEMBER, type Entry } from '../../raft/types.ts';
 import type { StateStorage, Store } from '../../store/store.ts';
 import type { RecoveredLog, Wal } from '../../wal/wal-types.ts';
 import { openWal } from '../../wal/wal.ts';
@@ -15,6 +15,7 @@ import { DiskSpace } from '../space/disk-space.ts';
 import { Verdicts } from '../integrity/verdicts.ts';
 import { Identity, type EngineName } from '../members/identity.ts';
 import { assertOptions, type ReplicaOptions } from '../options.ts';
+import { recordOf } from '../log/envelope.ts';
 import { StoredLog } from '../log/stored-log.ts';
 import type { ConfiguredAddresses } from '../members/address-book.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
@@ -98,20 +99,36 @@ export function openDataDirectory<Machine extends StateMachine>(
   const { hardState, baseIndex, baseTerm, lastIndex } = fitTogether(recovered, store, wal, logger);
   const { index, term, stampMs } = store.position;
   const storedLog = new StoredLog(wal, FailureLog.of(logger, clock));
+  // The log after the state can be far larger than the memory, so committed entries stay on disk until they are applied.
+  const lastStored = Math.max(index, hardState.commitIndex - 1);
+  const changes = changesIn(wal.entries.read(index + 1, lastStored + 1));
   const initial = {
     hardState,
-    baseIndex: index,
-    baseTerm: term,
+    baseIndex: lastStored,
+    baseTerm: lastStored === index ? term : (wal.entries.termAt(lastStored) as number),
     appliedIndex: index,
     appliedStampMs: stampMs,
-    entries: [...wal.entries.read(index + 1, lastIndex + 1)],
-    stored: { storage: storedLog, baseIndex, baseTerm },
+    entries: [...wal.entries.read(lastStored + 1, lastIndex + 1)],
+    stored: { storage: storedLog, baseIndex, baseTerm, changes },
   };
   // A conflict may have truncated the entry that raised the required release.
-  identity.need(releaseNeeded(store, initial.entries));
+  identity.need(releaseNeeded(store, unappliedChanges(initial)));
   store.setLogDurable(lastIndex);
   const verdicts = new Verdicts(setup, identity.incarnation);
   return { identity, verdicts, store, wal, storedLog, machine, space, initial };
+}
+
+/** The entries after the state that change the configuration or hold a record of the replica. */
+export const unappliedChanges = ({ stored, entries }: Required<InitialLog>): Entry[] => [
+  ...(stored.changes ?? []),
+  ...changesIn(entries),
+];
+
+function changesIn(entries: Iterable<Entry>): Entry[] {
+  const changes: Entry[] = [];
+  for (const entry of entries)
+    if (entry.type === 'conf-change' || recordOf(entry) !== null) changes.push(entry);
+  return changes;
 }
 
 const REMEDY = 'restore it from a backup, or rebuild this server from the others';

@@ -6,6 +6,7 @@ import { foundingConf, Membership } from '../members/membership.ts';
 import { AddressBook } from '../members/address-book.ts';
 import {
   openDataDirectory,
+  unappliedChanges,
   type OpenDataDirectory,
   type ReplicaSetup,
   type ResultOf,
@@ -54,7 +55,7 @@ export function openReplica<Machine extends StateMachine>(
     uncommittedBytesMax: options.uncommittedBytesMax,
   });
   const addressBook = new AddressBook(store, configured);
-  addressBook.logged(initial.entries);
+  addressBook.logged(unappliedChanges(initial));
   const parts = { ...setup, ...opened, node, membership, addressBook };
   return { ...opened, addressBook, replica: new Replica(parts, (loop) => new RaftEngine(parts, loop)) };
 }

@@ -43,6 +43,10 @@ export const lastPosition = ({ initial }: Pick<StoppedMember, 'initial'>): Posit
     stampMs: initial.appliedStampMs,
   };
 
+/** Reads the entries that followed the state when the log was opened. Throws `LOG_DAMAGED` and I/O errors. */
+export const unappliedEntries = (member: Pick<StoppedMember, 'initial' | 'wal'>): Iterable<Entry> =>
+  member.wal.entries.read(member.initial.appliedIndex + 1, lastPosition(member).index + 1);
+
 /** How the old log is applied. */
 export interface Replaying {
   readonly machine: ReplayedMachine;
@@ -72,7 +76,7 @@ export async function prepareState(
     return machine.save(bytesMax);
   };
   try {
-    for (const entry of initial.entries) {
+    for (const entry of unappliedEntries(member)) {
       if (entry.index <= store.position.index || entry.index >= index) continue;
       replay.apply(entry);
       if (store.dirtyBytes > options.dirtyBytesMax && entry.index <= settledIndex)

@@ -94,10 +94,14 @@ export class LogCompaction {
     return this.#parts.wal.entries.bytesAfter(this.#neededAfter()) > LAGGING_SHARE * this.bytesMax;
   }
 
-  /** Frees the memory of old entries, which stay on disk. */
+  /** Frees the memory of old entries, and of a long backlog of committed ones. They stay on disk. */
   evict(): void {
     const { node, machine, options } = this.#parts;
-    node.evict(Math.min(CACHED_SHARE * (machine.logBytesMax ?? options.logBytesMax), CACHED_BYTES_MAX));
+    const cachedBytes = Math.min(
+      CACHED_SHARE * (machine.logBytesMax ?? options.logBytesMax),
+      CACHED_BYTES_MAX,
+    );
+    node.evict(cachedBytes, options.dirtyBytesMax);
   }
 
   /** Checkpoints and compacts as needed. */
