@@ -6,8 +6,11 @@ export interface StateFile {
   readonly bytes: number;
   /** Appends bytes. The caller must not modify them until `written` is called. */
   append(bytes: Uint8Array, written?: () => void): void;
-  /** Reads `length` bytes at `offset`, or fewer at the end of the file. The caller may keep the result, but must not modify it. */
-  read(offset: number, length: number): Uint8Array;
+  /**
+   * Reads `length` bytes at `offset`, or fewer at the end of the file. The caller may keep the result, but must not modify it. The
+   * result can be a view of `scratch`, which must have space for `length` bytes.
+   */
+  read(offset: number, length: number, scratch?: Buffer): Uint8Array;
   /** In a trial of a `Prefetcher`, has the effect of `read` without reading anything. */
   expect?(offset: number, length: number): void;
 }

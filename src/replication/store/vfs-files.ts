@@ -201,7 +201,7 @@ export class VfsFiles implements BackendFiles {
       *entries() {
         for (const { name, bytes, sums } of sizes) {
           let index = 0;
-          for (const chunk of verifiedChunks(name, bytes, sums, (...range) => read(name, ...range)))
+          for (const chunk of verifiedChunks(name, bytes, sums, (at, length) => read(name, at, length)))
             yield [chunkKey(name, index++), chunk];
         }
         return undefined;
@@ -391,11 +391,11 @@ class WrittenFile implements StateFile {
     this.#write();
   }
 
-  read(offset: number, length: number): Uint8Array {
+  read(offset: number, length: number, scratch?: Buffer): Uint8Array {
     const { prefetcher } = this.#all;
-    if (prefetcher === null) return this.readInBackground(offset, length);
+    if (prefetcher === null) return this.readInBackground(offset, length, scratch);
     const startMs = prefetcher.beforeRead(this.#path, offset, length);
-    const bytes = this.readInBackground(offset, length);
+    const bytes = this.readInBackground(offset, length, scratch);
     prefetcher.afterRead(startMs, length);
     return bytes;
   }
@@ -405,10 +405,10 @@ class WrittenFile implements StateFile {
   }
 
   /** Like `read`, for scrubs and snapshots. They read data that no client needs, so their waits must not start prefetching. */
-  readInBackground(offset: number, length: number): Uint8Array {
+  readInBackground(offset: number, length: number, scratch?: Buffer): Uint8Array {
     const end = Math.min(offset + length, this.bytes);
     const [first] = this.#writes;
-    if (first === undefined || end <= first.offset) return this.#readWritten(offset, end - offset);
+    if (first === undefined || end <= first.offset) return this.#readWritten(offset, end - offset, scratch);
     const waiting = this.#writes.filter(
       ({ bytes, offset: start }) => start < end && start + bytes.length > offset,
     );
@@ -443,9 +443,9 @@ class WrittenFile implements StateFile {
     if (!this.#isWriting) this.#end();
   }
 
-  #readWritten(offset: number, length: number): Uint8Array {
+  #readWritten(offset: number, length: number, scratch?: Buffer): Uint8Array {
     try {
-      return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(offset, length);
+      return typeof this.#file === 'function' ? new Uint8Array(0) : this.#file.read(offset, length, scratch);
     } catch (error) {
       throw damageOfRead(error) ?? error;
     }

@@ -304,8 +304,8 @@ class BulkFile extends NodeFile {
     this.#descriptor = descriptor;
   }
 
-  override read(position: number, length: number): Uint8Array {
-    const bytes = Buffer.allocUnsafe(Math.max(0, length));
+  override read(position: number, length: number, scratch?: Buffer): Uint8Array {
+    const bytes = scratch?.subarray(0, Math.max(0, length)) ?? Buffer.allocUnsafe(Math.max(0, length));
     const count = readFully(this.#descriptor, bytes, position);
     return count === bytes.length ? bytes : bytes.subarray(0, count);
   }

@@ -11,8 +11,8 @@ export interface VfsFile {
   readonly blockBytes?: number;
   /** The size of the file in bytes, including preallocated space. */
   size(): number;
-  /** Reads up to `length` bytes; shorter at the end of the file. */
-  read(position: number, length: number): Uint8Array;
+  /** Reads up to `length` bytes; shorter at the end of the file. The result can be a view of `scratch`, which must be large enough. */
+  read(position: number, length: number, scratch?: Buffer): Uint8Array;
   /**
    * Writes the buffers consecutively, starting at byte `position`. A short write is continued or reported as an error.
    */

@@ -7,6 +7,7 @@ import { checkState } from '../saved/check-state.ts';
 import { Client, open, remove, set } from '#test/support/state/kv.js';
 import type { KvStateMachine } from '../machine/machine.ts';
 import { MemoryStorage } from '../values/memory-storage.ts';
+import { HistoryCache } from './cache.ts';
 import { CheckedFile } from './checked-file.ts';
 import { largeCase } from '#test/support/full.js';
 
@@ -99,9 +100,11 @@ test('every read is verified, also of bytes that this process has written or rea
   const storage = new MemoryStorage();
   const prng = createPrng(1);
   const content = Buffer.from(Uint8Array.from({ length: 300_000 }, () => prng.below(256)));
-  let file = CheckedFile.open(storage.files, 'f', 0) as CheckedFile;
+  const cache = new HistoryCache();
+  let file = CheckedFile.open(storage.files, cache, 'f', 0) as CheckedFile;
   while (file.bytes < content.length) {
-    if (prng.chance(0.1)) file = CheckedFile.open(storage.files, 'f', file.bytes, file.sums) as CheckedFile;
+    if (prng.chance(0.1))
+      file = CheckedFile.open(storage.files, cache, 'f', file.bytes, file.sums) as CheckedFile;
     file.append(content.subarray(file.bytes, file.bytes + 1 + prng.below(9_000)));
     const [offset, length] = [prng.below(file.bytes), prng.below(150_000)];
     assert.ok(
@@ -116,4 +119,33 @@ test('every read is verified, also of bytes that this process has written or rea
   storage.put(chunkKey('f', 0), chunk);
   assert.throws(() => file.read(4_990, 20), { code: 'STORE_DAMAGED' });
   assert.equal(reported.length, 1);
+});
+
+test('the cache keeps its size while other files take its slots, and a file that has lost its own is still read correctly', () => {
+  const prng = createPrng(1);
+  const content = Buffer.from(Uint8Array.from({ length: 300_000 }, () => prng.below(256)));
+  const cache = new HistoryCache();
+  const file = CheckedFile.open(new MemoryStorage().files, cache, 'f', 0) as CheckedFile;
+  const [other, otherPages] = [new Map<number, number>(), new Map<number, number>()];
+  let taken = 0;
+  const displace = (): number => {
+    for (const end = taken + 20_000; taken < end; taken++) {
+      const slot = cache.pageSums.take(other, taken);
+      cache.pageSums.bytes.fill(0xff, slot, slot + 128);
+      if (taken % 16 === 0) cache.pages.take(otherPages, taken);
+    }
+    cache.pages.bytes.fill(0xff);
+    return cache.memoryBytes;
+  };
+  file.append(content.subarray(0, 150_000));
+  const fullBytes = displace();
+  file.append(content.subarray(150_000));
+  for (let round = 0; round < 2; round++) {
+    for (let offset = 4_090; offset < 290_000; offset += 4_097) {
+      assert.equal(file.cachedUint32(offset), content.readUInt32LE(offset));
+      assert.ok(file.cachedView(offset, 9_000).equals(content.subarray(offset, offset + 9_000)));
+    }
+    assert.equal(displace(), fullBytes);
+  }
+  assert.ok(fullBytes < 8 * 2 ** 20 && other.size < 20_000, `${fullBytes} bytes and ${other.size} slots`);
 });

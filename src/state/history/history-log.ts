@@ -1,17 +1,19 @@
 import { assert } from '../../base/assert.ts';
+import { bufferOf } from '../../base/buffer-of.ts';
 import type { Layer } from '../../base/merge-layers.ts';
 import type { StateKey } from '../../replication/store/store.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
+import type { HistoryCache } from './cache.ts';
 import { CheckedFile } from './checked-file.ts';
 import { Buffers, entryType, isAnnounced } from '../format/entry-log.ts';
 import { LateRemovals } from './late-removals.ts';
 import {
+  decodeMoment,
   encodeJump,
   encodeMark,
   type Marks,
   type Moment,
   MOMENT_BYTES,
-  Moments,
   type MutableMoment,
   pass,
 } from './moment.ts';
@@ -36,6 +38,8 @@ export interface LogSizes {
 /** Only whole segments are dropped, so a short history has short ones: this share of the earlier ones, with a minimum. */
 const SEGMENT_SHARE = 1 / 4;
 const SEGMENT_BYTES_MIN = 4 * 1024 * 1024;
+/** A segment is also sealed once its index has this size, which bounds the index's memory and the time to sort it. */
+const INDEX_BYTES_MAX = 4 * 1024 * 1024;
 
 export type StartState = Pick<Moment, 'version' | 'goneThroughMs' | 'flushedThrough'>;
 
@@ -46,6 +50,7 @@ const INITIAL_MOMENT: Moment = {
 /** The entries of one share of the `History`, in segments that are dropped from the front. Its moments know only its own entries. */
 export class HistoryLog {
   readonly #storage: ValueStorage;
+  readonly #cache: HistoryCache;
   readonly #share: Share;
   sizes: LogSizes;
   /** The segments, oldest first. Only the last one grows. Empty while there is no history. */
@@ -67,8 +72,9 @@ export class HistoryLog {
   /** The history before this version has been compacted. */
   compactedTo = 0;
 
-  constructor(storage: ValueStorage, share: Share, sizes: LogSizes) {
+  constructor(storage: ValueStorage, cache: HistoryCache, share: Share, sizes: LogSizes) {
     this.#storage = storage;
+    this.#cache = cache;
     this.#share = share;
     const values: SegmentContext['values'] = {
       retain: (value, position) => storage.retain(value, position, share),
@@ -111,7 +117,7 @@ export class HistoryLog {
     const position = this.#positionOfLast(this.sizes.watchedBytes / 2);
     if (position <= this.start) return this.firstChange;
     const at = this.#indexOf(position);
-    // Prefer the next segment's start, because a lookup in a sealed segment would load its index.
+    // Prefer the next segment's start, because a lookup in a sealed segment reads its file.
     const known = this.#segments[at + 1]?.first ?? this.#at(at).momentBefore('position', position);
     return known.version + 1;
   }
@@ -124,6 +130,11 @@ export class HistoryLog {
   /** The size of the history on disk, including its values in value files. */
   get bytes(): number {
     return this.#sealedBytes + (this.#segments.at(-1)?.bytes ?? 0);
+  }
+
+  /** The memory of the last segment's index. */
+  get memoryBytes(): number {
+    return this.#segments.at(-1)?.memoryBytes ?? 0;
   }
 
   /** The part of `bytes` that is in value files. */
@@ -157,7 +168,8 @@ export class HistoryLog {
   append(type: number, key: StateKey, before: Uint8Array | undefined, marks: Marks): void {
     const now = this.#now;
     const canSeal = !this.#mayHaveHiddenKeys || now.stampMs !== marks.stampMs;
-    if (canSeal && this.#at(this.#segments.length - 1).bytes >= this.#segmentBytes) this.seal();
+    const last = this.#at(this.#segments.length - 1);
+    if (canSeal && (last.bytes >= this.#segmentBytes || last.memoryBytes >= INDEX_BYTES_MAX)) this.seal();
     this.#mayHaveHiddenKeys = type === entryType.note || type === entryType.lease;
     if (now.version !== marks.version) this.#append(entryType.jump, '', encodeJump(marks));
     else if (
@@ -335,13 +347,13 @@ export class HistoryLog {
   #open(number: number, parts: SegmentParts): Segment | null {
     const bytes = bytesOf(parts);
     const file = this.#openFile(number, bytes, parts.sums);
-    const [first] = file === null ? [] : [new Moments(file.read(bytes - parts.moments, MOMENT_BYTES))];
-    const moment = first?.before('version', 0) ?? null;
-    return file === null || moment === null ? null : new Segment(file, this.#context, moment, parts);
+    if (file === null) return null;
+    const first = decodeMoment(bufferOf(file.read(bytes - parts.moments, MOMENT_BYTES)));
+    return new Segment(file, this.#context, first, parts);
   }
 
   #openFile(number: number, bytes: number, sums?: string): CheckedFile | null {
-    return CheckedFile.open(this.#storage.files, nameOf(this.#share, number), bytes, sums);
+    return CheckedFile.open(this.#storage.files, this.#cache, nameOf(this.#share, number), bytes, sums);
   }
 
   /** Starts again without entries, at this state. */

@@ -6,6 +6,7 @@ import { MetadataEntry } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import { entryType, type EntryType, takesVersion } from '../format/entry-log.ts';
+import { HistoryCache } from './cache.ts';
 import { HistoryLog, type LogSizes, type StartState } from './history-log.ts';
 import { cursorAt, GAP, mergeLogs, type ScanCursor } from './merged-scan.ts';
 import type { Moment } from './moment.ts';
@@ -69,6 +70,7 @@ const EMPTY_STORE: StartState = { version: 0, goneThroughMs: 0, flushedThrough: 
 export class History {
   readonly main: HistoryLog;
   readonly redis: HistoryLog;
+  readonly #cache = new HistoryCache();
   readonly #release: () => number;
   readonly #configured: HistoryLimits;
   #limits: HistoryLimits;
@@ -97,8 +99,8 @@ export class History {
     this.#release = release;
     this.#limits = this.#configured = limits;
     this.#watchedBytes = watchedBytes;
-    this.main = new HistoryLog(storage, 'main', this.#sizes);
-    this.redis = new HistoryLog(storage, 'redis', this.#sizes);
+    this.main = new HistoryLog(storage, this.#cache, 'main', this.#sizes);
+    this.redis = new HistoryLog(storage, this.#cache, 'redis', this.#sizes);
     this.#redisCompaction = new MetadataEntry(storage, hash, 'redisCompaction');
   }
 
@@ -118,6 +120,11 @@ export class History {
     const { position, flushedThrough } = this.main.now;
     const redisPosition = this.redis.now.position;
     return { position, redisPosition, version, stampMs, goneThroughMs, flushedThrough, transaction };
+  }
+
+  /** The memory of the cache, and of the indexes that are not in a file yet. */
+  get memoryBytes(): number {
+    return this.#cache.memoryBytes + this.main.memoryBytes + this.redis.memoryBytes;
   }
 
   /** True if changes are being recorded. */

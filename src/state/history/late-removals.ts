@@ -1,5 +1,6 @@
-/** Removals are counted in groups of about this size, which bounds both the memory and the error. */
-const GROUP_BYTES = 64 * 1024;
+/** Removals are counted in groups, whose size bounds the error. They grow from this size so as not to exceed this number. */
+const GROUP_BYTES_MIN = 64 * 1024;
+const GROUPS_MAX = 2_048;
 
 export interface RemovedBytes {
   /** The size of the history entries. */
@@ -24,16 +25,17 @@ interface Group extends RemovedBytes {
 export class LateRemovals {
   /** The version of the latest change that may have hidden records. */
   hiddenAt = 0;
-  readonly #groups: Group[] = [];
+  #groups: Group[] = [];
+  #groupBytes = GROUP_BYTES_MIN;
 
   add(position: number, entryBytes: number, retainedBytes: number): void {
-    const { hiddenAt } = this;
-    const last = this.#groups.at(-1);
-    if (last === undefined || last.entryBytes + last.retainedBytes >= GROUP_BYTES)
-      return void this.#groups.push({ position, hiddenAt, entryBytes, retainedBytes });
-    last.hiddenAt = hiddenAt;
-    last.entryBytes += entryBytes;
-    last.retainedBytes += retainedBytes;
+    this.#add(position, this.hiddenAt, entryBytes, retainedBytes);
+    if (this.#groups.length < GROUPS_MAX) return;
+    const groups = this.#groups;
+    this.#fitGroupBytes();
+    this.#groups = [];
+    for (const group of groups)
+      this.#add(group.position, group.hiddenAt, group.entryBytes, group.retainedBytes);
   }
 
   /** The removals from a position on whose records were already hidden at a version. */
@@ -49,11 +51,27 @@ export class LateRemovals {
 
   dropBefore(start: number): void {
     this.#groups.splice(0, this.#groups.findLastIndex(({ position }) => position < start) + 1);
+    this.#fitGroupBytes();
   }
 
   /** Starts again, for a history that was replaced at this version. */
   reset(version: number): void {
-    this.#groups.length = 0;
+    this.dropBefore(Infinity);
     this.hiddenAt = version;
+  }
+
+  #add(position: number, hiddenAt: number, entryBytes: number, retainedBytes: number): void {
+    const last = this.#groups.at(-1);
+    if (last === undefined || last.entryBytes + last.retainedBytes >= this.#groupBytes)
+      return void this.#groups.push({ position, hiddenAt, entryBytes, retainedBytes });
+    last.hiddenAt = hiddenAt;
+    last.entryBytes += entryBytes;
+    last.retainedBytes += retainedBytes;
+  }
+
+  /** Chooses the size at which the current removals would take half of the groups. */
+  #fitGroupBytes(): void {
+    const { entryBytes, retainedBytes } = this.measure(0, Infinity);
+    this.#groupBytes = Math.max(GROUP_BYTES_MIN, (2 * (entryBytes + retainedBytes)) / GROUPS_MAX);
   }
 }

@@ -1,5 +1,6 @@
 import { readUint53, writeUint53 } from '../format/binary.ts';
 import { entryType, takesVersion } from '../format/entry-log.ts';
+import { GrowingBytes, type IndexBytes } from './index-bytes.ts';
 
 /** The store's counters at one point in the history, between two entries. */
 export interface Moment {
@@ -72,35 +73,39 @@ const fields = [
   'transaction',
 ] as const satisfies readonly (keyof Moment)[];
 
-/** The size of one moment in `Moments.toBytes`. */
+/** The size of one moment in `Moments.toBytes`, which has an f64 for each field. */
 export const MOMENT_BYTES = 8 * fields.length;
+
+export function decodeMoment(bytes: Buffer): Moment {
+  const [position, version, stampMs, goneThroughMs, flushedThrough, transaction] = fields.map((_field, i) =>
+    bytes.readDoubleLE(8 * i),
+  ) as [number, number, number, number, number, number];
+  return { position, version, stampMs, goneThroughMs, flushedThrough, transaction };
+}
 
 /**
  * An ordered, off-heap sample of the moments in one segment. Any other moment is found by a short scan from
  * the nearest sample.
  */
 export class Moments {
-  #numbers = new Float64Array(fields.length * 8);
-  #count: number;
+  readonly #added = new GrowingBytes();
+  readonly #moments: IndexBytes;
 
-  constructor(saved: Uint8Array = new Uint8Array(0)) {
-    this.#count = saved.length / MOMENT_BYTES;
-    if (this.#count > 0) this.#numbers = new Float64Array(new Uint8Array(saved).buffer);
+  constructor(saved?: IndexBytes) {
+    this.#moments = saved ?? this.#added;
+  }
+
+  get memoryBytes(): number {
+    return this.#added.length;
   }
 
   toBytes(): Uint8Array {
-    return new Uint8Array(this.#numbers.buffer, 0, MOMENT_BYTES * this.#count);
+    return this.#added.view();
   }
 
   add(moment: Moment): void {
-    const at = this.#count * fields.length;
-    if (at === this.#numbers.length) {
-      const numbers = new Float64Array(2 * at);
-      numbers.set(this.#numbers);
-      this.#numbers = numbers;
-    }
-    for (const [i, field] of fields.entries()) this.#numbers[at + i] = moment[field];
-    this.#count++;
+    const at = this.#added.extend(MOMENT_BYTES);
+    for (const [i, field] of fields.entries()) this.#added.bytes.writeDoubleLE(moment[field], at + 8 * i);
   }
 
   /**
@@ -108,21 +113,16 @@ export class Moments {
    * no moments.
    */
   before(field: 'version' | 'stampMs' | 'position', value: number): Moment | null {
-    const offset = fields.indexOf(field);
+    const moments = this.#moments;
+    if (moments.length === 0) return null;
+    const offset = 8 * fields.indexOf(field);
     let low = 0;
-    let high = this.#count;
+    let high = moments.length / MOMENT_BYTES;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#numbers[middle * fields.length + offset] as number) < value) low = middle + 1;
+      if (moments.view(middle * MOMENT_BYTES + offset, 8).readDoubleLE(0) < value) low = middle + 1;
       else high = middle;
     }
-    return this.#count === 0 ? null : this.#at(Math.max(0, low - 1));
-  }
-
-  #at(index: number): Moment {
-    const [position, version, stampMs, goneThroughMs, flushedThrough, transaction] = this.#numbers.subarray(
-      index * fields.length,
-    ) as unknown as [number, number, number, number, number, number];
-    return { position, version, stampMs, goneThroughMs, flushedThrough, transaction };
+    return decodeMoment(moments.view(Math.max(0, low - 1) * MOMENT_BYTES, MOMENT_BYTES));
   }
 }

@@ -1,66 +1,63 @@
 import type { Layer } from '../../base/merge-layers.ts';
-import { bufferOf } from '../../base/buffer-of.ts';
-import { readUint32, writeUint32 } from '../format/binary.ts';
-import { SortedRuns } from './key-index.ts';
+import { writeUint32 } from '../format/binary.ts';
+import { GrowingBytes, type IndexBytes } from './index-bytes.ts';
+import { type Run, sealedRuns, SortedRuns, sortPairs } from './sorted-runs.ts';
 
 /** The placeholder value of a removed key. Its old value must be looked up in the history. */
 export const REMOVED = new Uint8Array(0);
 
 /** Each key is stored as its entry's offset (u32), its length (u16), and its bytes. */
+const LENGTH_AT = 4;
 const KEY_AT = 6;
 const REFERENCE_BYTES = 4;
-const BYTES_AT_START = 512;
+/** The number of bytes of a key that one pass of the sort compares. */
+const DIGIT_BYTES = 3;
+
+interface SavedRemovedKeys {
+  readonly keys: IndexBytes;
+  readonly references: IndexBytes;
+  readonly isOneRun: boolean;
+}
 
 /**
  * The keys removed in one segment of the history, sorted. A range read at an earlier version merges them with
  * the current keys.
  */
 export class RemovedKeys {
-  #bytes: Buffer = Buffer.alloc(0);
-  #end = 0;
-  /** The offsets of the keys in `#bytes`. */
-  #references = new Uint32Array(0);
-  #count = 0;
+  readonly #addedKeys = new GrowingBytes();
+  readonly #addedReferences = new GrowingBytes();
+  /** In the order of their removal. */
+  readonly #keys: IndexBytes;
+  /** The offsets in `#keys`, as sorted runs. */
+  readonly #references: IndexBytes;
   readonly #runs: SortedRuns;
 
-  constructor(saved?: { readonly bytes: Uint8Array; readonly references: Uint8Array }) {
-    if (saved !== undefined) {
-      this.#bytes = bufferOf(saved.bytes);
-      this.#end = saved.bytes.length;
-      this.#references = new Uint32Array(new Uint8Array(saved.references).buffer);
-      this.#count = this.#references.length;
-    }
-    this.#runs = new SortedRuns((start, end) => this.#sort(start, end), this.#count);
+  constructor(saved?: SavedRemovedKeys) {
+    this.#keys = saved?.keys ?? this.#addedKeys;
+    this.#references = saved?.references ?? this.#addedReferences;
+    const runs = saved && sealedRuns(this.#count, saved.isOneRun);
+    this.#runs = new SortedRuns((start, end) => this.#sort(start, end), runs);
+  }
+
+  get memoryBytes(): number {
+    return this.#addedKeys.length + this.#addedReferences.length;
   }
 
   /** Records that the entry at this offset removed the key. */
   add(key: string, offset: number): void {
-    const start = this.#end;
-    this.#end = start + KEY_AT + key.length;
-    if (this.#end > this.#bytes.length) {
-      const bytes = Buffer.allocUnsafeSlow(Math.max(BYTES_AT_START, 2 * this.#end));
-      bytes.set(this.#bytes);
-      this.#bytes = bytes;
-    }
-    if (this.#count === this.#references.length) {
-      const references = new Uint32Array(Math.max(16, 2 * this.#count));
-      references.set(this.#references);
-      this.#references = references;
-    }
-    writeUint32(this.#bytes, start, offset);
-    this.#bytes.writeUInt16LE(key.length, start + 4);
-    this.#bytes.write(key, start + KEY_AT, 'latin1');
-    this.#references[this.#count++] = start;
-    this.#runs.grown(this.#count);
+    const start = this.#addedKeys.extend(KEY_AT + key.length);
+    const { bytes } = this.#addedKeys;
+    writeUint32(bytes, start, offset);
+    bytes.writeUInt16LE(key.length, start + LENGTH_AT);
+    bytes.write(key, start + KEY_AT, 'latin1');
+    const at = this.#addedReferences.extend(REFERENCE_BYTES);
+    writeUint32(this.#addedReferences.bytes, at, start);
   }
 
-  /** Serializes the keys. No keys may be added afterwards. */
+  /** Serializes the keys as one run. No keys may be added afterwards. */
   toBytes(): { readonly bytes: Uint8Array; readonly references: Uint8Array } {
     this.#runs.end(this.#count);
-    return {
-      bytes: this.#bytes.subarray(0, this.#end),
-      references: new Uint8Array(this.#references.buffer, 0, REFERENCE_BYTES * this.#count),
-    };
+    return { bytes: this.#addedKeys.view(), references: this.#addedReferences.view() };
   }
 
   /**
@@ -71,8 +68,12 @@ export class RemovedKeys {
     return this.#runs.of(this.#count).map((run) => this.#scan(run, start, end, reverse, offset));
   }
 
+  get #count(): number {
+    return this.#references.length / REFERENCE_BYTES;
+  }
+
   *#scan(
-    [first, last]: readonly [number, number],
+    [first, last]: Run,
     start: string,
     end: string,
     reverse: boolean,
@@ -82,13 +83,13 @@ export class RemovedKeys {
     while (i >= first && i < last) {
       const key = this.#keyOf(i);
       if (reverse ? key < start : key >= end) break;
-      // The removals of one key are adjacent, oldest first. Binary search skips them, as a key can have thousands.
-      const neighbor = reverse ? i - 1 : i + 1;
+      // The removals of one key are adjacent, oldest first. A key can have thousands, so they are skipped in steps that double.
+      const isSame = (at: number): boolean => at >= first && at < last && this.#keyOf(at) === key;
       let other = i;
-      if (neighbor >= first && neighbor < last && this.#keyOf(neighbor) === key)
-        other = reverse ? this.#lowerBound(first, i, key) : this.#lowerBound(i, last, `${key}\0`) - 1;
-      if (readUint32(this.#bytes, this.#references[Math.max(i, other)] as number) >= offset)
-        yield [key, REMOVED];
+      let step = reverse ? -1 : 1;
+      for (; isSame(other + step); step *= 2) other += step;
+      for (step /= 2; Math.abs(step) >= 1; step /= 2) if (isSame(other + step)) other += step;
+      if (this.#keys.uint32(this.#referenceOf(Math.max(i, other))) >= offset) yield [key, REMOVED];
       i = reverse ? other - 1 : other + 1;
     }
     return undefined;
@@ -105,68 +106,57 @@ export class RemovedKeys {
     return low;
   }
 
+  #referenceOf(index: number): number {
+    return this.#references.uint32(REFERENCE_BYTES * index);
+  }
+
   #keyOf(index: number): string {
-    const start = this.#references[index] as number;
-    return this.#bytes.toString('latin1', start + KEY_AT, this.#keyEnd(start));
+    const start = this.#referenceOf(index);
+    // The length is the upper half of the word that ends at the key.
+    const length = this.#keys.uint32(start + KEY_AT - 4) >>> 16;
+    return this.#keys.view(start + KEY_AT, length).toString('latin1');
   }
 
-  #keyEnd(start: number): number {
-    return start + KEY_AT + this.#bytes.readUInt16LE(start + 4);
-  }
-
-  /**
-   * Comparing strings is ten times slower than comparing numbers. So a few bytes of each key are combined
-   * with its index in the run, and these are sorted as 64-bit numbers. Only keys that tie are compared in
-   * full.
-   */
   #sort(start: number, end: number): void {
-    const references = this.#references.slice(start, end);
-    const common = this.#commonBytes(references);
-    const words = new Uint32Array(2 * references.length);
-    for (const [i, reference] of references.entries()) {
-      const from = reference + KEY_AT + common;
-      const keyEnd = this.#keyEnd(reference);
-      const byte = (at: number): number => (from + at < keyEnd ? (this.#bytes[from + at] as number) : 0);
-      words[2 * i] = (byte(4) << 24) | (byte(5) << 16) | i;
-      words[2 * i + 1] = (byte(0) << 24) | (byte(1) << 16) | (byte(2) << 8) | byte(3);
-    }
-    new BigUint64Array(words.buffer).sort();
-    const isAlike = (i: number): boolean =>
-      i < references.length &&
-      words[2 * i + 1] === words[2 * i - 1] &&
-      (words[2 * i] as number) >>> 16 === (words[2 * i - 2] as number) >>> 16;
-    for (let i = 0; i < references.length;) {
-      let next = i + 1;
-      while (isAlike(next)) next++;
-      const alike = Array.from(
-        { length: next - i },
-        (_, at) => references[(words[2 * (i + at)] as number) & 0xffff] as number,
-      );
-      if (alike.length > 1) alike.sort((a, b) => this.#compare(a, b));
-      this.#references.set(alike, start + i);
-      i = next;
-    }
-  }
-
-  #compare(a: number, b: number): number {
-    return (
-      this.#bytes.compare(this.#bytes, b + KEY_AT, this.#keyEnd(b), a + KEY_AT, this.#keyEnd(a)) || a - b
-    );
-  }
-
-  /** Returns the length of the common prefix of these keys. */
-  #commonBytes(references: Uint32Array): number {
-    const [first = 0] = references;
-    let common = this.#keyEnd(first) - first - KEY_AT;
-    for (const reference of references) {
-      const length = Math.min(common, this.#keyEnd(reference) - reference - KEY_AT);
-      common = 0;
-      while (
-        common < length &&
-        this.#bytes[first + KEY_AT + common] === this.#bytes[reference + KEY_AT + common]
-      )
-        common++;
-    }
-    return common;
+    const references = this.#addedReferences.words;
+    const pairs = new Uint32Array(2 * (end - start));
+    for (let i = start; i < end; i++) pairs[2 * (i - start)] = references[i] as number;
+    sortKeys(this.#addedKeys.bytes, pairs, 0, end - start, 0);
+    for (let i = start; i < end; i++) references[i] = pairs[2 * (i - start)] as number;
   }
 }
+
+/**
+ * Sorts a range of pairs (reference, digit) whose keys agree in their first `depth` bytes. Comparing strings is ten times slower than
+ * comparing numbers, so the pairs are sorted by the next few bytes of their keys, and those that tie by the bytes after these.
+ */
+function sortKeys(keys: Buffer, pairs: Uint32Array, start: number, end: number, depth: number): void {
+  let isTie = true;
+  for (; isTie; depth += DIGIT_BYTES) {
+    for (let i = start; i < end; i++) {
+      pairs[2 * i + 1] = digitOf(keys, pairs[2 * i] as number, depth);
+      isTie &&= pairs[2 * i + 1] === pairs[2 * start + 1];
+    }
+    if (isTie && isLastDigit(pairs[2 * start + 1] as number)) return;
+  }
+  sortPairs(pairs, start, end);
+  for (let i = start; i < end;) {
+    const digit = pairs[2 * i + 1] as number;
+    let next = i + 1;
+    while (next < end && pairs[2 * next + 1] === digit) next++;
+    if (next > i + 1 && !isLastDigit(digit)) sortKeys(keys, pairs, i, next, depth);
+    i = next;
+  }
+}
+
+/** Three bytes of a key, padded with zeros, and then the number of bytes that it has from `depth` on, up to four. */
+function digitOf(keys: Buffer, reference: number, depth: number): number {
+  const left =
+    (keys[reference + LENGTH_AT] as number) + ((keys[reference + LENGTH_AT + 1] as number) << 8) - depth;
+  const at = reference + KEY_AT + depth;
+  let digit = 0;
+  for (let i = 0; i < DIGIT_BYTES; i++) digit = (digit | (i < left ? (keys[at + i] as number) : 0)) << 8;
+  return digit | Math.min(left, DIGIT_BYTES + 1);
+}
+
+const isLastDigit = (digit: number): boolean => (digit & 0xff) <= DIGIT_BYTES;

@@ -1,6 +1,7 @@
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces } from '../format/namespaces.ts';
+import { HistoryCache } from './cache.ts';
 import { CheckedFile } from './checked-file.ts';
 import type { Moment } from './moment.ts';
 import type { Share } from '../format/history-shares.ts';
@@ -48,13 +49,14 @@ function checkLog(storage: StateStorage, share: Share): void {
   const { number, parts, last } = saved;
   const segments = [...parts.map((part) => ({ bytes: bytesOf(part), sums: part.sums })), last];
   const names = new Set(storage.files.names());
+  const cache = new HistoryCache();
   let isBegun = false;
   for (const [at, { bytes, sums }] of segments.entries()) {
     const name = nameOf(share, number + at);
     // The server may have dropped the first files after it saved the metadata.
     if (bytes === 0 || (!isBegun && !names.has(name))) continue;
     isBegun = true;
-    const file = CheckedFile.open(storage.files, name, bytes, sums);
+    const file = CheckedFile.open(storage.files, cache, name, bytes, sums);
     if (file === null) {
       const what = names.has(name) ? `is shorter than ${bytes} bytes` : 'is missing';
       throw new KvraftError(

@@ -6,6 +6,7 @@ import { StandIn } from '../format/stand-in.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 import type { CheckedFile } from './checked-file.ts';
 import { type Buffers, EntryLog, removesKey, RETAINED } from '../format/entry-log.ts';
+import { FileSection } from './index-bytes.ts';
 import { KeyIndex } from './key-index.ts';
 import { type Moment, Moments, type MutableMoment, pass } from './moment.ts';
 import { RemovedKeys } from './removed-keys.ts';
@@ -64,6 +65,8 @@ export interface SegmentParts {
   readonly sums: string;
   /** The total length of the entries' values that are in value files. Absent if there are none. */
   readonly retainedBytes?: number;
+  /** Set if `keys` and `references` are each sorted as a whole. See `sealedRuns`. */
+  readonly isOneRun?: true;
 }
 
 export const bytesOf = ({
@@ -74,10 +77,7 @@ export const bytesOf = ({
   moments,
 }: Omit<SegmentParts, 'secret' | 'sums'>): number => entries + keys + removedKeys + references + moments;
 
-/**
- * One file of the history. It holds the entries and, once the segment is sealed, their index. A sealed
- * segment loads its index into memory only when it is searched.
- */
+/** One file of the history. It holds the entries and, once the segment is sealed, their index. Until then, the index is in memory. */
 export class Segment {
   /** The moment at which the segment starts. */
   readonly first: Moment;
@@ -86,7 +86,7 @@ export class Segment {
   readonly #values: SegmentContext['values'];
   /** See `SegmentParts`. */
   retainedBytes: number;
-  #index: Index | null;
+  #index: Index;
   #parts: SegmentParts | null;
   #nextMomentAt = 0;
 
@@ -104,7 +104,9 @@ export class Segment {
     this.retainedBytes = parts?.retainedBytes ?? 0;
     this.#parts = parts;
     this.#index =
-      parts === null ? { keys: new KeyIndex(), removed: new RemovedKeys(), moments: new Moments() } : null;
+      parts === null
+        ? { keys: new KeyIndex(), removed: new RemovedKeys(), moments: new Moments() }
+        : indexIn(file, parts);
   }
 
   /** Indexes the entries in the file, and advances `now` from the segment's first moment to its end. */
@@ -129,6 +131,12 @@ export class Segment {
 
   get fileBytes(): number {
     return this.#parts === null ? this.#log.end : this.#file.bytes;
+  }
+
+  /** The size of the index while it is in memory. */
+  get memoryBytes(): number {
+    const { keys, removed, moments } = this.#index;
+    return keys.memoryBytes + removed.memoryBytes + moments.memoryBytes;
   }
 
   /** The checksums of the file's contents. */
@@ -161,7 +169,7 @@ export class Segment {
 
   /** Writes the index to the file. No entries may be appended afterwards. */
   seal(): void {
-    const { keys, removed, moments } = this.#found;
+    const { keys, removed, moments } = this.#index;
     this.#log.release();
     const { bytes, secret } = keys.toBytes();
     const { bytes: removedKeys, references } = removed.toBytes();
@@ -172,13 +180,14 @@ export class Segment {
       ...{ references: references.length, moments: tail.moments.length },
       ...{ secret, sums: this.#file.sums },
       ...(this.retainedBytes > 0 && { retainedBytes: this.retainedBytes }),
+      isOneRun: true,
     };
-    this.#index = null;
+    this.#index = indexIn(this.#file, this.#parts);
   }
 
   /** Returns an indexed moment whose field is below `value`, within `MOMENT_EVERY_BYTES` of the last such moment. */
   momentBefore(field: 'version' | 'stampMs' | 'position', value: number): Moment {
-    return this.#found.moments.before(field, value) ?? this.first;
+    return this.#index.moments.before(field, value) ?? this.first;
   }
 
   /**
@@ -187,10 +196,10 @@ export class Segment {
    */
   find(key: string, position: number): Uint8Array | null {
     const from = Math.max(0, position - this.first.position);
-    for (const offset of this.#found.keys.find(key, from)) {
+    for (const offset of this.#index.keys.find(key, from)) {
       const bytes = this.#entryAt(offset);
       // Two keys may have the same hash.
-      if (isKey(bytes, key)) return this.#decode(bytes, 0).value;
+      if (isKey(bytes, key)) return detached(this.#decode(bytes, 0).value);
     }
     return null;
   }
@@ -202,7 +211,7 @@ export class Segment {
   *entriesOf(key: string, end: number): Generator<KeyEntry, undefined> {
     const { position: first } = this.first;
     for (let below = end - first; below > 0;) {
-      const last = this.#found.keys.findLast(key, below);
+      const last = this.#index.keys.findLast(key, below);
       if (last === null) break;
       const moment = { ...this.momentBefore('position', first + last + 1) };
       below = moment.position - first;
@@ -211,14 +220,15 @@ export class Segment {
         if (entry.key === key) block.push([entry, { ...moment }]);
         if (moment.position > first + last) break;
       }
-      for (const [{ type, value }, after] of block.toReversed()) yield { type, key, value, moment: after };
+      for (const [{ type, value }, after] of block.toReversed())
+        yield { type, key, value: detached(value), moment: after };
     }
     return undefined;
   }
 
   /** See `RemovedKeys`. */
   removed(start: string, end: string, reverse: boolean, position: number): Layer<Uint8Array>[] {
-    return this.#found.removed.layers(start, end, reverse, Math.max(0, position - this.first.position));
+    return this.#index.removed.layers(start, end, reverse, Math.max(0, position - this.first.position));
   }
 
   /** Yields the segment's entries after a moment, advancing the moment past each entry before yielding it. */
@@ -248,27 +258,9 @@ export class Segment {
       : new RetainedEntry(type - RETAINED, key, value, this.#values);
   }
 
-  get #found(): Index {
-    this.#index ??= this.#load(this.#parts as SegmentParts);
-    return this.#index;
-  }
-
-  #load({ entries, keys, removedKeys, references, moments, secret }: SegmentParts): Index {
-    let offset = entries;
-    const read = (length: number): Uint8Array => {
-      offset += length;
-      return this.#file.read(offset - length, length);
-    };
-    return {
-      keys: new KeyIndex({ bytes: read(keys), secret }),
-      removed: new RemovedKeys({ bytes: read(removedKeys), references: read(references) }),
-      moments: new Moments(read(moments)),
-    };
-  }
-
   /** Indexes an entry that is about to be written. */
   #note(type: number, key: string, now: Moment): void {
-    const { keys, removed, moments } = this.#found;
+    const { keys, removed, moments } = this.#index;
     const offset = now.position - this.first.position;
     if (offset >= this.#nextMomentAt) {
       moments.add(now);
@@ -283,6 +275,25 @@ export class Segment {
     return isWhole(bytes, 0) ? bytes : this.#log.read(offset, entryEnd(bytes, 0));
   }
 }
+
+/** The index of a sealed segment, which is read from its file page by page. */
+function indexIn(file: CheckedFile, parts: SegmentParts): Index {
+  const { secret, isOneRun = false } = parts;
+  let offset = parts.entries;
+  const next = (length: number): FileSection => {
+    offset += length;
+    return new FileSection(file, offset - length, length);
+  };
+  return {
+    keys: new KeyIndex({ pairs: next(parts.keys), secret, isOneRun }),
+    removed: new RemovedKeys({ keys: next(parts.removedKeys), references: next(parts.references), isOneRun }),
+    moments: new Moments(next(parts.moments)),
+  };
+}
+
+/** Copies a small value out of the window in which it was read. A reply with a thousand values would otherwise keep a thousand windows. */
+const detached = (value: Uint8Array): Uint8Array =>
+  value instanceof StandIn || 2 * value.length > value.buffer.byteLength ? value : Buffer.from(value);
 
 /** An entry whose value is read only on demand, because most scans need just the types and keys. */
 class RetainedEntry implements HistoryEntry {

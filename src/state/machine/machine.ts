@@ -500,6 +500,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.changes.bytes;
   }
 
+  /** See `History.memoryBytes`. */
+  get historyMemoryBytes(): number {
+    return this.#parts.history.memoryBytes;
+  }
+
   /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
   get safeFrom(): number {
     return this.#parts.known.safeFrom;
