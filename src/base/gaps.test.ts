@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { Gaps } from './gaps.ts';
 import { sample } from '#test/support/full.js';
+import { retainedBytes } from '#test/support/retained-bytes.js';
 
 const VALUE = Uint8Array.of(1);
 const KEYS = 300;
@@ -92,3 +93,15 @@ test('all gaps are discarded once new keys have split them too often', () => {
   for (let i = 0; i < 10_000; i++) gaps.put(`k0 ${i}`);
   assert.equal(passedOver(), 8);
 });
+
+for (const count of [200, 2_000])
+  test(`${count} long keys that are written into a gap take bounded memory`, () => {
+    const before = retainedBytes();
+    const gaps = new Gaps();
+    gaps.add('a', 'z');
+    for (let i = 0; i < count; i++) gaps.put(Buffer.from(`k${i}`.padEnd(8_000)).toString('latin1'));
+    const grown = retainedBytes() - before;
+    assert.ok(grown < 3 * 2 ** 20, `${grown} bytes for ${count} keys`);
+    gaps.add('a', 'z');
+    assert.equal(gaps.isEmpty, false);
+  });

@@ -4,6 +4,8 @@ import { lowerBound } from './sorted-keys.ts';
 const DELETIONS_MIN = 8;
 /** Above this many edges, most gaps have been fragmented by new keys, so all gaps are discarded. */
 const EDGES_MAX = 20_000;
+/** The same for the total length of the edges, because a key can have kilobytes. */
+const EDGE_CHARS_MAX = 2 * 1024 * 1024;
 
 type Entry = [key: string, value: Uint8Array | null];
 
@@ -21,6 +23,7 @@ const boundAfter = (key: string, reverse: boolean): string => (reverse ? key : `
 export class Gaps {
   /** The gap boundaries in ascending order: start, end (exclusive), next start, and so on. */
   readonly #edges: string[] = [];
+  #chars = 0;
 
   /** True if no gap is known, which is the usual case. */
   get isEmpty(): boolean {
@@ -39,6 +42,7 @@ export class Gaps {
 
   clear(): void {
     this.#edges.length = 0;
+    this.#chars = 0;
   }
 
   /**
@@ -97,8 +101,9 @@ export class Gaps {
     // Add an edge only where a gap meets a range that is not a gap.
     if ((first % 2 === 0) === isGap) edges.push(start);
     if ((behind % 2 === 0) === isGap) edges.push(end);
-    this.#edges.splice(first, behind - first, ...edges);
-    if (this.#edges.length > EDGES_MAX) this.clear();
+    for (const edge of edges) this.#chars += edge.length;
+    for (const edge of this.#edges.splice(first, behind - first, ...edges)) this.#chars -= edge.length;
+    if (this.#edges.length > EDGES_MAX || this.#chars > EDGE_CHARS_MAX) this.clear();
   }
 
   /** Counts the edges at or below the key. An odd count means that the key is in a gap. */

@@ -7,7 +7,7 @@
 const RUN_ENTRIES = 16 * 1024;
 /** New entries are merged with each preceding run that is at most this many times as long. */
 const MERGED_TIMES = 2;
-/** From this length, a radix sort is faster than the built-in one. It takes about 10 ms for a full index. */
+/** From this length, a radix sort is faster than the built-in one. */
 const RADIX_PAIRS_MIN = 512;
 
 export type Run = readonly [start: number, end: number];

@@ -36,6 +36,8 @@ const RECORDS = prefixRange(namespaces.record);
 const PULSE_RECORDS = 256;
 /** The table of key uses can take this share of the memory for a request. */
 const USES_SHARE = 1 / 8;
+/** The same for the records that pins keep. A pin that needs more continues from the history. */
+const PINNED_SHARE = 1 / 4;
 
 /** The saved state of a `KeySpace`, apart from its records. */
 export interface KeySpaceState {
@@ -147,17 +149,15 @@ export class KeySpace {
     this.#redis = redis;
     this.#release = release;
     this.#onChange = onChange;
-    this.#pinned = new PinnedKeys(records, limits.pinnedBytesMax, (version) =>
+    const requestBytes = options.requestMemoryBytes || Infinity;
+    const pinnedBytesMax = Math.min(limits.pinnedBytesMax, PINNED_SHARE * requestBytes);
+    this.#pinned = new PinnedKeys(records, pinnedBytesMax, (version) =>
       version === this.#version && this.#skipsHidden ? this.#hidden : null,
     );
     this.clock = clock;
     this.expiry = new KeyExpiry(storage, clock);
     this.tombstones = new RangeTombstones(storage, hash, history);
-    this.uses = new KeyUses(
-      quotas,
-      () => this.#version,
-      USES_SHARE * (options.requestMemoryBytes || Infinity),
-    );
+    this.uses = new KeyUses(quotas, () => this.#version, USES_SHARE * requestBytes);
   }
 
   get version(): number {

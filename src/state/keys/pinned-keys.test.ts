@@ -197,3 +197,19 @@ test('any number of pins, created and released in any order, each show the keys 
   });
   fc.assert(property, { seed: 31, numRuns: sample(150) });
 });
+
+test('a server with little memory keeps few records for a pin, and reads the others from the history', () => {
+  const requestMemoryBytes = 400_000;
+  const { machine } = open({ requestMemoryBytes });
+  machine.upgrade(2, 0);
+  const client = new Client(machine);
+  const keys = Array.from({ length: 400 }, (_, i) => `k${i}`);
+  for (const key of keys) client.do(1, set(key, 'x'.repeat(900)));
+  const pin = machine.pin();
+  const seen = readAll(pin, all);
+  for (const key of keys) {
+    client.do(2, set(key, 'new'));
+    assert.ok(machine.pinned.bytes <= requestMemoryBytes / 4, `${machine.pinned.bytes} bytes`);
+  }
+  assert.deepEqual(readAll(pin, all), seen);
+});

@@ -23,6 +23,7 @@ import { ValueFile } from './value-file.ts';
 import { StandIn, wholeOf } from '../format/stand-in.ts';
 import { ValueStorage } from './value-storage.ts';
 import { sample, soak } from '#test/support/full.js';
+import { retainedBytes } from '#test/support/retained-bytes.js';
 
 const runs = soak ? 10_000 : sample(200);
 
@@ -339,3 +340,18 @@ test('damage to a value file is reported, and garbage collection drops no value 
   missing.files.remove(fileName(2));
   assert.throws(() => open({}, missing), { code: 'STORE_DAMAGED', message: /values-00000002 is missing/ });
 });
+
+for (const count of [200, 2_000])
+  test(`${count} large values that are created and deleted between two checkpoints leave nothing in memory`, () => {
+    const storage = new ValueStorage(new MemoryStorage(), options);
+    storage.isOn = true;
+    const before = retainedBytes();
+    for (let i = 0; i < count; i++) {
+      const name = Buffer.from(`k${i}`.padEnd(2_000)).toString('latin1');
+      storage.put(name, new Uint8Array(options.separatedBytesMin));
+      storage.delete(name);
+    }
+    const grown = retainedBytes() - before;
+    assert.ok(grown < 2 ** 20, `${grown} bytes for ${count} keys`);
+    assert.ok(storage.separate(1, 0), 'the checkpoint has nothing to move');
+  });
