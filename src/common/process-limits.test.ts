@@ -1,11 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { groupLimitBytes } from './process-limits.ts';
+import { groupLimitBytes, mayHaveHiddenLimit } from './process-limits.ts';
 
-const limitWith = (own: string, files: Record<string, string>): number =>
-  groupLimitBytes((path) =>
-    path === '/proc/self/cgroup' ? own : (files[path.replace('/sys/fs/cgroup', '')] ?? ''),
-  );
+const reader = (own: string, files: Record<string, string>) => (path: string) =>
+  path === '/proc/self/cgroup' ? own : (files[path.replace('/sys/fs/cgroup', '')] ?? '');
+const limitWith = (own: string, files: Record<string, string>): number => groupLimitBytes(reader(own, files));
+
+test('a limit can be hidden only from a private namespace that has none of its own', () => {
+  const namespace = { '/cgroup.type': 'domain\n', '/memory.max': 'max\n' };
+  assert.equal(mayHaveHiddenLimit(reader('0::/\n', namespace)), true);
+  assert.equal(mayHaveHiddenLimit(reader('0::/\n', { ...namespace, '/memory.max': '400\n' })), false);
+  assert.equal(mayHaveHiddenLimit(reader('0::/user\n', { '/user/cgroup.type': 'domain\n' })), false);
+});
 
 test('the lowest memory limit on the path of a control group applies', () => {
   const own = '0::/outer/inner\n';

@@ -44,6 +44,13 @@ export function groupLimitBytes(read = textOf): number {
   return Math.min(...found, Number(inherited ?? Infinity));
 }
 
+/**
+ * True in a private namespace of control groups version 2 without a limit of its own. The groups above it are invisible, and may have one.
+ * Only the real root has no file `cgroup.type`.
+ */
+export const mayHaveHiddenLimit = (read = textOf): boolean =>
+  read('/sys/fs/cgroup/cgroup.type') !== '' && groupLimitBytes(read) === Infinity;
+
 /** The memory limit that a container or systemd has set for this process, or else the machine's memory. */
 export const memoryLimitBytes = (): number =>
   Math.min(groupLimitBytes(), process.constrainedMemory() || Infinity, totalmem());

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { silentLogger } from '../../base/logger.ts';
 import { limits } from '../../common/limits.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
-import { memoryBudget } from './memory-budget.ts';
+import { logMemory, memoryBudget } from './memory-budget.ts';
 
 const MIB = 2 ** 20;
 
@@ -25,4 +26,13 @@ test('from 384 MiB, a server can receive the largest value', () => {
 
 test('a request fits into the heap that Node.js allows', () => {
   assert.equal(memoryBudget(8_192 * MIB, 256 * MIB).requestBytes, 192 * MIB);
+});
+
+test('the log advises memoryBytesMax if a limit may be invisible', () => {
+  for (const isGuessed of [true, false]) {
+    let log = '';
+    const info = (_fields: object, message: string): void => void (log += message);
+    logMemory({ ...silentLogger, info }, memoryBudget(8_192 * MIB), isGuessed);
+    assert.equal(log.includes('set memoryBytesMax'), isGuessed);
+  }
 });

@@ -4,6 +4,7 @@ import { SETTINGS } from '../../api/settings.ts';
 import type { Logger } from '../../base/logger.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { limits } from '../../common/limits.ts';
+import { mayHaveHiddenLimit, memoryLimitBytes } from '../../common/process-limits.ts';
 
 const MIB = 1024 * 1024;
 /** The least memory that sustains any load. */
@@ -21,7 +22,7 @@ const SCALED = { from: 288 * MIB, to: 3_072 * MIB, shareMin: 1 / 20 } as const;
 const CLIENT_SHARE = 0.3;
 const LARGE_VALUE_BYTES = 4.5 * limits.valueBytesCeiling;
 /** What an idle connection takes. */
-const CONNECTION_BYTES = 16 * 1024;
+export const CONNECTION_BYTES = 16 * 1024;
 
 export interface MemoryBudget {
   /** The memory that the server can use. */
@@ -62,10 +63,18 @@ export function memoryBudget(
   };
 }
 
-/** Logs the budget, as a warning if it is too little for any server. */
-export function logMemory(logger: Logger, { bytesMax, requestBytes }: MemoryBudget): void {
+/** Logs the budget, as a warning if it is too little for any server. `isGuessed` means that a lower limit may be invisible. */
+export function logMemory(
+  logger: Logger,
+  { bytesMax, requestBytes }: MemoryBudget,
+  isGuessed = mayHaveHiddenLimit() && bytesMax === memoryLimitBytes(),
+): void {
   const canUse = `this server can use ${bytesText(bytesMax)} of memory`;
   if (bytesMax >= MEMORY_BYTES_MIN)
     logger.info({}, `${canUse}, of which ${bytesText(requestBytes)} for one Redis request`);
   else logger.warn({}, `${canUse}, but needs ${bytesText(MEMORY_BYTES_MIN)} under load: raise its limit`);
+  if (!isGuessed) return;
+  const advice =
+    'if its ECS task, pod or slice has one, set memoryBytesMax or KVRAFT_MEMORY_BYTES_MAX to that limit';
+  logger.info({}, `this container has no memory limit of its own, and cannot see those around it: ${advice}`);
 }
