@@ -37,6 +37,7 @@ import { closeMember, handOver } from './lifecycle.ts';
 import { logMemory, type MemoryBudget } from '../host/memory-budget.ts';
 import type { ServerParts } from '../status/parts.ts';
 import { metricsOf, statusOf, visibleStatus, type ServerStatus } from '../status/status.ts';
+import { accountedBytes } from '../status/subsystems/memory.ts';
 import { Admin } from '../admin/admin.ts';
 import { statusesOf } from '../peers/admin-client.ts';
 import { startSelfChecks } from './self-checks.ts';
@@ -104,7 +105,7 @@ export interface RunningServer {
   status(): ServerStatus;
   /** On the leader of a cluster without users: whether it is new, or replaces one whose data is lost. */
   founding(): Promise<Founding>;
-  /** The bytes of memory held by the log, the store and the change log. */
+  /** The sum of the memory accounts. */
   readonly heldBytes: number;
   readonly memory: MemoryBudget;
   /**
@@ -446,8 +447,7 @@ export class Server implements OpenServer {
   }
 
   get heldBytes(): number {
-    const { replica, store, machine } = this.#open;
-    return replica.node.logBytes + store.dirtyBytes + store.cachedBytes + machine.changeLogBytes;
+    return accountedBytes(this.#parts);
   }
 
   get memory(): MemoryBudget {

@@ -4,6 +4,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import type { FatalRequest } from '../../common/fatal-request.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
+import type { MemoryAccount } from '../../common/memory-account.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { TcpTransport } from '../../replication/net/tcp-transport.ts';
 import type { VerdictKind } from '../../replication/replica/integrity/verdicts.ts';
@@ -37,6 +38,7 @@ export interface ServerParts {
   readonly service: {
     readonly activity: Pick<Activity, 'counts' | 'keysRead'>;
     readonly gate: { readonly refusals: Refusals };
+    readonly memory: Pick<MemoryAccount, 'bytes'>;
     readonly redis: RedisService;
     readonly watch: { readonly count: number };
   };

@@ -19,6 +19,8 @@ import * as health from './subsystems/health.ts';
 import type { HealthFields } from './subsystems/health.ts';
 import * as integrity from './subsystems/integrity.ts';
 import type { IntegrityFields } from './subsystems/integrity.ts';
+import * as memory from './subsystems/memory.ts';
+import type { MemoryFields } from './subsystems/memory.ts';
 import * as ownProcess from './subsystems/process.ts';
 import type { ProcessFields } from './subsystems/process.ts';
 import * as quotas from './subsystems/quotas.ts';
@@ -47,6 +49,7 @@ export interface ServerStatus
     ReplicationFields,
     HealthFields,
     ResourceFields,
+    MemoryFields,
     RequestFields,
     SpaceFields,
     UpgradeFields,
@@ -68,6 +71,7 @@ export const SUBSYSTEMS = [
   replication,
   health,
   resources,
+  memory,
   requests,
   space,
   upgrade,

@@ -43,6 +43,10 @@ export class KeyUses {
     this.#slotsMax = Math.min(SLOTS_CEILING, bytesMax / SLOT_BYTES);
   }
 
+  get bytes(): number {
+    return this.#tags.length * SLOT_BYTES;
+  }
+
   /** Records a use of an existing key. `isLocal` means that the other servers do not see it in the log. */
   note(key: string, isLocal: boolean): void {
     if (!this.#quotas.matching(key).some(({ eviction }) => eviction !== undefined)) return;

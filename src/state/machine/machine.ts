@@ -82,7 +82,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** The quotas on key prefixes, and their current usage. */
   readonly quotas: QuotaView;
   /** The reads that eviction takes into account. They are not replicated. */
-  readonly keyUses: Pick<KeyUses, 'takeReads' | 'addReads'>;
+  readonly keyUses: Pick<KeyUses, 'takeReads' | 'addReads' | 'bytes'>;
   readonly alarms: Pick<Alarms, 'active' | 'isCorrupt' | 'refuses'>;
   /** Lists of sessions, leases and leased keys, for operators. */
   readonly listings: Listings;

@@ -107,7 +107,7 @@ export class ProposalRouter<Result> {
   }
 
   /** The statistics of this server's own proposals. */
-  get measures(): Pick<Proposals<Result>, 'count' | 'failed' | 'durations'> {
+  get measures(): Pick<Proposals<Result>, 'count' | 'bytes' | 'failed' | 'durations'> {
     return this.#proposals;
   }
 

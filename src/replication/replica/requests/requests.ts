@@ -41,8 +41,9 @@ const HELD_READS_MAX = 1_024;
 export interface Measures {
   /** Proposed commands. Each holds the writes of this server's clients in one turn, or one client's batch. */
   readonly proposals: {
-    /** The number of proposals in flight. */
+    /** The number and the size of the proposals in flight. */
     readonly count: number;
+    readonly bytes: number;
     readonly failed: number;
     readonly durations: Durations;
   };
