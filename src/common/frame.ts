@@ -87,6 +87,11 @@ export class FrameDecoder {
     return FRAME_HEADER_BYTES + this.#partial.readUInt32LE(0);
   }
 
+  /** The part of `announcedBytes` that has yet to arrive. */
+  get missingBytes(): number {
+    return Math.max(0, this.announcedBytes - this.#filled);
+  }
+
   /** Takes ownership of the next chunk. Call this only after `next` has returned null. */
   push(chunk: Buffer): void {
     assert(this.#at === this.#chunk.length, 'the previous chunk is consumed');

@@ -4,6 +4,8 @@ import { limits } from './limits.ts';
 const SHARES = {
   /** Unanswered requests and unsent replies. Beyond it, connections stop reading. */
   connections: 1 / 3,
+  /** The writes that wait for the log. They outlive a client that gives up, and so its connection's memory. Beyond it, they are refused. */
+  writes: 1,
   /** One etcd response while it is being collected. */
   response: 2 / 3,
   /** The changes that one watch holds back until their transaction is complete. Beyond it, they are sent in fragments. */

@@ -140,6 +140,32 @@ export function requestBytes({ commands, watched = [] }: RedisRequest): number {
   return bytes;
 }
 
+/** The number of commands, arguments and watched keys that `decodeRequest` would create, without the memory for them. */
+export function countItems(bytes: Uint8Array): number {
+  const reader = new Reader(textOf(bytes));
+  let count = 0;
+  try {
+    for (const field of ['number', 'number', 'text', 'number'] as const) reader[field]();
+    for (let commands = reader.number(); commands > 0; commands--, count++)
+      for (let args = reader.number(); args > 0; args--, count++) reader.text();
+    return reader.isAtEnd ? count : count + Math.min(reader.number(), reader.rest().length);
+  } catch (error) {
+    if (error instanceof Malformed) return count;
+    throw error;
+  }
+}
+
+/** The approximate memory of a decoded argument, in addition to its bytes. */
+export const ARGUMENT_OVERHEAD_BYTES = 32;
+
+/** The approximate memory of a decoded request's arguments. */
+export function memoryOfArguments(request: RedisRequest | null): number {
+  let bytes = 0;
+  for (const args of request?.commands ?? [])
+    for (const arg of args) bytes += arg.length + ARGUMENT_OVERHEAD_BYTES;
+  return bytes;
+}
+
 const MANY_ARGUMENTS = 50_000;
 
 /** Whether checking or encoding the request can take long enough to delay a heartbeat. */

@@ -12,6 +12,7 @@ import { unpack } from '../../common/msgpack.ts';
 import { decoded, protocolError } from '../../common/errors.ts';
 import { encodeKey } from '../fields.ts';
 import { decodeSentOp, encodeOp } from '../op-codec.ts';
+import { rowOf } from '../operations.ts';
 import type { Fence, Op } from '../ops.ts';
 import * as redis from '../redis/request.ts';
 import type { RedisRequest } from '../redis/request.ts';
@@ -493,16 +494,35 @@ export function encodeRequest(id: number, request: RpcRequest, features = allFea
 /** A decoded request, or the error for a malformed one whose id could be read. */
 export type DecodedRequest =
   | { readonly id: number; readonly request: RpcRequest }
-  | { readonly id: number; readonly request: null; readonly fault: string };
+  | { readonly id: number; readonly request: null; readonly fault: string; readonly isTooLarge?: true };
 
-/** Throws `PROTOCOL` if not even the request id can be read. */
-export function decodeRequest(payload: Buffer): DecodedRequest {
-  const fields = new Fields(unpack(payload), 'request');
+/** The items of the Redis requests in an unpacked request: a read has one as its first field, and a batch in its operations. */
+function countRedisItems([code, , ...fields]: readonly unknown[]): number {
+  const opCode = rowOf({ op: 'redis', request: null }).code;
+  const ops = code === codecs.batch.code ? fields.filter(Array.isArray).flat() : [];
+  const logged = ops.map((op): unknown => Array.isArray(op) && op[0] === opCode && op[2]);
+  return [code === codecs.redis.code && fields[0], ...logged].reduce<number>(
+    (sum, bytes) => sum + (bytes instanceof Uint8Array ? redis.countItems(bytes) : 0),
+    0,
+  );
+}
+
+/**
+ * Throws `PROTOCOL` if not even the request id can be read. A request with more Redis arguments than `argumentsMax` is refused before they
+ * are decoded, because a short one takes many times its size.
+ */
+export function decodeRequest(payload: Buffer, argumentsMax = Infinity): DecodedRequest {
+  const unpacked = unpack(payload);
+  const fields = new Fields(unpacked, 'request');
   const code = fields.uint();
   const id = fields.uint();
   const codec = byCode.get(code);
   if (id === 0) throw protocolError('request ids must start at 1');
   if (codec === undefined) return { id, request: null, fault: `unknown request type ${code}` };
+  if (payload.length > argumentsMax && countRedisItems(unpacked as unknown[]) > argumentsMax) {
+    const fault = `the Redis commands exceed the limit of ${argumentsMax} arguments, which follows redisRequestMemoryBytesMax`;
+    return { id, request: null, fault, isTooLarge: true };
+  }
   const request = decoded(() => {
     const request = codec.decode(fields);
     fields.end();

@@ -25,6 +25,11 @@ export class AnnouncedBytes {
     return this.#length === 0;
   }
 
+  /** The bytes that have yet to arrive. */
+  get missingBytes(): number {
+    return this.#announced - this.#length;
+  }
+
   get isWhole(): boolean {
     return this.#length === this.#announced;
   }

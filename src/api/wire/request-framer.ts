@@ -66,14 +66,15 @@ export abstract class RequestFramer<Request> {
     return this.#state === 'closed';
   }
 
-  /** True while parsing an accepted value, whose size is known. */
-  get isInValue(): boolean {
-    return this.#state === 'value' || (this.#state === 'value-end' && this.#accepted);
+  /** The part of `announcedBytes` that has yet to arrive. */
+  get missingBytes(): number {
+    if (this.#state !== 'value') return 0;
+    return this.#chunks.isEmpty ? this.#valueBytes : this.#chunks.missingBytes;
   }
 
   /** The full size of the value being parsed, or the current size of a long line; otherwise 0. */
   get announcedBytes(): number {
-    if (this.isInValue) return this.#valueBytes;
+    if (this.#state === 'value' || (this.#state === 'value-end' && this.#accepted)) return this.#valueBytes;
     return this.#lineLength > this.#limits.lineBytesMax ? (this.#line?.length ?? 0) : 0;
   }
 

@@ -2,6 +2,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { rethrow, unguarded, type Guard, type OnException } from '../../common/guard.ts';
 import { limits } from '../../common/limits.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
+import { Intake } from './intake.ts';
 import { PacedWork } from './paced-work.ts';
 
 /** Describes the client of a connection, for display. */
@@ -20,7 +21,7 @@ export interface ConnectedClient {
 export interface AdmittedConnection {
   /** Absent or null until the client has sent something. */
   readonly client?: ConnectedClient | null;
-  /** Called when `Admission.underPressure` changes. */
+  /** Called when the answers of `Admission.intake` change. */
   pressureChanged(): void;
   /** Called, deferred, when `Admission.hasCapacity` becomes true again. */
   onCapacity(): void;
@@ -79,21 +80,21 @@ const shortPart = 1 / 4_096;
 export const longAnswerBytes = 64 * 1_024;
 
 /**
- * Pressure ends, and capacity returns, only when this fraction of the limit is free. The hysteresis keeps
- * sockets from being paused and resumed constantly.
+ * Capacity returns only when this fraction of its limit is free. The hysteresis keeps the connections from being
+ * notified constantly.
  */
 const freedPart = 1 / 4;
 
 /**
  * Enforces the limits that all client connections of a server share. It only does the accounting: a
- * connection can exceed the memory limit, and then all connections are notified and stop reading. Those in
- * the middle of a value can finish it, because its full length is already counted. Unsent replies are bounded
- * separately, by not building more: pausing input is not enough, because a request of a few bytes can ask for
- * megabytes.
+ * connection can exceed the memory limit, and then `Intake` decides which connections still read. Unsent replies
+ * are bounded separately, by not building more: pausing input is not enough, because a request of a few bytes can
+ * ask for megabytes.
  */
 export class Admission {
   /** Schedules large replies round-robin. Small replies bypass this queue. */
   readonly longAnswers: PacedWork;
+  readonly intake: Intake;
   readonly onException: OnException;
   /** The memory for the pending requests and unsent replies of all connections. */
   readonly inFlightBytesMax: number;
@@ -110,7 +111,6 @@ export class Admission {
   #isFull = false;
   #refused = 0;
   #bytes = 0;
-  #underPressure = false;
   /** The part of `#bytes` that consists of unsent replies. */
   #unsentBytes = 0;
   #hasCapacity = true;
@@ -135,6 +135,7 @@ export class Admission {
     this.#connectionsMax = connectionsMax ?? limits.connectionsMax;
     this.#memory = memory;
     this.inFlightBytesMax = inFlightBytesMax ?? memory.shareOf('connections');
+    this.intake = new Intake(this.inFlightBytesMax, (start) => this.#notify(start));
   }
 
   get connectionsMax(): number {
@@ -156,9 +157,9 @@ export class Admission {
     return this.#bytes;
   }
 
-  /** True if the server is at its memory limit, so connections must not read new requests. */
+  /** True if the server is at its memory limit, so input waits in the sockets. */
   get underPressure(): boolean {
-    return this.#underPressure;
+    return this.intake.underPressure;
   }
 
   /**
@@ -194,7 +195,7 @@ export class Admission {
       guard,
     });
     // Pause the new connection, or its first read could start a large value.
-    if (this.#underPressure) connection.pressureChanged();
+    if (this.underPressure) connection.pressureChanged();
     return true;
   }
 
@@ -223,14 +224,14 @@ export class Admission {
     this.#bytes += bytes;
     this.#memory.charge(bytes);
     this.#unsentBytes += unsentBytes;
-    this.#updatePressure();
+    this.intake.settle(this.#bytes);
     this.#updateCapacity();
     this.#updateShedTimer();
   }
 
   /** Runs the timer that disconnects stalled clients for as long as other clients wait for memory. */
   #updateShedTimer(): void {
-    const isNeeded = this.#underPressure || !this.#hasCapacity;
+    const isNeeded = this.underPressure || !this.#hasCapacity;
     if (isNeeded === (this.#shedTimer !== null)) return;
     if (isNeeded) {
       const { atMs, nextTimeoutMs } = this.#lastShed;
@@ -238,14 +239,6 @@ export class Admission {
     } else {
       this.#shedTimer?.cancel();
       this.#shedTimer = null;
-    }
-  }
-
-  #updatePressure(): void {
-    if (!this.#underPressure && this.#bytes > this.inFlightBytesMax) {
-      this.#setPressure(true);
-    } else if (this.#underPressure && this.#bytes <= this.inFlightBytesMax * (1 - freedPart)) {
-      this.#setPressure(false);
     }
   }
 
@@ -262,9 +255,10 @@ export class Admission {
     }
   }
 
-  #setPressure(on: boolean): void {
-    this.#underPressure = on;
-    for (const connection of this.#connections.keys()) connection.pressureChanged();
+  #notify(start: number): void {
+    const all = [...this.#connections.keys()];
+    const first = Math.floor(start * all.length);
+    for (let at = 0; at < all.length; at++) all[(first + at) % all.length]?.pressureChanged();
   }
 
   /**
@@ -272,17 +266,21 @@ export class Admission {
    * `checkedMs` has the times of the earlier checks, latest first.
    */
   #waitForClients(timeoutMs: number, checkedMs = [this.#clock.monotonicMs()]): void {
-    this.#shedTimer = this.#clock.setTimer(shedEveryMs, () => {
+    const timer = this.#clock.setTimer(shedEveryMs, () => {
       const nowMs = this.#clock.monotonicMs();
       const waitedMs = shedEveryMs * checkedMs.length;
       if (waitedMs >= stallTimeoutMsMin) this.#exhaustedMs = nowMs;
       const sinceMs = (checkedMs.at(-1) ?? nowMs) + waitedMs - timeoutMs;
+      const { turn } = this.intake;
+      const halvedMs = Math.max(stallTimeoutMsMin, timeoutMs / 2);
       for (const connection of this.#connections.keys())
-        if (connection.shed(sinceMs))
-          this.#lastShed = { atMs: nowMs, nextTimeoutMs: Math.max(stallTimeoutMsMin, timeoutMs / 2) };
-      const checksMax = Math.ceil(timeoutMs / shedEveryMs);
-      if (this.#shedTimer !== null)
-        this.#waitForClients(timeoutMs, [nowMs, ...checkedMs].slice(0, checksMax));
+        if (connection.shed(sinceMs)) this.#lastShed = { atMs: nowMs, nextTimeoutMs: halvedMs };
+      // Clients that wait for a turn can only be found to have stalled one after another.
+      const nextMs = turn === null || this.intake.turn === turn ? timeoutMs : halvedMs;
+      this.intake.admitOthers();
+      if (this.#shedTimer === timer)
+        this.#waitForClients(nextMs, [nowMs, ...checkedMs].slice(0, Math.ceil(nextMs / shedEveryMs)));
     });
+    this.#shedTimer = timer;
   }
 }

@@ -4,6 +4,7 @@ import { unguarded } from '../../common/guard.ts';
 import { limits } from '../../common/limits.ts';
 import type { Admission } from './admission.ts';
 import type { ConnectionStream } from './client-connection.ts';
+import type { Intake, IntakeReader } from './intake.ts';
 
 export interface FlowLimits {
   /** A connection stops reading when its pending requests exceed this many bytes. */
@@ -13,6 +14,27 @@ export interface FlowLimits {
   /** True if small replies are built even beyond `unsentBytesMax`, so that they count toward the limit of a pipeline. */
   readonly repliesEagerly?: boolean;
 }
+
+/** What a connection holds, in bytes. Each protocol sets the parts that it has. */
+export class ConnectionMemory {
+  /** What has arrived of the requests that need more input. */
+  started = 0;
+  /** What those requests have announced, and has not arrived. It is counted once there is memory for it. */
+  missing = 0;
+  /** Complete requests that have not been answered. */
+  requests = 0;
+  /** True if those requests wait for another client, so that the server cannot finish them by itself. */
+  isBlocked = false;
+  /** Counts only toward the server's limit, and never pauses this connection by itself. */
+  idle = 0;
+  /** Replies that are not yet written to the stream. */
+  output = 0;
+  /** Replies that wait for a message from the client, such as an HTTP/2 window update. The connection must keep reading. */
+  withheld = 0;
+}
+
+/** The most that one read delivers. */
+export const READ_BYTES_MAX = 64 * 1_024;
 
 /** The fraction of its reserved memory that a client must send to count as making progress. */
 const PROGRESS = 1 / 16;
@@ -74,9 +96,10 @@ export class HeldBytes {
 
 /**
  * Per-connection flow control. From the connection's memory use, it decides whether to read and reply, and
- * whether the client is stalled. The owner must call `count` after anything that can change the memory use.
+ * whether the client is stalled. After anything that can change that use, the owner must update `memory` and call `count`.
  */
-export class FlowControl extends HeldBytes {
+export class FlowControl extends HeldBytes implements IntakeReader {
+  readonly memory: ConnectionMemory = new ConnectionMemory();
   /**
    * If set, a client that sends without reading can queue `limits.pipelineBytesMax`. Beyond that this is called, and must send the
    * error and end the connection.
@@ -85,21 +108,34 @@ export class FlowControl extends HeldBytes {
   #deadlockTimer: Timer | null = null;
   /** True while the connection reads requests although the client reads no replies. */
   #readsAhead = false;
-  readonly #stream: ConnectionStream;
+  readonly #stream: Omit<ConnectionStream, 'write'>;
   readonly #clock: Clock;
   readonly #limits: FlowLimits;
+  readonly #intake: Intake;
   #isReading = true;
   #hasEnded = false;
   #isGone = false;
   /** True once a handler has thrown. The connection's memory is then no longer counted, because it might never be released. */
   #hasFailed = false;
-  /** The bytes of pending requests, as last reported. */
-  #requestBytes = 0;
+  #wasShed = false;
   #takesInput = true;
-  #isInMiddle = false;
+  /** The parts of the memory as last reported. `#outputBytes` includes the stream's. */
+  #startedBytes = 0;
+  #reservedBytes = 0;
+  #requestBytes = 0;
+  #workingBytes = 0;
+  #outputBytes = 0;
+  /** The input that the connection can still read against its reservation. */
+  #creditBytes = 0;
+  /** The size of the request that the last input belonged to. It stands in for the size of the next, which is unknown until it is read. */
+  #recentBytes = 0;
+  /** True while the connection waits for a turn, or has it. */
+  #isQueued = false;
+  /** The incomplete requests that the connection can be left with after its turn. */
+  #leftBytesMax = 0;
 
   constructor(
-    stream: ConnectionStream,
+    stream: Omit<ConnectionStream, 'write'>,
     { admission, clock }: { readonly admission: Admission; readonly clock: Clock },
     limits: FlowLimits,
   ) {
@@ -107,10 +143,13 @@ export class FlowControl extends HeldBytes {
     this.#stream = stream;
     this.#clock = clock;
     this.#limits = limits;
+    this.#intake = admission.intake;
     if (stream.guard === undefined) return;
     stream.guard.onFailure = () => {
       this.#hasFailed = true;
+      this.#report(0, 0, 0);
       this.hold(0, 0);
+      this.#leaveQueue();
     };
   }
 
@@ -131,6 +170,8 @@ export class FlowControl extends HeldBytes {
 
   /** Records the receipt of part of a request. */
   received(bytes: number): void {
+    this.#recentBytes = this.#startedBytes + bytes;
+    this.#creditBytes = Math.max(0, this.#creditBytes - bytes);
     if (this.waitsForClientSinceMs !== null && this.madeProgress(bytes)) this.clientActed();
   }
 
@@ -144,47 +185,68 @@ export class FlowControl extends HeldBytes {
     return hasCapacity && this.admission.hasCapacityFor(replyBytes);
   }
 
-  /**
-   * Reports the bytes of the incomplete request, of pending requests, and of replies not yet written to the stream.
-   * `idleBytes` count only toward the server's limit, and never pause this connection by themselves.
-   */
-  count(startedBytes: number, requestBytes: number, heldBytes: number, idleBytes = 0): void {
-    if (this.#hasFailed) return;
-    const unsentBytes = this.#isGone ? 0 : this.#stream.unsentBytes + heldBytes;
-    if (startedBytes + unsentBytes === 0) this.waitsForClientSinceMs = null;
-    else this.waitsForClientSinceMs ??= this.#clock.monotonicMs();
-    this.#requestBytes = requestBytes;
-    this.hold(startedBytes + requestBytes + idleBytes + unsentBytes, unsentBytes);
+  /** True if the connection has no memory for more requests. One that cannot stop reading must refuse them. */
+  get isOverdrawn(): boolean {
+    return this.#intake.overflows && this.#intake.turn !== this;
   }
 
-  /**
-   * Pauses or resumes reading according to the last `count`. `takesInput` is false if no more input is
-   * wanted. `isInMiddle` is true during a value whose full length is already counted, which can be finished
-   * even under pressure. With `awaitsServer`, it waits for the connection's earlier requests, which must be sure
-   * to end: a pipeline of large values is always in the middle of one, and would otherwise never pause.
-   */
-  regulate(takesInput: boolean, isInMiddle: boolean, awaitsServer = false): void {
+  /** Reports `memory`, and pauses or resumes reading. `takesInput` is false if no more input is wanted. */
+  count(takesInput: boolean): void {
+    if (this.#hasFailed) return;
+    const { started, missing, requests, output, withheld } = this.memory;
+    const hasCompleted = requests > this.#requestBytes || started < this.#startedBytes;
     this.#takesInput = takesInput;
-    this.#isInMiddle = isInMiddle && !awaitsServer;
-    if (awaitsServer && this.unsentBytes === 0) this.clientActed();
+    this.#requestBytes = requests;
+    this.#outputBytes = this.#isGone ? 0 : this.#stream.unsentBytes + output;
+    if (started + missing + this.#outputBytes + withheld === 0) this.waitsForClientSinceMs = null;
+    else this.waitsForClientSinceMs ??= this.#clock.monotonicMs();
+    // The last read of a turn can begin another request. If that is large, it is finished too, or turns would add up.
+    const endsTurn = this.#intake.turn === this && hasCompleted && started <= this.#leftBytesMax;
+    this.#charge(!this.#intake.underPressure || (this.#intake.turn === this && !endsTurn));
+    if (endsTurn) this.#leaveQueue();
     this.pressureChanged();
   }
 
   pressureChanged(): void {
-    if (this.#readsAhead && this.unsentBytes === 0) this.#readsAhead = false;
-    const reads = this.#wantsInput();
+    if (this.#readsAhead && this.#outputBytes === 0) this.#readsAhead = false;
+    const wantsInput = this.#wantsInput();
+    if (this.#isQueued || this.#intake.underPressure) this.#updateQueue(wantsInput);
+    const reads =
+      wantsInput && (this.#readsWithoutTurn() || (this.#intake.turn === this && this.#workingBytes === 0));
     if (!reads) this.#watchForDeadlock();
     if (reads === this.#isReading || this.#isGone || this.#hasEnded) return;
     this.#isReading = reads;
-    if (reads) this.#stream.resume();
-    else this.#stream.pause();
+    if (!reads) return this.#stream.pause();
+    // The client could not send in the meantime.
+    if (this.waitsForClientSinceMs !== null && this.unsentBytes === 0)
+      this.waitsForClientSinceMs = this.#clock.monotonicMs();
+    this.#stream.resume();
   }
 
-  /** See `AdmittedConnection`. */
+  /** See `AdmittedConnection`. A client that the server does not read is not to blame for its incomplete request. */
   shed(sinceMs: number): boolean {
-    const isStalled = this.isStalledSince(sinceMs);
-    if (isStalled) this.#stream.destroy();
-    return isStalled;
+    if (this.#wasShed || !this.isStalledSince(sinceMs) || (!this.#isReading && this.unsentBytes === 0))
+      return false;
+    this.#wasShed = true;
+    this.#stream.destroy();
+    this.pressureChanged();
+    return true;
+  }
+
+  // The `IntakeReader` interface.
+
+  get startedBytes(): number {
+    return this.#startedBytes;
+  }
+
+  get hasLargeRequest(): boolean {
+    return this.#startedBytes + this.memory.missing > this.#intake.smallBytesMax;
+  }
+
+  takeTurn(): void {
+    this.#leftBytesMax = Math.max(this.#startedBytes, READ_BYTES_MAX);
+    this.#charge(true);
+    this.pressureChanged();
   }
 
   /** Closes the connection after flushing all output. */
@@ -196,7 +258,8 @@ export class FlowControl extends HeldBytes {
 
   /** The server waits for the client to read, and the client may be waiting for the server to read. */
   #watchForDeadlock(): void {
-    const { onOverflow, unsentBytes } = this;
+    const { onOverflow } = this;
+    const unsentBytes = this.#outputBytes;
     if (onOverflow === null || this.#deadlockTimer !== null || unsentBytes < this.#limits.unsentBytesMax)
       return;
     if (!this.#takesInput || this.#isGone || this.#hasEnded) return;
@@ -204,7 +267,7 @@ export class FlowControl extends HeldBytes {
     const check = (): void => {
       this.#deadlockTimer = null;
       if (this.#hasEnded) return;
-      if (this.waitsForClientSinceMs === sinceMs && this.unsentBytes === unsentBytes) {
+      if (this.waitsForClientSinceMs === sinceMs && this.#outputBytes === unsentBytes) {
         if (this.#isPipelineFull) return onOverflow(pipelineTooLong());
         this.#readsAhead = true;
       }
@@ -216,7 +279,7 @@ export class FlowControl extends HeldBytes {
   }
 
   get #isPipelineFull(): boolean {
-    const replyBytes = this.#limits.repliesEagerly === true ? this.unsentBytes : 0;
+    const replyBytes = this.#limits.repliesEagerly === true ? this.#outputBytes : 0;
     return this.#requestBytes + replyBytes > limits.pipelineBytesMax;
   }
 
@@ -225,9 +288,58 @@ export class FlowControl extends HeldBytes {
     if (!this.#takesInput) return false;
     const isFull = this.#readsAhead
       ? this.#isPipelineFull
-      : this.#requestBytes > inFlightBytesMax || this.unsentBytes >= unsentBytesMax;
-    if (isFull) return false;
-    return !this.admission.underPressure || this.#isInMiddle;
+      : this.#requestBytes > inFlightBytesMax || this.#outputBytes >= unsentBytesMax;
+    return !isFull;
+  }
+
+  /** A value that was counted waits for the connection's earlier requests, or a pipeline of values would never pause. */
+  #readsWithoutTurn(): boolean {
+    const intake = this.#intake;
+    const { missing, withheld } = this.memory;
+    if (!intake.underPressure || withheld > 0) return true;
+    const bytes = Math.max(this.#recentBytes, this.#startedBytes + missing) + this.#requestBytes;
+    if (this.#workingBytes > 0) return bytes <= intake.smallBytesMax && intake.admits(bytes);
+    return this.#creditBytes > 0 ? !intake.overflows : !this.hasLargeRequest && intake.admits(bytes);
+  }
+
+  #updateQueue(wantsInput: boolean): void {
+    const intake = this.#intake;
+    const isOpen = wantsInput && !this.#isGone && !this.#hasEnded && !this.#hasFailed && !this.#wasShed;
+    const needsInput = isOpen && intake.underPressure && this.#startedBytes + this.memory.missing > 0;
+    const isQueued =
+      needsInput && (intake.turn === this || (this.#workingBytes === 0 && !this.#readsWithoutTurn()));
+    if (!isQueued) return this.#leaveQueue();
+    if (this.#isQueued) return;
+    this.#isQueued = true;
+    intake.join(this);
+  }
+
+  #leaveQueue(): void {
+    if (!this.#isQueued) return;
+    this.#isQueued = false;
+    this.#intake.leave(this);
+  }
+
+  /** With `reserves`, what is missing of the requests is counted in full. Otherwise only what was counted before. */
+  #charge(reserves: boolean): void {
+    const { started, missing, requests, isBlocked, idle, withheld } = this.memory;
+    const reserved = (this.#creditBytes = reserves ? missing : Math.min(this.#creditBytes, missing));
+    const unsentBytes = this.#outputBytes + withheld;
+    this.#report(started, reserved, isBlocked ? 0 : requests);
+    this.hold(started + reserved + requests + idle + unsentBytes, unsentBytes);
+    // The parts can change although their sum does not.
+    this.#intake.settle();
+  }
+
+  #report(started: number, reserved: number, working: number): void {
+    this.#intake.count(
+      started - this.#startedBytes,
+      reserved - this.#reservedBytes,
+      working - this.#workingBytes,
+    );
+    this.#startedBytes = started;
+    this.#reservedBytes = reserved;
+    this.#workingBytes = working;
   }
 }
 

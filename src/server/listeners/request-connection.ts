@@ -36,11 +36,8 @@ export interface RequestParser<Request> {
   readonly closed: boolean;
   /** The size that the incomplete request will have once it is complete. */
   readonly announcedBytes: number;
-  /**
-   * True while parsing a value, whose memory is bounded by `announcedBytes`. A long line can expand into many
-   * requests that take far more.
-   */
-  readonly isInValue: boolean;
+  /** The part of `announcedBytes` that has yet to arrive. */
+  readonly missingBytes: number;
   /** Appends the requests that `chunk` completes to `out`. The parser takes ownership of the chunk. */
   parse(chunk: Buffer, out: Request[]): void;
 }
@@ -97,7 +94,7 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
     if (parser === null) return;
     this.#flow.received(chunk.length);
     const requests: Request[] = [];
-    const startedBytes = parser.announcedBytes;
+    const startedBytes = parser.announcedBytes - parser.missingBytes;
     parser.parse(chunk, requests);
     if (requests.length > 0) {
       const bytes = startedBytes + chunk.length + requests.length * requestOverheadBytes;
@@ -158,8 +155,12 @@ export class RequestConnection<Request> implements ClientConnection, GroupExecut
       this.#sendWaiting();
     } while (this.#execution.hasCapacityAgain);
     const parser = this.#parser;
-    this.#flow.count(parser?.announcedBytes ?? 0, this.#queue.bytes, this.#replies.length);
-    this.#flow.regulate(parser !== null, parser?.isInValue ?? false, this.#queue.bytes > 0);
+    const { memory } = this.#flow;
+    memory.missing = parser?.missingBytes ?? 0;
+    memory.started = (parser?.announcedBytes ?? 0) - memory.missing;
+    memory.requests = this.#queue.bytes;
+    memory.output = this.#replies.length;
+    this.#flow.count(parser !== null);
     if (parser === null && this.#execution.isIdle) this.#flow.end();
   }
 

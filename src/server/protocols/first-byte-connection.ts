@@ -10,6 +10,7 @@ export class FirstByteConnection implements ClientConnection {
   readonly #connectHttp1: (() => ClientConnection) | undefined;
   /** Null until the first bytes arrive. */
   #connection: ClientConnection | null = null;
+  #isPaused = false;
 
   /**
    * `connect` creates the protocol's connection on the same stream when the first bytes arrive.
@@ -60,8 +61,10 @@ export class FirstByteConnection implements ClientConnection {
   }
 
   pressureChanged(): void {
-    if (this.#connection !== null) this.#connection.pressureChanged();
-    else if (this.#admission.underPressure) this.#stream.pause();
+    if (this.#connection !== null) return this.#connection.pressureChanged();
+    if (this.#isPaused !== this.#admission.intake.admits(0)) return;
+    this.#isPaused = !this.#isPaused;
+    if (this.#isPaused) this.#stream.pause();
     else this.#stream.resume();
   }
 

@@ -4,9 +4,15 @@ import { limits } from '../../common/limits.ts';
 import { oversizedValue, type Command } from '../../state/redis/command.ts';
 import { IMPORT, isImportCommand } from '../../api/redis/import.ts';
 import { RedisError } from '../../api/redis/reply.ts';
-import { requestBytes, type RedisRequest } from '../../api/redis/request.ts';
+import { ARGUMENT_OVERHEAD_BYTES, requestBytes, type RedisRequest } from '../../api/redis/request.ts';
 import { findCommand, namedKeys } from '../../state/redis/table.ts';
 import { Oversized, type KvService } from '../service/kv-service.ts';
+
+/** The share of a request's memory that its decoded arguments can take. Every server decodes them before it can charge them. */
+export const ARGUMENTS_SHARE_MAX = 1 / 4;
+
+export const redisArgumentsMax = ({ store }: KvService): number =>
+  Math.floor((ARGUMENTS_SHARE_MAX * store.settings.redisRequestMemoryBytesMax) / ARGUMENT_OVERHEAD_BYTES);
 
 /** Returns an error unless the request is a block of data commands. This also keeps out the commands that only servers send. */
 export function blockFault(request: RedisRequest | null, valueBytesMax = Infinity): KvraftError | null {

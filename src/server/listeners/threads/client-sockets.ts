@@ -10,6 +10,7 @@ import { SocketPort } from '../socket-port.ts';
 import { PAYLOAD_BYTES_MAX } from './byte-ring.ts';
 import { PortCopies } from './port-copies.ts';
 import {
+  CONSUMED_BYTES,
   decode,
   encode,
   fromClients,
@@ -17,6 +18,7 @@ import {
   decodeAnswer,
   SHORT_BODY_BYTES_MAX,
   REPORTED_BYTES_MIN,
+  UNCONSUMED_BYTES_MAX,
   type Listen,
   type Listening,
   type LogLine,
@@ -205,6 +207,7 @@ class ClientSocket implements StreamHandler {
   #body: Buffer[] | null = null;
   /** Written bytes that have not been reported to the serving thread as flushed. */
   #unreportedBytes = 0;
+  #unconsumedBytes = 0;
   /** True if the serving thread has paused input. */
   #isPaused = false;
   #isHeld = false;
@@ -229,6 +232,8 @@ class ClientSocket implements StreamHandler {
   received(chunk: Buffer): void {
     if (this.#isEnding) return;
     this.#pipe.send(fromClients.data, this.#number, chunk);
+    if (this.#request === null && (this.#unconsumedBytes += chunk.length) >= UNCONSUMED_BYTES_MAX)
+      this.#regulate();
     this.#onPassed();
   }
 
@@ -287,6 +292,9 @@ class ClientSocket implements StreamHandler {
       case toClients.resume:
         this.#isPaused = kind === toClients.pause;
         return this.#regulate();
+      case toClients.consumed:
+        this.#unconsumedBytes -= CONSUMED_BYTES;
+        return this.#regulate();
       case toClients.end:
         this.#isEnding = true;
         return this.#stream.end();
@@ -298,7 +306,7 @@ class ClientSocket implements StreamHandler {
   #regulate(): void {
     if (this.#isEnding) return;
     const input = this.#request ?? this.#stream;
-    if (this.#isPaused || this.#isHeld) input.pause();
+    if (this.#isPaused || this.#isHeld || this.#unconsumedBytes >= UNCONSUMED_BYTES_MAX) input.pause();
     else input.resume();
   }
 }

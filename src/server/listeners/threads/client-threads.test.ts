@@ -15,6 +15,8 @@ import { startLocally } from '#test/support/server/listeners/threads/both-ways.j
 import { ClientThreads } from './client-threads.ts';
 import { PortCopies } from './port-copies.ts';
 import { portSharing } from './shared-ports.ts';
+import { UNCONSUMED_BYTES_MAX } from './records.ts';
+import { ThreadStream } from './thread-stream.ts';
 import { startWorker, type StartedThread, type StartThread } from './thread-worker.ts';
 import { largeCase } from '#test/support/full.js';
 
@@ -262,4 +264,35 @@ test('startup continues when a thread dies during it', async (t) => {
   // The replacement thread is asked to listen on the port twice.
   await Promise.all([threads.share(), threads.share()]);
   for (const socket of await manyServed(listener.port)) socket.destroy();
+});
+
+test('the input of a connection that pauses stays in its socket', async (t) => {
+  const sent = Buffer.alloc(4 * 1_024 * 1_024);
+  const forwarded = t.mock.method(ThreadStream.prototype, 'received');
+  let [takenBytes, aheadBytes] = [0, 0];
+  const hesitant = (stream: ClientStream): ClientConnection => ({
+    ...echo(stream),
+    received(chunk) {
+      takenBytes += chunk.length;
+      const bytes = forwarded.mock.calls.reduce((sum, { arguments: [each] }) => sum + (each?.length ?? 0), 0);
+      aheadBytes = Math.max(aheadBytes, bytes - takenBytes);
+      stream.pause();
+      setImmediate(() => stream.resume());
+    },
+  });
+  const threads = new ClientThreads({
+    ...common,
+    count: 1,
+    sharing: 'none',
+    startThread: startLocally(nodeClock, null),
+  });
+  const listener = new SocketListener({
+    ...{ clock: nodeClock, logger: silentLogger, admission: new Admission({ clock: nodeClock }), threads },
+    ...{ port: 0, host: '127.0.0.1', connect: hesitant, refusal: Buffer.alloc(0) },
+  });
+  await listener.start();
+  t.after(() => new Promise<void>((resolve) => listener.stop(resolve)));
+  await once(connect(listener.port, '127.0.0.1').end(sent).resume(), 'close');
+  assert.equal(takenBytes, sent.length);
+  assert(aheadBytes <= 2 * UNCONSUMED_BYTES_MAX, `the thread was ${aheadBytes} bytes ahead`);
 });

@@ -60,6 +60,8 @@ export const toClients = {
   finish: 11,
   /** See `Http1Request.takesLong`. */
   takesLong: 12,
+  /** The connection has taken another `CONSUMED_BYTES` of input. */
+  consumed: 13,
 } as const;
 
 /**
@@ -67,6 +69,13 @@ export const toClients = {
  * Fewer bytes count as flushed.
  */
 export const REPORTED_BYTES_MIN = 1_024;
+
+/**
+ * A client thread stops reading a socket when this much of its input has not been reported as consumed. A pause arrives too late to
+ * keep megabytes out of the serving thread. HTTP/1.1 bodies are exempt, because they are counted as they arrive.
+ */
+export const UNCONSUMED_BYTES_MAX = 256 * 1_024;
+export const CONSUMED_BYTES = UNCONSUMED_BYTES_MAX / 2;
 
 /**
  * A request body up to this size is forwarded unasked, and a response body up to this size shares a record

@@ -3,7 +3,13 @@ import { RingQueue } from '../../../base/ring-queue.ts';
 import type { Peer } from '../../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from '../client-port.ts';
 import { bodyBytesOf, Http1Request, type HttpHead, type BodyReceiver } from '../http1/http1-request.ts';
-import { toClients, REPORTED_BYTES_MIN, encodeAnswer, SHORT_BODY_BYTES_MAX } from './records.ts';
+import {
+  CONSUMED_BYTES,
+  toClients,
+  REPORTED_BYTES_MIN,
+  encodeAnswer,
+  SHORT_BODY_BYTES_MAX,
+} from './records.ts';
 import type { ThreadConnection, ThreadPipe } from './thread-pipe.ts';
 
 const nothing = (): void => undefined;
@@ -20,7 +26,11 @@ export class ThreadStream implements ClientStream {
   #request: ThreadRequest | null = null;
   /** Written bytes that have not been reported as flushed. */
   #untakenBytes = 0;
+  /** Input that was delivered, and has not been reported as consumed. */
+  #consumedBytes = 0;
   #isPaused = false;
+  /** True until the client thread is told to resume, which waits until `#unread` is empty. */
+  #isSocketPaused = false;
   /** Input that was already in transit when the stream was paused. Null marks the end of input. */
   #unread: RingQueue<Buffer | null> | null = null;
   #hasEnded = false;
@@ -50,14 +60,13 @@ export class ThreadStream implements ClientStream {
 
   pause(): void {
     this.#isPaused = true;
-    this.#sendRecord(toClients.pause);
+    this.#pauseSocket(true);
   }
 
   resume(): void {
     this.#isPaused = false;
-    this.#sendRecord(toClients.resume);
-    // Streams must not call back synchronously.
-    if (this.#unread !== null) this.#connection.clock.defer(() => this.#readOn());
+    // Streams must not call back synchronously. Besides, the input that other streams hold may renew the pause before any socket resumes.
+    this.#connection.clock.defer(() => this.#readOn());
   }
 
   end(): void {
@@ -84,7 +93,8 @@ export class ThreadStream implements ClientStream {
   requested(head: HttpHead): void {
     this.#request = new ThreadRequest(head, this.#connection);
     // Undo a pause from before the protocol was known, which would hold back the request body.
-    if (this.#isPaused) this.resume();
+    this.#isPaused = false;
+    this.#pauseSocket(false);
     // Do not execute a request that can no longer be answered.
     if (this.#isOver || this.#hasEnded) this.#request.closed();
     else this.#handler?.requested?.(this.#request);
@@ -116,11 +126,23 @@ export class ThreadStream implements ClientStream {
     while (unread !== null && unread.length > 0 && !this.#isPaused && !this.#isOver)
       this.#read(unread.shift() ?? null);
     if (unread?.length === 0) this.#unread = null;
+    if (!this.#isPaused) this.#pauseSocket(false);
+  }
+
+  #pauseSocket(isPaused: boolean): void {
+    if (isPaused !== this.#isSocketPaused) this.#sendRecord(isPaused ? toClients.pause : toClients.resume);
+    this.#isSocketPaused = isPaused;
   }
 
   #read(chunk: Buffer | null): void {
-    if (chunk === null) this.#handler?.ended();
-    else this.#handler?.received(chunk);
+    if (chunk === null) return this.#handler?.ended();
+    for (
+      this.#consumedBytes += chunk.length;
+      this.#consumedBytes >= CONSUMED_BYTES;
+      this.#consumedBytes -= CONSUMED_BYTES
+    )
+      this.#sendRecord(toClients.consumed);
+    this.#handler?.received(chunk);
   }
 }
 

@@ -55,7 +55,7 @@ export function etcdListener(options: EtcdListenerOptions): Listener {
         stream,
         admission,
         () => new GrpcConnection(setup, stream),
-        () => new Http1Connection(stream, gateway, new EtcdPrincipals(gate, stream.peer)),
+        () => new Http1Connection(setup, stream, new EtcdPrincipals(gate, stream.peer)),
       ),
     // A refused client gets no message, because its protocol is not known yet.
     refusal: new Uint8Array(0),

@@ -41,8 +41,11 @@ export interface CallHost {
    * working: open streams, and calls that wait for another client. It is no reason to stop reading.
    */
   holds(bytes: number, idleBytes: number): void;
-  /** Reports a change in the size of incomplete requests. Returns false if they now exceed the connection's limit. */
-  awaits(bytes: number): boolean;
+  /**
+   * Reports a change in the size of incomplete requests, and in the part of it that has yet to arrive. Returns false if the connection
+   * has no memory for them.
+   */
+  awaits(bytes: number, missingBytes: number): boolean;
 }
 
 /** One call, from its first byte to its response. Subclasses implement the encoding. */
@@ -63,6 +66,7 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
   #heldBytes = 0;
   #idleBytes = 0;
   #awaitedBytes = 0;
+  #missingBytes = 0;
   /** Set if the client requires a leader. */
   #leader: LeaderView | null = null;
   #ignoreLeader: (() => void) | null = null;
@@ -191,12 +195,14 @@ export abstract class ServedCall implements StreamReceiver, Call<unknown>, Strea
     this.#hold(-OVERHEAD_BYTES);
   }
 
-  /** Sets the size of the incomplete request. */
-  protected await(bytes: number): void {
-    if (bytes === this.#awaitedBytes) return;
+  /** Sets the size of the incomplete request, and of the part of it that has yet to arrive. */
+  protected await(bytes: number, missingBytes = 0): void {
     const change = bytes - this.#awaitedBytes;
+    const missingChange = missingBytes - this.#missingBytes;
+    if (change === 0 && missingChange === 0) return;
     this.#awaitedBytes = bytes;
-    if (!this.#host.awaits(change) && change > 0) this.breakOff(refusal('tooManyRequests'));
+    this.#missingBytes = missingBytes;
+    if (!this.#host.awaits(change, missingChange) && bytes > 0) this.breakOff(refusal('tooManyRequests'));
   }
 
   #proceed(): void {

@@ -16,6 +16,9 @@ export interface HttpConnectionSetup {
   readonly isDraining?: (() => boolean) | undefined;
 }
 
+/** Enough for a login or an administrative request. */
+const FREE_BODY_BYTES_MAX = 1_024;
+
 /**
  * An HTTP connection, which accounts for the memory that its requests use. At capacity, HTTP rejects requests
  * instead of leaving them unread as the other protocols do, so that status endpoints stay available.
@@ -59,9 +62,18 @@ export class HttpConnection implements AdmittedConnection {
     return this.principals.current;
   }
 
-  /** True if the server can buffer `bytes` more bytes for this client. */
+  /** True if the server can buffer a reply of `bytes` bytes for this client. */
   hasCapacityFor(bytes: number): boolean {
-    return this.isAdmitted && !this.#admission.underPressure && this.#admission.hasCapacityFor(bytes);
+    return this.isAdmitted && this.#admission.intake.admits(0) && this.#admission.hasCapacityFor(bytes);
+  }
+
+  /** True if the server can buffer a body of this size. A connection has one request at a time, so a very small one always fits. */
+  admitsBody(bytes: number): boolean {
+    const { intake } = this.#admission;
+    return (
+      bytes <= FREE_BODY_BYTES_MAX ||
+      (bytes <= intake.smallBytesMax ? intake.admits(bytes) : !intake.underPressure)
+    );
   }
 
   /** True if the connection closes after the current response. */

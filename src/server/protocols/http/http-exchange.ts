@@ -131,8 +131,7 @@ export class HttpExchange implements HttpSender {
    */
   hasCapacity(bytes = 0): boolean {
     if (this.#connection.hasCapacityFor(bytes)) return true;
-    const message = 'the server has reached its limit of client connections or buffered bytes';
-    this.fail(new KvraftError('OVERLOADED', message));
+    this.fail(overloaded());
     return false;
   }
 
@@ -211,6 +210,8 @@ export class HttpExchange implements HttpSender {
       );
     const announced = Number(this.headers['content-length'] ?? bytesMax);
     if (announced > bytesMax) return refuse();
+    // Other requests can have taken the memory while this one was authenticated.
+    if (!this.#connection.admitsBody(announced)) return this.fail(overloaded());
     this.#connection.receives(announced);
     const body = new BodyBuffer();
     request.receive({
@@ -277,6 +278,9 @@ export class HttpExchange implements HttpSender {
     this.answer(known, { ...more, ...headers }, errorBody(error));
   }
 }
+
+const overloaded = (): KvraftError =>
+  new KvraftError('OVERLOADED', 'the server has reached its limit of client connections or buffered bytes');
 
 function jsonOf(body: Buffer): unknown {
   if (!isUtf8(body)) throw invalid('the body is not valid JSON: invalid UTF-8');

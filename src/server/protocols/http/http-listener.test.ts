@@ -460,3 +460,15 @@ test('stop does not wait forever for a request that is never answered', async (t
   clock.idle(1_000);
   await stopped;
 });
+
+test('while a slow upload fills the buffers, small requests are served and large ones rejected', async (t) => {
+  const clock = new ManualClock();
+  const { listener, ask, admission } = await start(t, { clock, inFlightBytesMax: 900_000 });
+  const slow = new RawClient(listener.port);
+  slow.send(`${head('PUT', '/v1/keys/slow', 'Content-Length: 1000000')}half`);
+  while (!admission.underPressure) await new Promise(setImmediate);
+  clock.idle(250);
+  assert.equal((await ask('PUT', '/v1/keys/k', { body: 'small' })).status, 201);
+  assert.equal((await ask('PUT', '/v1/keys/k', { body: 'v'.repeat(100_000) })).status, 503);
+  slow.socket.destroy();
+});

@@ -235,7 +235,11 @@ test('under memory pressure a long line is paused, because it can expand into ma
   for (const bench of benches) bench.send('g');
   for (const bench of benches) bench.send(half);
   assert.equal(admission.underPressure, true);
-  assert.ok(benches.every(({ stream }) => stream.paused));
+  assert.equal(
+    benches.filter(({ stream }) => !stream.paused).length,
+    1,
+    'the lines are finished one at a time',
+  );
   for (const bench of benches) {
     admission.leave(bench.connection);
     bench.connection.closed();

@@ -1,9 +1,8 @@
+import { ARGUMENTS_SHARE_MAX } from '../redis-block.ts';
 import type { RedisSetup } from './redis-client.ts';
 
 /** A command is read in parts, and could not be completed if it took all memory for requests. */
 const IN_FLIGHT_SHARE_MAX = 3 / 4;
-/** Every server decodes a command before it can charge it to the request's memory. */
-const REQUEST_SHARE_MAX = 1 / 4;
 
 /** How an error reply names each limit on the size of a command. */
 const LIMIT_NAMES = {
@@ -21,7 +20,7 @@ export function commandBytesMax(setup: RedisSetup): number {
   return Math.min(
     redisCommandBytesMax,
     inFlightShare(setup),
-    Math.floor(REQUEST_SHARE_MAX * redisRequestMemoryBytesMax),
+    Math.floor(ARGUMENTS_SHARE_MAX * redisRequestMemoryBytesMax),
   );
 }
 

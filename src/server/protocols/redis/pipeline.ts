@@ -10,7 +10,7 @@ import { plan, type Step } from './dispatch.ts';
 import { EagerStep } from './eager-step.ts';
 import type { Output } from './output.ts';
 import type { RedisClient, Result, ResultOrTask } from './redis-client.ts';
-import { RespParser } from './wire/resp-parser.ts';
+import { commandBytes, RespParser } from './wire/resp-parser.ts';
 import { Confirmations } from './wire/resp-replies.ts';
 
 const KIB = 1_024;
@@ -19,6 +19,9 @@ const ANONYMOUS_BYTES_MAX = 128 * KIB;
 /** The limits of a group of pipelined commands. A single command always fits. */
 const GROUP_STEPS_MAX = 1_024;
 const GROUP_BYTES_MAX = 1_024 * KIB;
+/** The approximate memory of the objects around the arguments of a planned command, and of one in a MULTI block. */
+const STEP_OVERHEAD_BYTES = 384;
+const QUEUED_OVERHEAD_BYTES = 128;
 /** A connection that has executed commands for this long lets the other clients go first. */
 export const TURN_MS_MAX = 2;
 
@@ -205,7 +208,9 @@ export class Pipeline {
       const step = plan(client, command);
       this.#commands[steps.length] = client.planned;
       steps.push(step);
-      this.#stepsBytes += bytesOf(step);
+      // A function holds its arguments. It ends its group, so it is never dropped before the others.
+      this.#stepsBytes +=
+        typeof step === 'function' && Array.isArray(command) ? commandBytes(command) : bytesOf(step);
       if (typeof step === 'string') continue;
       if (step instanceof EagerStep && this.#isGroupOpen) step.start(this.#onEagerResult);
       else {
@@ -282,13 +287,18 @@ export class Pipeline {
     const parser = this.#parser;
     const client = this.#client;
     const isPartial = this.#needsInput && !this.hasInputEnded;
-    const held =
-      this.#hasEnded || this.#flow.isGone ? 0 : (client.transaction?.bytes ?? 0) + client.watchedBytes;
-    const started = parser.startedBytes + (isPartial ? parser.bufferedBytes : 0) + held;
-    this.#flow.count(started, this.#stepsBytes + (isPartial ? 0 : parser.bufferedBytes), 0);
+    const { transaction } = client;
+    const queued =
+      transaction === null ? 0 : transaction.bytes + transaction.commands.length * QUEUED_OVERHEAD_BYTES;
+    const held = this.#hasEnded || this.#flow.isGone ? 0 : queued + client.watchedBytes;
+    const steps = this.#hasEnded ? 0 : this.#stepsBytes + this.length * STEP_OVERHEAD_BYTES;
+    const { memory } = this.#flow;
+    memory.missing = parser.missingBytes;
+    memory.started = parser.startedBytes - memory.missing + (isPartial ? parser.bufferedBytes : 0) + held;
+    memory.requests = steps + (isPartial ? 0 : parser.bufferedBytes);
+    memory.isBlocked = client.isBlocked;
     const isFlooding = parser.bufferedBytes > ANONYMOUS_BYTES_MAX && !client.principal.isAuthenticated;
-    const awaitsServer = this.#stepsBytes > 0 && !client.isBlocked;
-    this.#flow.regulate(!this.hasInputEnded && !isFlooding, isPartial && parser.isInBulk, awaitsServer);
+    this.#flow.count(!this.hasInputEnded && !isFlooding);
   }
 
   /** Stops holding back invalidations for the requests in flight. */

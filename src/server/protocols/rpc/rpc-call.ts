@@ -4,6 +4,7 @@ import type { Admission } from '../../listeners/admission.ts';
 import type { AdminCaller } from '../../service/admin.ts';
 import type { KvService, RequestSettings } from '../../service/kv-service.ts';
 import type { RpcServerAddress } from '../../../api/rpc/rpc-handshake.ts';
+import type { RpcRequestType } from '../../../api/rpc/rpc-requests.ts';
 import type { Principal } from '../../service/access/principal.ts';
 
 /** The status of the replication engine. `leaderId` is -1 if there is no leader. */
@@ -38,8 +39,8 @@ export interface RpcExecutionHost {
   canRead(feature: number): boolean;
   /** True if a reply of `replyBytes` (by default, of any size) can be built now. */
   hasCapacity(replyBytes?: number): boolean;
-  /** Completes a request that held `bytes` of memory. `frame` is null if it has no reply. */
-  reply(bytes: number, frame: Buffer | null): void;
+  /** Completes a request of this type that held `bytes` of memory. `frame` is null if it has no reply. */
+  reply(type: RpcRequestType, bytes: number, frame: Buffer | null): void;
 }
 
 /** A request in progress. */

@@ -488,3 +488,35 @@ test('a batch that the log has refused for a full window must be repeated under 
   const { error } = decodeReply(client.take());
   assert.deepEqual([error?.code, error?.outcome, error?.retryable], ['OVERLOADED', 'unknown', true]);
 });
+
+const blockOf = (count: number) =>
+  ({ database: 0, resp: 2, commands: [['DEL', ...Array<string>(count).fill('k')]], watched: [] }) as const;
+
+test('a request of many small items is counted by its memory use', () => {
+  const bench = new RpcBench();
+  bench.replicator.rise();
+  const client = bench.welcomed();
+  for (const ops of [Array<Op>(1_000).fill(set('k')), [{ op: 'redis', request: blockOf(5_000) } as const]]) {
+    client.batch(ops);
+    assert(bench.admission.inFlightBytes > 150_000, `${bench.admission.inFlightBytes} bytes are counted`);
+    bench.answer();
+  }
+});
+
+test('more Redis arguments than the servers have memory for are refused before they are decoded', (t) => {
+  const bench = new RpcBench();
+  const { machine } = bench.replicator;
+  bench.replicator.rise();
+  const client = bench.welcomed();
+  const settings = { ...machine.settings, redisRequestMemoryBytesMax: 128 * 1_000 };
+  t.mock.getter(machine, 'settings', () => settings);
+  const op = { op: 'redis', request: blockOf(600) } as const;
+  client.batch([op]);
+  bench.answer();
+  client.batch([op, op]);
+  client.ask({ type: 'redis', request: blockOf(1_000) });
+  assert.deepEqual(
+    [client.takeCode(), client.takeCode(), client.takeCode()],
+    ['ok', 'TOO_LARGE', 'TOO_LARGE'],
+  );
+});

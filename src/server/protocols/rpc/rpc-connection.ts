@@ -14,10 +14,12 @@ import {
 } from '../../../api/rpc/rpc-handshake.ts';
 import { rpcLimits } from '../../../api/rpc/rpc-limits.ts';
 import { encodeReply } from '../../../api/rpc/rpc-replies.ts';
-import { decodeRequest } from '../../../api/rpc/rpc-requests.ts';
+import { decodeRequest, type RpcRequestType } from '../../../api/rpc/rpc-requests.ts';
 import { longAnswerBytes, type ConnectedClient } from '../../listeners/admission.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
+import { isWaiting, memoryOf } from './rpc-memory.ts';
+import { redisArgumentsMax } from '../redis-block.ts';
 import { RpcExecution } from './rpc-execution.ts';
 import type { RpcExecutionHost, RpcServiceOptions } from './rpc-call.ts';
 
@@ -32,8 +34,6 @@ const flowLimits: FlowLimits = {
   unsentBytesMax: 1024 * 1024,
   repliesEagerly: true,
 };
-/** The approximate heap overhead of a request, in addition to its frame. */
-const requestOverheadBytes = 256;
 /** Frames up to this total size are concatenated into one write. */
 const joinBytesMax = 64 * 1024;
 
@@ -57,8 +57,9 @@ export class RpcConnection implements ClientConnection {
   #out: Buffer[] = [];
   #outBytes = 0;
   #sendIsDue = false;
-  /** The memory held by unanswered requests. */
+  /** The memory of unanswered requests: those that the server works on, and those that wait for an event. */
   #requestBytes = 0;
+  #waitingBytes = 0;
   /** True if `hasCapacity` returned false, so the execution must be notified when capacity returns. */
   #lacksCapacity = false;
 
@@ -69,7 +70,7 @@ export class RpcConnection implements ClientConnection {
     const host: RpcExecutionHost = {
       canRead: (feature) => (this.#clientFeatures & feature) !== 0,
       hasCapacity: (replyBytes) => this.#hasCapacity(replyBytes),
-      reply: (bytes, frame) => this.#reply(bytes, frame),
+      reply: (type, bytes, frame) => this.#reply(type, bytes, frame),
     };
     this.#execution = new RpcExecution(setup, host, stream.peer);
     this.#flow.onOverflow = ({ code, message }) => {
@@ -198,17 +199,28 @@ export class RpcConnection implements ClientConnection {
   }
 
   #onRequest(payload: Buffer): void {
-    const decoded = decodeRequest(payload);
-    const bytes = payload.length + requestOverheadBytes;
-    this.#requestBytes += bytes;
-    if (decoded.request !== null) return this.#execution.start(decoded.id, decoded.request, bytes);
-    const error = { ...protocolFault(decoded.fault), code: 'INVALID_ARGUMENT' };
-    this.#reply(bytes, encodeReply.error(decoded.id, error));
+    const decoded = decodeRequest(payload, redisArgumentsMax(this.#setup.service));
+    if (decoded.request === null) {
+      if (decoded.isTooLarge)
+        this.#execution.principal.refused('redisRequestMemoryBytesMax', { command: 'redis' });
+      const error = {
+        ...protocolFault(decoded.fault),
+        code: decoded.isTooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT',
+      };
+      return this.#write(encodeReply.error(decoded.id, error));
+    }
+    const bytes = memoryOf(decoded.request, payload.length);
+    this.#hold(decoded.request.type, bytes);
+    this.#execution.start(decoded.id, decoded.request, bytes);
   }
 
-  /** Completes a request that held `bytes` of memory. `frame` is null if it has no reply. */
-  #reply(bytes: number, frame: Buffer | null): void {
-    this.#requestBytes -= bytes;
+  #hold(type: RpcRequestType, bytes: number): void {
+    if (isWaiting(type)) this.#waitingBytes += bytes;
+    else this.#requestBytes += bytes;
+  }
+
+  #reply(type: RpcRequestType, bytes: number, frame: Buffer | null): void {
+    this.#hold(type, -bytes);
     if (frame !== null) this.#write(frame);
     this.#scheduleSend();
   }
@@ -253,7 +265,6 @@ export class RpcConnection implements ClientConnection {
       this.#execution.onCapacity();
     }
     this.#count();
-    this.#flow.regulate(this.#isOpen, this.#decoder.announcedBytes > 0);
     if (!this.#isOpen && this.#execution.isIdle && !this.#sendIsDue) this.#flow.end();
   }
 
@@ -277,8 +288,13 @@ export class RpcConnection implements ClientConnection {
   }
 
   #count(): void {
-    const startedBytes = this.#isOpen ? this.#decoder.announcedBytes : 0;
-    this.#flow.count(startedBytes, this.#requestBytes, this.#outBytes);
+    const { memory } = this.#flow;
+    memory.missing = this.#isOpen ? this.#decoder.missingBytes : 0;
+    memory.started = this.#isOpen ? this.#decoder.announcedBytes - memory.missing : 0;
+    memory.requests = this.#requestBytes;
+    memory.idle = this.#waitingBytes;
+    memory.output = this.#outBytes;
+    this.#flow.count(this.#isOpen);
   }
 }
 

@@ -103,7 +103,7 @@ export class RpcExecution {
 
   /** Starts a request that holds `bytes` of memory until it is answered. */
   start(id: number, request: RpcRequest, bytes: number): void {
-    const call = this.#call(id, bytes);
+    const call = this.#call(id, request.type, bytes);
     const { service } = this.#setup;
     if (openToAll[request.type] || service.check(this.principal, AUTHENTICATED) === null)
       return this.#execute(call, request);
@@ -237,12 +237,12 @@ export class RpcExecution {
     this.stop();
   }
 
-  #call(id: number, bytes: number): RpcCall {
+  #call(id: number, type: RpcRequestType, bytes: number): RpcCall {
     const { clock, settings, engine } = this.#setup;
     this.#inProgress++;
     const answer = (frame: Buffer | null): void => {
       this.#inProgress--;
-      this.#host.reply(bytes, frame);
+      this.#host.reply(type, bytes, frame);
     };
     return {
       id,

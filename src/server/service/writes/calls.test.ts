@@ -85,3 +85,25 @@ test('a partly executed call that loses a permission is never reported as not ap
   assert.match(store.valueOf('a') ?? '', /y$/);
   assert.deepEqual(outcome.ok || [outcome.error.code, outcome.error.outcome], ['OVERLOADED', 'unknown']);
 });
+
+test('the writes that wait for the log are limited, although no connection holds their memory', () => {
+  const clock = new ManualClock();
+  const store = new GuardedStore(clock);
+  store.change({ action: 'switch', on: false });
+  const { service } = store;
+  Object.assign(service.memory, { bytesMax: 250 * KIB });
+  const codes: string[] = [];
+  const writeFive = (): void => {
+    const release = store.hold();
+    const done = (outcome: WriteOutcome): void => void codes.push(outcome.ok ? 'ok' : outcome.error.code);
+    for (let left = 5; left > 0; left--)
+      service.write([largeOps['values']!], Infinity, done, service.gate.principal());
+    clock.advance(0);
+    release();
+    clock.idle(1_000);
+  };
+  for (const _ of [1, 2]) {
+    writeFive();
+    assert.deepEqual(codes.splice(0), ['OVERLOADED', 'OVERLOADED', 'ok', 'ok', 'ok']);
+  }
+});

@@ -1,6 +1,6 @@
 import type { Op } from '../../../api/ops.ts';
 import type { Clock } from '../../../base/clock.ts';
-import type { KvraftError } from '../../../common/errors.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import type { Authorizer } from '../access/authorizer.ts';
 import type { Gate } from '../access/gate.ts';
@@ -40,6 +40,8 @@ export class SessionlessWrites {
   readonly #parts: SessionlessParts;
   readonly #renewals: PendingRenewals;
   readonly #session: ServerSession;
+  /** The size of the unanswered writes. */
+  #bytes = 0;
 
   constructor(parts: SessionlessParts) {
     const { machine, clock, memory, policy, proposer, activity, self, leaseTtlMs, timeoutClockMs } = parts;
@@ -82,6 +84,7 @@ export class SessionlessWrites {
     const reportsAccesses = gate.auditor !== null || !machine.quotas.isEmpty;
     const isPlain = ops.every(isPlainWrite) && !(reportsAccesses && ops.some(isRedis));
     const answer = (outcome: WriteOutcome): void => {
+      this.#bytes -= call.bytes;
       if (outcome.ok) this.#parts.gate.refusals.recordResults(ops, outcome.results, principal);
       else noteFullDisk(outcome.error, ops, principal);
       const completed = isPlain ? outcome : this.#completed(ops, outcome, principal);
@@ -89,7 +92,9 @@ export class SessionlessWrites {
     };
     const origin = { principal, checkedAt: machine.access.version, beganMs: clock.monotonicMs(), terms };
     const call = callOf(proposer.signed(ops, principal), deadlineMs, answer, origin);
-    if (refusal !== null) return this.#failLater(call, refusal);
+    const failure = refusal ?? this.#memoryRefusal(principal);
+    this.#bytes += call.bytes;
+    if (failure !== null) return this.#failLater(call, failure);
     if (!policy.hasUnknownLease(ops)) return this.#admit(call);
     authorizer.catchUp(deadlineMs, (error) => (error === null ? this.#admit(call) : fail(call, error)));
   }
@@ -112,6 +117,12 @@ export class SessionlessWrites {
     const answer = (outcome: WriteOutcome): void =>
       done(outcome.ok ? withRefused(outcome, ops, refusals) : outcome);
     this.write(removals, deadlineMs, answer, principal);
+  }
+
+  #memoryRefusal(principal: Principal): KvraftError | null {
+    if (this.#bytes <= this.#parts.memory.shareOf('writes') || principal === this.#parts.self) return null;
+    const message = 'too many writes are waiting for the log: retry later';
+    return new KvraftError('OVERLOADED', message, { retryable: true });
   }
 
   #failLater(call: Call, error: KvraftError): void {

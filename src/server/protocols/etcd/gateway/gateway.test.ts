@@ -11,6 +11,7 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { json as jsonOf, text as textOf } from 'node:stream/consumers';
 import { after, test, type TestContext } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { silentLogger } from '../../../../base/logger.ts';
 import { nodeClock } from '../../../../base/node-clock.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
@@ -288,3 +289,29 @@ bothWays('a client that half-closes after a call gets a response, unless it requ
   assert.equal((await post('/v3/lock/lock', { name: 'bA==', lease: 1 })).status, 200);
   assert.equal(await answerTo('/v3/lock/lock', { name: 'bA==', lease: 2 }), '');
 });
+
+bothWays(
+  'bodies over HTTP/1.1 are counted, wait under pressure, and are refused during an overflow',
+  async (t) => {
+    way = { isHttp2: false, withTls: false };
+    const { post, admission } = await open(t);
+    const limit = admission.inFlightBytesMax;
+    const body = { key: 'YQ==', value: Buffer.alloc(1_000_000).toString('base64') };
+    // A new connection would wait before its protocol is known.
+    await Promise.all([1, 2].map(() => post('/v3/kv/range', { key: 'YQ==' })));
+    // Requests in flight, which will end the pressure by themselves.
+    const work = (bytes: number): void => {
+      admission.intake.count(0, 0, bytes);
+      admission.adjust(bytes, 0);
+    };
+    work(limit + 1);
+    const waiting = post('/v3/kv/put', body);
+    while (admission.inFlightBytes < limit + 100_000) await turn();
+    work(limit);
+    assert.equal((await post('/v3/kv/put', body)).status, 429);
+    assert(admission.inFlightBytes < 2 * limit + 200_000, 'the first body is still in its socket');
+    work(-2 * limit - 1);
+    assert.equal((await waiting).status, 200);
+    while (admission.inFlightBytes > 0) await turn();
+  },
+);

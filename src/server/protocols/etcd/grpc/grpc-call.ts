@@ -83,7 +83,7 @@ export class GrpcCall extends ServedCall {
     if (reader.fault === 'too-large') this.breakOff(this.oversized(tooLarge(this.messageBytesMax)));
     else if (reader.fault === 'invalid-flag')
       this.breakOff(new EtcdError('internal', 'grpc: the compressed flag must be 0 or 1'));
-    else this.await(reader.announcedBytes + (this.#request?.length ?? 0));
+    else this.await(reader.announcedBytes + (this.#request?.length ?? 0), reader.missingBytes);
   }
 
   override ended(): void {

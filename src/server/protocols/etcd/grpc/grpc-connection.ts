@@ -2,7 +2,7 @@ import type { Clock } from '../../../../base/clock.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
 import { unguarded } from '../../../../common/guard.ts';
 import { limits } from '../../../../common/limits.ts';
-import type { Admission } from '../../../listeners/admission.ts';
+import { longAnswerBytes, type Admission } from '../../../listeners/admission.ts';
 import type { ClientConnection, ConnectionStream } from '../../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../../listeners/flow-control.ts';
 import type { Gate } from '../../../service/access/gate.ts';
@@ -41,8 +41,12 @@ const flowLimits: FlowLimits = {
   unsentBytesMax: 1024 * 1024,
   repliesEagerly: true,
 };
-/** The limit on the total size of a connection's incomplete requests and idle calls. */
+/**
+ * The limit on the total size of a connection's incomplete requests and idle calls, and the same as a multiple of the server's memory for
+ * requests. Streams are interleaved, so none of these requests can wait in the socket.
+ */
 const AWAITED_BYTES_MAX = 64 * 1024 * 1024;
+const AWAITED_FACTOR_MAX = 2;
 /**
  * The burst, and the rate per second, of the bytes that a connection can have decompressed. A kilobyte of gzip can
  * expand to a megabyte. Each message counts as at least `MESSAGE_COST_BYTES`, for the cost of starting zlib.
@@ -84,6 +88,7 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
   #idleBytes = 0;
   #decompression: TokenBucket | null = null;
   #awaitedBytes = 0;
+  #missingBytes = 0;
   #sendIsDue = false;
   #waitForCapacity: (() => void)[] = [];
   /** True if a streaming call found no capacity, so it must be notified when capacity returns. */
@@ -114,8 +119,10 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     const rest = this.#takePreface(chunk);
     if (rest === null) return this.#stream.destroy();
     if (this.#preambleBytes < PREFACE.length) return;
-    this.#flow.clientActed();
+    const { blockedBytes } = this.#session;
     this.#session.received(rest);
+    // Other input does not show that the client reads its responses.
+    if (blockedBytes === 0 || this.#session.blockedBytes < blockedBytes) this.#flow.clientActed();
     if (this.#session.hasFailed) this.#isOpen = false;
     this.#settle();
   }
@@ -190,6 +197,8 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
   }
 
   hasOutput(): void {
+    // Count a large response immediately, because other connections may build theirs in the same iteration.
+    if (this.#session.output.length + this.#session.blockedBytes >= longAnswerBytes) this.#count();
     if (this.#sendIsDue) return;
     this.#sendIsDue = true;
     this.#setup.clock.defer(this.#sendWaiting);
@@ -232,9 +241,13 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
     this.#idleBytes += idleBytes;
   }
 
-  awaits(bytes: number): boolean {
+  awaits(bytes: number, missingBytes: number): boolean {
     this.#awaitedBytes += bytes;
-    return this.#awaitedBytes + this.#idleBytes <= AWAITED_BYTES_MAX;
+    this.#missingBytes += missingBytes;
+    // The connection cannot pause while it needs window updates.
+    if (this.#flow.isOverdrawn && this.#session.blockedBytes > 0) return false;
+    const bytesMax = Math.min(AWAITED_BYTES_MAX, AWAITED_FACTOR_MAX * this.#setup.admission.inFlightBytesMax);
+    return bytes <= 0 || this.#awaitedBytes + this.#idleBytes <= bytesMax;
   }
 
   decompresses(bytes: number): boolean {
@@ -293,12 +306,13 @@ export class GrpcConnection implements ClientConnection, Http2Host, GrpcCallHost
   #count(): void {
     const { blockedBytes, output } = this.#session;
     const activeBytes = this.#needsWindow ? 0 : this.#requestBytes - this.#idleBytes;
-    this.#flow.count(
-      this.#awaitedBytes + blockedBytes,
-      activeBytes,
-      output.length,
-      this.#requestBytes - activeBytes,
-    );
-    this.#flow.regulate(true, blockedBytes > 0 || this.#awaitedBytes > 0);
+    const { memory } = this.#flow;
+    memory.started = this.#awaitedBytes - this.#missingBytes;
+    memory.missing = this.#missingBytes;
+    memory.requests = activeBytes;
+    memory.idle = this.#requestBytes - activeBytes;
+    memory.output = output.length;
+    memory.withheld = blockedBytes;
+    this.#flow.count(true);
   }
 }

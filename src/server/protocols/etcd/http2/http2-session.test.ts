@@ -328,3 +328,23 @@ test('streams take turns at the window of the connection', () => {
   for (let i = 0; i < 2; i++) client.write(updates);
   assert.equal(read.status, '0');
 });
+
+test("a response that waits for its window takes the server's capacity for replies at once", () => {
+  const client = new RawClient();
+  const othersBytes = client.admission.inFlightBytesMax / 2 - MIB;
+  client.admission.adjust(othersBytes, othersBytes);
+  client.call(FIELDS);
+  client.ranges[0]?.answer({ kvs: [{ value: Buffer.alloc(2 * MIB) }] });
+  assert.equal(client.admission.hasCapacity, false);
+});
+
+test('a connection that needs window updates is read during an overflow, and its new requests are refused', () => {
+  const client = new RawClient();
+  const response = client.call(FIELDS);
+  client.answerRange(0, 100_000);
+  client.admission.adjust(2 * client.admission.inFlightBytesMax, 0);
+  assert.equal(client.call(fieldsOf(PUT), framed(putOf(10))).status, '8');
+  assert.equal(client.socket.paused, false);
+  for (const stream of [0, 1]) client.window(stream, MIB);
+  assert.deepEqual([response.status, client.socket.paused], ['0', true]);
+});

@@ -43,7 +43,7 @@ const BLOCKED_MESSAGES_MAX = 100_000;
 export interface Http2Host {
   /** Called when a client starts a request with these headers. */
   open(stream: Http2Stream, fields: RequestFields): StreamReceiver;
-  /** Called when `output` has data to send. */
+  /** Called when `output` has data to send, or `blockedBytes` has grown. */
   hasOutput(): void;
 }
 
@@ -209,6 +209,7 @@ export class Http2Session implements StreamHost {
 
   blocked(stream: Http2Stream, bytes: number, messages: number): void {
     this.#blocked.change(stream, bytes, messages);
+    if (bytes > 0) this.#host.hasOutput();
   }
 
   // Frames from the client.

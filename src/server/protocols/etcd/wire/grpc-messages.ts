@@ -33,6 +33,11 @@ export class GrpcMessageReader {
     return this.#prefixBytes > 0 || this.announcedBytes > 0;
   }
 
+  /** The part of `announcedBytes` that has yet to arrive. */
+  get missingBytes(): number {
+    return this.#begun?.missingBytes ?? 0;
+  }
+
   /** True if a message that `read` has returned is compressed. */
   isCompressed(message: Buffer): boolean {
     return this.#compressed?.has(message) === true;

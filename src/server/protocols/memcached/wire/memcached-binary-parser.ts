@@ -58,9 +58,8 @@ export class BinaryParser {
     return this.#state === 'closed';
   }
 
-  /** True while parsing a body, whose size is known. */
-  get isInValue(): boolean {
-    return this.#state === 'body';
+  get missingBytes(): number {
+    return this.#state === 'body' ? this.#chunks.missingBytes : 0;
   }
 
   get announcedBytes(): number {

@@ -1,6 +1,6 @@
 /** Parses the commands of a Redis client: RESP arrays of bulk strings, and inline commands. */
 import { copyText } from '../../../../api/redis/encoding.ts';
-import { isPayload } from '../../../../api/redis/request.ts';
+import { ARGUMENT_OVERHEAD_BYTES, isPayload } from '../../../../api/redis/request.ts';
 import { textOfPart } from '../../../../base/byte-strings.ts';
 import { RingQueue } from '../../../../base/ring-queue.ts';
 import { AnnouncedBytes } from '../../../../api/wire/announced-bytes.ts';
@@ -19,8 +19,7 @@ const BULK_BYTES_MAX = 512 * 1_024 * 1_024;
 const ANONYMOUS_ARGUMENTS_MAX = 10;
 const ANONYMOUS_BULK_BYTES_MAX = 16 * 1_024;
 
-/** The approximate memory of an argument and of a buffered chunk, in addition to their bytes. */
-const ARGUMENT_OVERHEAD_BYTES = 32;
+/** The approximate memory of a buffered chunk, in addition to its bytes. */
 const CHUNK_OVERHEAD_BYTES = 256;
 
 /**
@@ -107,9 +106,9 @@ export class RespParser {
     return this.#argsBytes;
   }
 
-  /** True in the middle of an argument whose full length `startedBytes` already counts. */
-  get isInBulk(): boolean {
-    return this.#bulk !== null;
+  /** The part of `startedBytes` that has yet to arrive. */
+  get missingBytes(): number {
+    return this.#bulk === null ? 0 : this.#bulkLeft;
   }
 
   /** Takes ownership of the chunk. */
