@@ -8,6 +8,11 @@ import { SERVER_OPTION, serverEnvironment } from '#dist/cli/memory/allocator.js'
 import { freePorts } from './ports.ts';
 import { ProcessCluster } from './processes.ts';
 
+export const MIB = 2 ** 20;
+/** The limits to test. `KVRAFT_TEST_MEMORY` sets them, such as `256,512`. */
+export const limitsMib = (usual: readonly number[]): readonly number[] =>
+  process.env['KVRAFT_TEST_MEMORY']?.split(',').map(Number) ?? usual;
+
 const ownGroup = existsSync('/proc/self/cgroup')
   ? /^\d+:memory:(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'latin1'))?.[1]
   : undefined;

@@ -11,13 +11,11 @@ import { connect } from '#dist/client/index.js';
 import type { Args } from '../../fuzz/redis-differential/endpoints.ts';
 import { argsOf, fixtures } from '../../fuzz/redis-differential/size/cases.ts';
 import { byTier, soak } from '../../support/full.ts';
-import { limitedCluster, withoutMemoryGroups as skip } from '../../support/memory-groups.ts';
+import { limitedCluster, limitsMib, MIB, withoutMemoryGroups as skip } from '../../support/memory-groups.ts';
 import { anonymousBytesOf } from '../../support/process-usage.ts';
 import { until } from '../../support/processes.ts';
 
-const MIB = 2 ** 20;
-const LIMITS_MIB =
-  process.env['KVRAFT_TEST_MEMORY']?.split(',').map(Number) ?? byTier([256], [256], [256, 512, 2_048]);
+const LIMITS_MIB = limitsMib(byTier([256], [256], [256, 512, 2_048]));
 /** Elements per MiB of memory. Most replies are just accepted at one of these sizes, and refused at the next. */
 const DENSITIES = soak ? [500, 1_000, 2_000] : [1_000];
 

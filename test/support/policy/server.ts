@@ -57,6 +57,15 @@ export function newToken(user: string): Credentials & { readonly id: string; rea
   return { user, secret: text, id, change: { action: 'add-token', user, token: id, hash, ttlMs: 0 } };
 }
 
+/** Creates an administrator on a server without authentication. */
+export async function createRoot({ ClientPort }: Ports): Promise<Credentials> {
+  const login = newToken('root');
+  using anonymous = new RpcConnection(ClientPort);
+  await anonymous.register();
+  await anonymous.change({ action: 'set-user', user: 'root', roles: ['admin'] }, login.change);
+  return login;
+}
+
 /** One real server with all protocols, authentication and the audit log. */
 export class PolicyServer {
   readonly ports: Ports;
@@ -94,10 +103,7 @@ export class PolicyServer {
         MemcachedPort,
         RedisPort,
       };
-      const login = newToken('root');
-      using anonymous = new RpcConnection(ports.ClientPort);
-      await anonymous.register();
-      await anonymous.change({ action: 'set-user', user: 'root', roles: ['admin'] }, login.change);
+      const login = await createRoot(ports);
       const server = new PolicyServer(cluster, ports, login, await rpc.connect(ports, login));
       await server.enableAuthentication();
       return server;

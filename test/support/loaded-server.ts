@@ -1,0 +1,202 @@
+/** A server in a control group, which gets the requests of the policy tests' tables from many clients at once. */
+import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { askAdmin } from '#dist/replication/net/admin-client.js';
+import { limitedCluster, MIB, type LimitedCluster } from './memory-groups.ts';
+import {
+  STORED,
+  type Credentials,
+  type Entry,
+  type Fixture,
+  type Ports,
+  type Protocol,
+} from './policy/entry.ts';
+import { rpc, setOp, type RpcConnection } from './policy/rpc.ts';
+import { createRoot, setPassword, setRole } from './policy/server.ts';
+import { anonymousBytesOf, cpuSeconds } from './process-usage.ts';
+import { until } from './processes.ts';
+
+/** The directory of another build to test, such as that of an earlier release. */
+const BUILD = process.env['KVRAFT_TEST_BUILD'];
+export const PATIENCE_MS = 600_000;
+/** Only these differ from the defaults, so that a busy machine causes no timeout. */
+const SETTINGS = { requestTimeoutMs: PATIENCE_MS, diskStallMsMax: PATIENCE_MS };
+/** Stays below the limit on queued logins per address. */
+const LOGINS_MAX = 40;
+
+const REFUSAL = /OVERLOADED|^503 |too many requests|TRYAGAIN/;
+const NO_REPLY = /^\s*$|\bclosed$|TIMEOUT|INTERNAL|internal error/;
+
+export interface Request {
+  readonly name: string;
+  readonly protocol: Protocol;
+  readonly entry: Entry<Disposable>;
+  /** The size of the value that it writes or reads. */
+  readonly valueBytes: number;
+}
+
+export class LoadedServer {
+  readonly ports: Ports;
+  login!: Credentials;
+  root!: RpcConnection;
+  readonly #t: TestContext;
+  readonly #limited: LimitedCluster;
+  #serial = 0;
+
+  private constructor(t: TestContext, limited: LimitedCluster) {
+    this.#t = t;
+    this.#limited = limited;
+    this.ports = { ClientPort: limited.cluster.address(0).ClientPort, ...limited.ports[0]! };
+  }
+
+  static async start(t: TestContext, mib: number): Promise<LoadedServer> {
+    const limited = await limitedCluster(t, 1, mib * MIB, SETTINGS);
+    if (BUILD !== undefined) limited.cluster.builds.set(0, BUILD);
+    const server = new LoadedServer(t, limited);
+    await server.#launch();
+    server.login = await createRoot(server.ports);
+    server.root = await rpc.connect(server.ports, server.login);
+    t.after(() => server.root[Symbol.dispose]());
+    await server.enableAuthentication();
+    return server;
+  }
+
+  get #pid(): number {
+    this.#limited.assertAlive('the last step');
+    return this.#limited.cluster.pid(0)!;
+  }
+
+  async #launch(): Promise<void> {
+    const { cluster, assertAlive } = this.#limited;
+    cluster.startAll();
+    const isReady = async (): Promise<boolean> => {
+      assertAlive('its start');
+      const status = await cluster.status(0);
+      return (
+        status?.role === 'leader' && status.clusterId !== '' && status.lastApplied === status.commitIndex
+      );
+    };
+    await until('the server is ready', isReady, PATIENCE_MS);
+  }
+
+  /** Kills the server, so that it has to replay its log. */
+  async restart(): Promise<void> {
+    this.root[Symbol.dispose]();
+    await this.#limited.cluster.kill('SIGKILL', 0);
+    await this.#launch();
+    this.root = await rpc.connect(this.ports, this.login);
+  }
+
+  enableAuthentication(): Promise<void> {
+    return this.root.change({ action: 'switch', on: true });
+  }
+
+  askPeerPort(request: object): Promise<unknown> {
+    const { Hostname: host, LogPort: port } = this.#limited.cluster.address(0);
+    return askAdmin({ host, port, timeoutMs: PATIENCE_MS }, request);
+  }
+
+  /** Releases before 6 have no accounts but two. */
+  async unaccountedMib(): Promise<number> {
+    const status = await until('the server responds', () => this.#limited.cluster.status(0), PATIENCE_MS);
+    const { memory, logBytes, unflushedBytes } = status;
+    return Math.round(
+      (memory?.unaccountedBytes ?? anonymousBytesOf(this.#pid) - logBytes - unflushedBytes) / MIB,
+    );
+  }
+
+  /** Runs one step of a test, and reports the server's peak memory and processor time. */
+  async step(name: string, run: () => Promise<string | void>): Promise<void> {
+    const { cluster, assertAlive } = this.#limited;
+    const startS = cpuSeconds(this.#pid);
+    let peakBytes = 0;
+    const sampler = setInterval(() => {
+      if (cluster.running.length > 0) peakBytes = Math.max(peakBytes, anonymousBytesOf(this.#pid) || 0);
+    }, 10);
+    try {
+      const note = (await run()) ?? 'done';
+      const seconds = Math.max(0, cpuSeconds(this.#pid) - startS).toFixed(1);
+      const unaccounted = await this.unaccountedMib();
+      this.#t.diagnostic(
+        `${name}: ${note}, ${seconds} s, peak ${peakBytes >> 20} MiB, then ${unaccounted} MiB unaccounted`,
+      );
+    } catch (cause) {
+      // A client can notice the end of the server before this process does.
+      await cluster.status(0);
+      assertAlive(`${name}, at ${peakBytes >> 20} MiB`);
+      throw new Error(`${name} failed: ${String(cause).slice(0, 1_000)}`, { cause });
+    } finally {
+      clearInterval(sampler);
+    }
+  }
+
+  /** Opens a connection for each protocol. The caller disposes of them. */
+  async connect(protocols: readonly Protocol[]): Promise<Disposable[]> {
+    const connections: Disposable[] = [];
+    for (let at = 0; at < protocols.length; at += LOGINS_MAX) {
+      const some = protocols.slice(at, at + LOGINS_MAX);
+      connections.push(...(await Promise.all(some.map((each) => each.connect(this.ports, this.login)))));
+    }
+    return connections;
+  }
+
+  /**
+   * Sends each request on a connection of its own, and checks that it gets a reply or a clear refusal. The server is stopped until all
+   * are in their sockets: they arrive at once, and no client seems to stall while this process encodes the requests of the others.
+   */
+  async send(requests: readonly Request[]): Promise<string> {
+    const fixtures: Fixture[] = [];
+    for (const request of requests) fixtures.push(await this.#fixtureFor(request));
+    const connections = await this.connect(requests.map(({ protocol }) => protocol));
+    try {
+      this.#limited.cluster.signal('SIGSTOP', 0);
+      const refusals = Promise.all(
+        requests.map(async ({ name, entry }, at) => {
+          const { text } = await entry.send(connections[at]!, fixtures[at]!).catch((cause: unknown) => {
+            throw new Error(`${name} got no reply: ${String(cause)}`, { cause });
+          });
+          const start = text.slice(0, 300);
+          assert(
+            entry.passes?.test(text) === true || entry.traits.includes('totals')
+              ? text !== 'closed'
+              : !NO_REPLY.test(start),
+            `${name} got: ${start}`,
+          );
+          return !entry.traits.includes('totals') && REFUSAL.test(start);
+        }),
+      );
+      const [refused] = await Promise.all([
+        refusals,
+        nextTurn().then(() => this.#limited.cluster.signal('SIGCONT', 0)),
+      ]);
+      return `${refused.filter(Boolean).length} of ${requests.length} refused`;
+    } finally {
+      for (const connection of connections) connection[Symbol.dispose]();
+    }
+  }
+
+  async #fixtureFor({
+    protocol: { keyPrefix = '' },
+    entry: { needs, traits },
+    valueBytes,
+  }: Request): Promise<Fixture> {
+    const { root, login } = this;
+    const scratch = `scratch-${++this.#serial}`;
+    const prefix = `${keyPrefix}mix/${this.#serial}/`;
+    const key = `${prefix}${'k'.repeat(20)}`;
+    const value = 'v'.repeat(valueBytes);
+    if (needs === 'admin')
+      await root.change(setRole(scratch, { read: [prefix] }), setPassword(scratch, 'password', [scratch]));
+    const [granted] = traits.includes('lease')
+      ? await root.apply([{ op: 'lease-grant', ttlMs: 3_600_000 }])
+      : [];
+    const lease = granted?.lease ?? 0;
+    const hasKey =
+      !traits.includes('absent') && (traits.includes('key') || traits.includes('lease') || needs === 'admin');
+    const [stored] = hasKey
+      ? await root.apply([setOp(key, traits.includes('shows-value') ? value : STORED, lease)])
+      : [];
+    return { prefix, key, version: stored?.version ?? 1, lease, value, scratch, login };
+  }
+}
