@@ -21,6 +21,9 @@ export const limits = {
   /** The default maximum value size, and the highest configurable one, which is the default for Redis commands. */
   valueBytesMax: 1 * MIB,
   valueBytesCeiling: 16 * MIB,
+  /** The least memory with which a server sustains any load, and the memory from which its buffers have their full sizes. */
+  memoryBytesMin: 256 * MIB,
+  memoryBytesAmple: 3_072 * MIB,
   /** Servers per cluster. */
   serversMax: 9,
   /** Client connections per server, across all listeners. */

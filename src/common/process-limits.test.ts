@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { groupLimitBytes, mayHaveHiddenLimit } from './process-limits.ts';
+import { groupFileBytes, groupLimitBytes, mayHaveHiddenLimit } from './process-limits.ts';
 
 const reader = (own: string, files: Record<string, string>) => (path: string) =>
   path === '/proc/self/cgroup' ? own : (files[path.replace('/sys/fs/cgroup', '')] ?? '');
@@ -11,6 +11,23 @@ test('a limit can be hidden only from a private namespace that has none of its o
   assert.equal(mayHaveHiddenLimit(reader('0::/\n', namespace)), true);
   assert.equal(mayHaveHiddenLimit(reader('0::/\n', { ...namespace, '/memory.max': '400\n' })), false);
   assert.equal(mayHaveHiddenLimit(reader('0::/user\n', { '/user/cgroup.type': 'domain\n' })), false);
+});
+
+test('the files in memory are those of the group with the lowest limit', () => {
+  const stats = {
+    '/pod/memory.stat': 'anon 1\nshmem 70\nshmem_thp 2\n',
+    '/pod/own/memory.stat': 'shmem 30\n',
+  };
+  const bytesWith = (limits: Record<string, string>) =>
+    groupFileBytes(reader('0::/pod/own\n', { ...stats, ...limits }));
+  assert.equal(bytesWith({ '/pod/memory.max': '900', '/pod/own/memory.max': '400' }), 30);
+  assert.equal(bytesWith({ '/pod/memory.max': '400', '/pod/own/memory.max': '400' }), 70);
+  assert.equal(bytesWith({}), null);
+  const version1 = {
+    '/memory/a/memory.limit_in_bytes': '400',
+    '/memory/a/memory.stat': 'shmem 1\ntotal_shmem 5\n',
+  };
+  assert.equal(groupFileBytes(reader('4:memory:/a/b\n', version1)), 5);
 });
 
 test('the lowest memory limit on the path of a control group applies', () => {

@@ -28,20 +28,38 @@ const GROUP_FILES = [
   },
 ];
 
+/** The directories of this process's control group and of its ancestors, with their limits. */
+function ownGroups(read: typeof textOf): { readonly group: string; readonly limitBytes: number }[] {
+  const own = read('/proc/self/cgroup');
+  return GROUP_FILES.flatMap(({ line, root, names }) => {
+    const parts = line.exec(own)?.[1]?.split('/') ?? [];
+    return parts.map((_, at) => {
+      const group = root + parts.slice(0, at + 1).join('/');
+      const found = names.map((name) => Number(read(`${group}/${name}`)) || Infinity);
+      return { group, limitBytes: Math.min(...found) };
+    });
+  });
+}
+
 /**
  * The lowest memory limit of this process's control group and of its ancestors, such as a systemd slice or an ECS task. Node.js reads
  * only the group itself. Returns Infinity if there is none.
  */
 export function groupLimitBytes(read = textOf): number {
-  const own = read('/proc/self/cgroup');
-  const found = GROUP_FILES.flatMap(({ line, root, names }) => {
-    const parts = line.exec(own)?.[1]?.split('/') ?? [];
-    const groups = parts.map((_, at) => root + parts.slice(0, at + 1).join('/'));
-    return groups.flatMap((group) => names.map((name) => Number(read(`${group}/${name}`)) || Infinity));
-  });
   // In version 1, the kernel also reports the limit of ancestors that a container cannot see.
   const inherited = /^hierarchical_memory_limit (\d+)/m.exec(read('/sys/fs/cgroup/memory/memory.stat'))?.[1];
-  return Math.min(...found, Number(inherited ?? Infinity));
+  return Math.min(...ownGroups(read).map(({ limitBytes }) => limitBytes), Number(inherited ?? Infinity));
+}
+
+/** The size of the files on tmpfs that count towards the lowest limit of these groups, or null if that is unknown. */
+export function groupFileBytes(read = textOf): number | null {
+  const [lowest] = ownGroups(read)
+    .filter(({ limitBytes }) => limitBytes !== Infinity)
+    .sort((a, b) => a.limitBytes - b.limitBytes);
+  const text = lowest === undefined ? '' : read(`${lowest.group}/memory.stat`);
+  // In version 1, only the total includes the descendants.
+  const found = /^total_shmem (\d+)/m.exec(text) ?? /^shmem (\d+)/m.exec(text);
+  return found === null ? null : Number(found[1]);
 }
 
 /**

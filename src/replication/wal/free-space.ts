@@ -1,15 +1,20 @@
 import { execFileSync } from 'node:child_process';
 import type { StatsFs } from 'node:fs';
+import { memoryLeftForFiles } from '../../common/memory-files.ts';
 
 /** The usual block size. A file system that reports it as `bsize` also counts free blocks in it. */
 const USUAL_BLOCK_BYTES = 4_096;
+
+type Space = StatsFs & { readonly frsize?: number };
 
 /** Caches the block size of each directory. */
 const blockBytes = new Map<string, number>();
 
 /** Returns the bytes available to this process in the directory's file system, or Infinity if that is unknown. */
-export function freeBytes(directory: string, space: StatsFs & { readonly frsize?: number }): number {
-  const { blocks, bavail, bsize, frsize } = space;
+export const freeBytes = (directory: string, space: Space): number =>
+  Math.min(freeBlockBytes(directory, space), memoryLeftForFiles(space));
+
+function freeBlockBytes(directory: string, { blocks, bavail, bsize, frsize }: Space): number {
   if (blocks === 0) return Infinity;
   const isUnit = process.platform !== 'linux' || bsize === USUAL_BLOCK_BYTES;
   return bavail === 0 ? 0 : bavail * (frsize ?? (isUnit ? bsize : statBlockBytes(directory)));

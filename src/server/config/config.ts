@@ -17,8 +17,15 @@ import { VIEW_SERVER_IDS_FROM } from '../../replication/replica/members/view-ser
 import { parseListeners, PORT_MAX, type ListenerConfig } from './listeners.ts';
 import { parseSecret, type SecretConfig } from './secret.ts';
 import { auditConfig, type AuditConfig } from './security.ts';
-import { completeSettings, readSettings, type ConfigSettings, type ExplicitSettings } from './settings.ts';
-import { memoryBudget, type MemoryBudget } from '../host/memory-budget.ts';
+import {
+  completeSettings,
+  DEFAULT_PATH,
+  readSettings,
+  type ConfigSettings,
+  type ExplicitSettings,
+} from './settings.ts';
+import { budgetBesideFiles, type MemoryBudget } from '../host/memory-budget.ts';
+import { memoryOfFilesIn } from '../../common/memory-files.ts';
 import { memoryLimitBytes } from '../../common/process-limits.ts';
 
 /** One server of the cluster. */
@@ -113,7 +120,9 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
   const variables = new Variables(context.environment ?? {});
   const top = new ConfigFields(file, '', value, variables, notes);
   const explicit = readSettings(top);
-  const memory = memoryBudget(explicit.memoryBytesMax ?? memoryLimitBytes());
+  const path = resolve(dirname(file), explicit.path ?? DEFAULT_PATH);
+  const limitBytes = memoryLimitBytes();
+  const memory = budgetBesideFiles(limitBytes, memoryOfFilesIn(path, limitBytes), explicit.memoryBytesMax);
   const settings = completeSettings(top, explicit, memory);
   const dialect = explicit.dialect ?? context.dialect ?? settings.dialect;
   const bind = settings.bind ?? '';
@@ -127,7 +136,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
   const config: ClusterConfig = {
     ...settings,
     file: resolve(file),
-    path: resolve(dirname(file), settings.path),
+    path,
     dialect,
     servers: servers.map((server) => ({
       ...server,

@@ -55,9 +55,11 @@ const identifier = (byDefault: string): type.SettingType<string> =>
     byDefault,
   );
 
+export const DEFAULT_PATH = './data';
+
 const dataPath: type.SettingType<string> = {
   accepts: { kind: 'other' },
-  default: './data',
+  default: DEFAULT_PATH,
   read(fields, name) {
     const path = fields.path(name);
     // Both are placeholders for the default.

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { limits } from '../../common/limits.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
-import { logMemory, memoryBudget } from './memory-budget.ts';
+import { budgetBesideFiles, logMemory, memoryBudget } from './memory-budget.ts';
 
 const MIB = 2 ** 20;
 
@@ -22,6 +22,12 @@ test('from 384 MiB, a server can receive the largest value', () => {
   const { clientBytes, requestBytes } = memoryBudget(384 * MIB, Infinity);
   assert(0.75 * new MemoryAccount(clientBytes).shareOf('connections') > limits.valueBytesCeiling);
   assert(requestBytes / 4 > limits.valueBytesCeiling);
+});
+
+test('files in memory lower the budget only where both would exceed the limit', () => {
+  const mibWith = (setMib?: number): number =>
+    budgetBesideFiles(1_024 * MIB, 256 * MIB, setMib && setMib * MIB).bytesMax / MIB;
+  assert.deepEqual([undefined, 512, 900, 2_048].map(mibWith), [768, 512, 768, 1_792]);
 });
 
 test('a request fits into the heap that Node.js allows', () => {

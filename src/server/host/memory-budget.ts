@@ -7,8 +7,6 @@ import { limits } from '../../common/limits.ts';
 import { mayHaveHiddenLimit, memoryLimitBytes } from '../../common/process-limits.ts';
 
 const MIB = 1024 * 1024;
-/** The least memory that sustains any load. */
-export const MEMORY_BYTES_MIN = 256 * MIB;
 /** What does not shrink: Node.js, the young generation, the store's thread and the sessions. */
 const FIXED_BYTES = 128 * MIB;
 /** The share of the rest that one request can use. The share of V8's heap limit is higher, because a request also uses buffers. */
@@ -17,7 +15,7 @@ const REQUEST_HEAP_SHARE = 3 / 4;
 /** The part of that share that the garbage of earlier requests takes between two collections. */
 const GARBAGE_BYTES = 12 * MIB;
 /** The store's buffers and the account for clients grow between these amounts of memory, from a minimum to the sizes in `limits`. */
-const SCALED = { from: 288 * MIB, to: 3_072 * MIB, shareMin: 1 / 20 } as const;
+const SCALED = { from: 288 * MIB, to: limits.memoryBytesAmple, shareMin: 1 / 20 } as const;
 /** Up to this share of the rest, the account for clients is large enough for a command with the largest value. */
 const CLIENT_SHARE = 0.3;
 const LARGE_VALUE_BYTES = 4.5 * limits.valueBytesCeiling;
@@ -25,8 +23,10 @@ const LARGE_VALUE_BYTES = 4.5 * limits.valueBytesCeiling;
 export const CONNECTION_BYTES = 16 * 1024;
 
 export interface MemoryBudget {
-  /** The memory that the server can use. */
+  /** The memory that the server's process can use. */
   readonly bytesMax: number;
+  /** The memory that its files can take besides, if they are on a tmpfs. */
+  readonly fileBytes?: number;
   /** What this server has for one Redis request. The cluster's limit is that of its smallest member. */
   readonly requestBytes: number;
   /** The size of the `MemoryAccount` for clients. */
@@ -45,7 +45,7 @@ export function memoryBudget(
   bytesMax: number,
   heapBytesMax = getHeapStatistics().heap_size_limit,
 ): MemoryBudget {
-  const variableBytes = Math.max(bytesMax, MEMORY_BYTES_MIN) - FIXED_BYTES;
+  const variableBytes = Math.max(bytesMax, limits.memoryBytesMin) - FIXED_BYTES;
   const share = Math.min(Math.max((bytesMax - SCALED.from) / (SCALED.to - SCALED.from), SCALED.shareMin), 1);
   const requestBytes = Math.min(
     REQUEST_SHARE * variableBytes - GARBAGE_BYTES,
@@ -63,16 +63,29 @@ export function memoryBudget(
   };
 }
 
+/** The budget of a server with `memoryBytesMax`, whose files take up to `fileBytes` of the system's limit. */
+export function budgetBesideFiles(
+  limitBytes: number,
+  fileBytes: number,
+  bytesMax = limitBytes,
+): MemoryBudget {
+  const leftBytes = Math.max(bytesMax, limitBytes) - fileBytes;
+  return { ...memoryBudget(Math.min(bytesMax, leftBytes)), ...(fileBytes > 0 && { fileBytes }) };
+}
+
 /** Logs the budget, as a warning if it is too little for any server. `isGuessed` means that a lower limit may be invisible. */
 export function logMemory(
   logger: Logger,
-  { bytesMax, requestBytes }: MemoryBudget,
-  isGuessed = mayHaveHiddenLimit() && bytesMax === memoryLimitBytes(),
+  { bytesMax, requestBytes, fileBytes }: MemoryBudget,
+  isGuessed = mayHaveHiddenLimit() && bytesMax + (fileBytes ?? 0) === memoryLimitBytes(),
 ): void {
+  if (fileBytes !== undefined)
+    logger.info({}, `the data is on a tmpfs, where it can take ${bytesText(fileBytes)} of the memory limit`);
   const canUse = `this server can use ${bytesText(bytesMax)} of memory`;
-  if (bytesMax >= MEMORY_BYTES_MIN)
+  if (bytesMax >= limits.memoryBytesMin)
     logger.info({}, `${canUse}, of which ${bytesText(requestBytes)} for one Redis request`);
-  else logger.warn({}, `${canUse}, but needs ${bytesText(MEMORY_BYTES_MIN)} under load: raise its limit`);
+  else
+    logger.warn({}, `${canUse}, but needs ${bytesText(limits.memoryBytesMin)} under load: raise its limit`);
   if (!isGuessed) return;
   const advice =
     'if its ECS task, pod or slice has one, set memoryBytesMax or KVRAFT_MEMORY_BYTES_MAX to that limit';

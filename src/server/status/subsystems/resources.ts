@@ -4,7 +4,6 @@ import { bytesText } from '../../../common/input/parse-bytes.ts';
 import { limits } from '../../../common/limits.ts';
 import { anonymousMemoryBytes, memoryLimitBytes, RAISE_OPEN_FILES } from '../../../common/process-limits.ts';
 import { supports } from '../../../common/releases.ts';
-import { MEMORY_BYTES_MIN } from '../../host/memory-budget.ts';
 import { perServer } from '../facts.ts';
 import type { ServerParts, Usage } from '../parts.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
@@ -108,7 +107,7 @@ function requestMemoryShortage({ machine, config }: ServerParts): RequestMemoryS
 
 function memoryShortage({ config }: ServerParts): MemoryShortage | undefined {
   const { bytesMax } = config.memory;
-  return bytesMax < MEMORY_BYTES_MIN ? { bytesMax, neededBytes: MEMORY_BYTES_MIN } : undefined;
+  return bytesMax < limits.memoryBytesMin ? { bytesMax, neededBytes: limits.memoryBytesMin } : undefined;
 }
 
 export const metrics: Metrics = (to, parts) => {
