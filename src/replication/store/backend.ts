@@ -97,7 +97,7 @@ export interface StoreBackend {
   /** Only one write may be in progress at a time. An abandoned write has no effect. */
   beginWrite(): BackendWrite;
   /** See `Store.shrink`. */
-  shrink(done: Done, spareBytes: number): void;
+  shrink(done: Done, spareBytes: number, erases?: boolean): void;
   /** See `Store`. Absent in a backend that reads its disk only when it opens. */
   scrubEntries?(): Scrub;
   scrubFiles?(): Scrub;

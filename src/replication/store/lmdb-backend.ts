@@ -196,13 +196,17 @@ class LmdbBackend implements StoreBackend {
     };
   }
 
-  shrink(done: Done, spareBytes: number): void {
+  shrink(done: Done, spareBytes: number, erases = false): void {
     if (this.#isClosed) return queueMicrotask(() => done(stateClosed()));
+    // The shrink in progress may work in place, or may have copied an entry before its deletion.
+    if (erases && this.#shrinking.length > 0)
+      return void this.#shrinking.push(() => this.shrink(done, spareBytes, erases));
     if (this.#shrinking.push(done) > 1) return;
     const directory = this.#path;
     this.#writer.request({ type: 'remove-journal', directory }, 'cannot remove the journal', (error) =>
       this.#continueShrink(directory, error, () => {
-        if (this.#isWorthShrinking && this.#fitsCopy(spareBytes)) this.#copy();
+        if ((erases || this.#isWorthShrinking) && this.#fitsCopy(spareBytes)) this.#copy();
+        else if (erases) this.#endShrink(new Error('the disk has no space for a copy of the database'));
         else this.#pack('', spareBytes);
       }),
     );

@@ -294,8 +294,8 @@ export class OverlayStore implements Store {
     return this.#checkpoint === null && this.#backend.files?.isNew(file) === true;
   }
 
-  shrink(done: Done, spareBytes = 0): void {
-    this.#backend.shrink(done, spareBytes);
+  shrink(done: Done, spareBytes = 0, erases = false): void {
+    this.#backend.shrink(done, spareBytes, erases);
   }
 
   get snapshotCount(): number {

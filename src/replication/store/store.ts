@@ -251,9 +251,10 @@ export interface Store extends StateStorage {
   /**
    * Returns the space that deleted entries left on disk to the file system, while reads and checkpoints continue. The store
    * also does this by itself when that space exceeds the space in use. It copies the entries if that leaves `spareBytes`
-   * free. Otherwise it works in place, which delays checkpoints, and does nothing while a snapshot is open.
+   * free. Otherwise it works in place, which delays checkpoints, and does nothing while a snapshot is open. With `erases`, it
+   * always copies them, which leaves no byte of a deleted entry, and fails if the copy does not fit.
    */
-  shrink(done: (error: Error | null) => void, spareBytes?: number): void;
+  shrink(done: (error: Error | null) => void, spareBytes?: number, erases?: boolean): void;
   /** How long the oldest held state has been open, and the space that cannot be freed meanwhile. Null if none is open. */
   readonly pinned: PinnedSpace | null;
   /** The number of open snapshots and held states. Each keeps the space of the files that were replaced since it was opened. */

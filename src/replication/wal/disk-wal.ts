@@ -110,6 +110,8 @@ export class DiskWal implements Wal {
   /** Segments that are no longer needed, to be removed one at a time. */
   readonly #obsolete: Segment[] = [];
   #removing = false;
+  /** The segments from before `renewFiles`, whose files must not be reused. */
+  readonly #renewed = new WeakSet<Segment>();
   /** The state after the last encoded record. */
   readonly #state: LogState;
   readonly entries: EntryIndex;
@@ -255,6 +257,24 @@ export class DiskWal implements Wal {
     if (this.#failed === null && this.#closing === null) this.#reserver.removeSpares();
   }
 
+  renewFiles(): boolean {
+    if (this.#failed !== null || this.#closing !== null || this.#reserver.busy || this.#removing)
+      return false;
+    for (const segment of this.#files) this.#renewed.add(segment);
+    this.#reserver.removeAllSpares();
+    this.#replaceUnfit();
+    return true;
+  }
+
+  get hasOldFiles(): boolean {
+    return this.#files.some((segment) => this.#renewed.has(segment));
+  }
+
+  get #files(): Segment[] {
+    const { ready } = this.#reserver;
+    return [...this.#obsolete, ...this.#segments, ...(ready === null ? [] : [ready])];
+  }
+
   limitSegments(bytesMax: number): void {
     if (this.#failed !== null || this.#closing !== null) return;
     this.#isDiskFull = bytesMax <= 0;
@@ -263,7 +283,11 @@ export class DiskWal implements Wal {
     this.#sizes.wrote(0, this.#clock.monotonicMs());
     this.#reserver.removeUnfitSpares();
     if (this.#sizes.bytes < before) this.#reserver.tryAgain();
-    if (this.#isOversized(this.#reserver.ready) && this.#queue.length === 0) {
+    this.#replaceUnfit();
+  }
+
+  #replaceUnfit(): void {
+    if (this.#isUnfit(this.#reserver.ready) && this.#queue.length === 0) {
       this.#reserver.release();
       this.#reserveNext();
     }
@@ -277,7 +301,7 @@ export class DiskWal implements Wal {
   get wantedCut(): number | null {
     let index = 0;
     for (const segment of this.#segments) {
-      if (segment !== this.#current && (this.#reserver.conservesSpace || this.#isOversized(segment)))
+      if (segment !== this.#current && (this.#reserver.conservesSpace || this.#isUnfit(segment)))
         index = Math.max(index, segment.lastIndex);
     }
     return index > Math.max(this.#state.baseIndex, this.#cut?.index ?? 0) ? index : null;
@@ -313,13 +337,13 @@ export class DiskWal implements Wal {
     this.#pump();
   }
 
-  #isOversized(segment: Segment | null): boolean {
-    return segment !== null && segment.size > this.#sizes.bytes;
+  #isUnfit(segment: Segment | null): boolean {
+    return segment !== null && (segment.size > this.#sizes.bytes || this.#renewed.has(segment));
   }
 
-  /** A quiet log could take days to fill a segment that has become too large, so it leaves that one early. */
+  /** A quiet log could take days to fill a segment that is too large or being renewed, so it leaves that one early. */
   get #endsEarly(): boolean {
-    if (!this.#isOversized(this.#current) || this.#isOversized(this.#reserver.ready)) return false;
+    if (!this.#isUnfit(this.#current) || this.#isUnfit(this.#reserver.ready)) return false;
     return !this.#isDiskFull && this.#closing === null;
   }
 
@@ -560,7 +584,7 @@ export class DiskWal implements Wal {
     this.#removing = true;
     let free: ReturnType<Vfs['detach']>;
     try {
-      free = this.#reserver.retire(segment);
+      free = this.#renewed.has(segment) ? this.#vfs.detach(segment.path) : this.#reserver.retire(segment);
     } catch (error) {
       this.#fail(error instanceof Error ? error : new Error(String(error)));
       return;

@@ -104,6 +104,10 @@ export class SegmentReserver {
     this.#removeSpares(this.#spares.slice(this.#ready === null && !this.#busy ? 1 : 0));
   }
 
+  removeAllSpares(): void {
+    this.#removeSpares(this.#spares);
+  }
+
   /** Removes the spare files that have another size than new segments. */
   removeUnfitSpares(): void {
     this.#removeSpares(this.#spares.filter(({ size }) => size !== this.#options.sizes.bytes));

@@ -53,6 +53,25 @@ test('a new segment repeats the hard state, so that older segments can be remove
   assert.deepEqual(found.hardState, hardState(3, 1, 50));
 });
 
+test('renewed files hold no byte of a compacted entry, whichever of them were reused', () => {
+  for (let last = 1; last < 150; last += 7) {
+    const bench = new WalBench();
+    for (let index = 1; index <= last; index++) {
+      bench.append([entry(index, 1, `secret ${'x'.repeat(200)}`)]);
+      if (index % 40 === 0) bench.wal.compact(index, 1);
+    }
+    bench.rest();
+    assert.ok(bench.wal.renewFiles() && bench.wal.hasOldFiles);
+    bench.rest();
+    bench.append([entry(last + 1)]);
+    bench.wal.compact(bench.wal.wantedCut ?? 0, 1);
+    bench.rest();
+    assert.equal(bench.wal.hasOldFiles, false);
+    for (const [path, bytes] of bench.disk.image()) assert.ok(!Buffer.from(bytes).includes('secret'), path);
+    assert.deepEqual(summary(bench.powerLost()).entries, [`${last + 1}/1`]);
+  }
+});
+
 test('compaction removes only whole segments, and records its index in the remaining ones', () => {
   const bench = new WalBench();
   for (let index = 1; index <= 60; index++) bench.append([entry(index)]);

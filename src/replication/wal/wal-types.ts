@@ -78,6 +78,13 @@ export interface Wal {
   /** Removes the spare files, except one that will become the next segment. */
   removeSpares(): void;
   /**
+   * Starts to replace all files with new ones, so that no byte of a compacted entry stays in them. Returns false if the log is busy
+   * with a file, in which case the caller must try again.
+   */
+  renewFiles(): boolean;
+  /** True until the files from before `renewFiles` are gone. That takes a compaction to `wantedCut`. */
+  readonly hasOldFiles: boolean;
+  /**
    * Limits the size of new segments, and replaces files that have become too large. Call this periodically. With 0, for a full
    * disk, the log keeps its current segment, because it may get no other.
    */
@@ -85,7 +92,7 @@ export interface Wal {
   /** While this is on, the log keeps no spare files, and prefers reusing an old segment to creating another. */
   conserveSpace(isOn: boolean): void;
   /**
-   * The index up to which a compaction would free the old segments that are too large, or all old ones while space is conserved.
+   * The index up to which a compaction would free the old segments that are too large or being renewed, or all old ones while space is conserved.
    * Null if none is needed.
    */
   readonly wantedCut: number | null;
