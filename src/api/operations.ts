@@ -3,7 +3,7 @@
  * all read it, so a new operation starts with a row here.
  */
 import { KvraftError } from '../common/errors.ts';
-import { releaseOf, versionFor } from '../common/releases.ts';
+import { RELEASE, releaseOf, versionFor } from '../common/releases.ts';
 import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access-change.ts';
 import {
   boolean,
@@ -30,7 +30,7 @@ import {
 import type { Op } from './ops.ts';
 import { decodeRequest, encodeRequest } from './redis/request.ts';
 import { decodeTransaction, encodeTransaction } from './transaction-codec.ts';
-import { releaseOfChanges, SETTINGS } from './settings.ts';
+import { releaseOfChanges } from './settings.ts';
 
 export type OpName = Op['op'];
 
@@ -356,11 +356,6 @@ export function leavesNothing(op: Op): boolean {
   return fields.some(({ kind, name }) => kind === 'ttl' && values[name] === EXPIRED);
 }
 
-const newestRelease = Math.max(
-  releaseOf('requestMemory'),
-  ...[...table, ...Object.values(SETTINGS)].map(({ release }) => release),
-);
-
 function needOf(op: Op): { readonly name: string; readonly release: number } {
   if (op.op === 'access' && op.change?.action === 'set-settings')
     return { name: 'changing this replicated setting', release: releaseOfChanges(op.change.settings) };
@@ -372,6 +367,8 @@ function needOf(op: Op): { readonly name: string; readonly release: number } {
     return { name: 'denying commands', release: releaseOf('deniedCommands') };
   if (op.op === 'access' && op.change?.action === 'add-token' && op.change.label !== undefined)
     return { name: 'labeling a token', release: releaseOf('tokenDetails') };
+  if (op.op === 'access' && op.change?.action === 'set-quota' && op.change.history === false)
+    return { name: 'turning the history off', release: releaseOf('quotasWithoutHistory') };
   if (op.op === 'access' && op.change?.action === 'set-quota' && op.change.evict !== undefined)
     return { name: 'eviction', release: releaseOf('eviction') };
   return 'clientName' in op
@@ -381,7 +378,7 @@ function needOf(op: Op): { readonly name: string; readonly release: number } {
 
 /** Returns the error for operations that are too new for this cluster version, or null if all may be proposed. */
 export function tooNew(ops: readonly Op[], clusterRelease: number): KvraftError | null {
-  if (clusterRelease >= newestRelease) return null;
+  if (clusterRelease >= RELEASE) return null;
   const newer = ops.map(needOf).find(({ release }) => release > clusterRelease);
   return newer === undefined ? null : upgradeRequired(newer.name, newer.release, clusterRelease);
 }

@@ -11,7 +11,7 @@ import {
   checkedPassword,
   checkedRole,
   checkedTokenId,
-  checkQuota,
+  checkedQuota,
   settingsUnsupported,
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
@@ -242,20 +242,13 @@ export class QuotaManager implements Quotas {
 
   async set(prefix: Bytes, options: QuotaOptions): Promise<void> {
     checkOptions(options, optionNames.quota);
-    const limits = LIMITS.flatMap((what) => {
+    for (const what of LIMITS) {
       const limit = options[what];
-      if (limit === undefined) return [];
-      if (!Number.isSafeInteger(limit) || limit < 0) throw invalid(`${what} must be a non-negative integer`);
-      return [[what, limit] as const];
-    });
-    checkQuota(options);
-    const { evict } = options;
-    const change = {
-      action: 'set-quota',
-      prefix: prefixOf(prefix),
-      ...Object.fromEntries(limits),
-      ...(evict !== undefined && { evict }),
-    } as const;
+      if (limit !== undefined && (!Number.isSafeInteger(limit) || limit < 0))
+        throw invalid(`${what} must be a non-negative integer`);
+    }
+    const limits = checkedQuota(options);
+    const change = { action: 'set-quota', prefix: prefixOf(prefix), ...limits } as const;
     await changeAccess(this.#sender, change, options);
   }
 
@@ -320,5 +313,6 @@ function infoOf(quota: AccessPage['quotas'][number]): QuotaInfo {
     requests: limits.requests ?? null,
     isCounted,
     ...(eviction && { eviction }),
+    ...(limits.history === false && { history: false }),
   };
 }

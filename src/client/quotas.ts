@@ -13,6 +13,8 @@ export interface QuotaOptions extends CallOptions {
   readonly requests?: number;
   /** Deletes keys by this policy to stay within `keys` and `bytes`, instead of refusing writes. */
   readonly evict?: EvictionPolicy;
+  /** If `false`, no request can read a value once it has been replaced or deleted. */
+  readonly history?: boolean;
 }
 
 export interface QuotaUse {
@@ -39,6 +41,8 @@ export interface QuotaInfo {
   readonly isCounted: boolean;
   /** Present if the quota evicts. */
   readonly eviction?: EvictionInfo;
+  /** Present if the quota turns the history off. */
+  readonly history?: false;
 }
 
 /** Manages quotas. A key is subject to the quotas of all its prefixes. */

@@ -172,6 +172,13 @@ const FEATURES = {
   leaseReads: 5,
   /** A record in the log can follow a gap, so that two writes can be in flight. */
   logGaps: 5,
+
+  /** The state records up to which version the history has changes of keys outside caches. */
+  briefHistory: 6,
+  /** The leader limits the size of caches while the disks are short of space. */
+  diskEviction: 6,
+  /** A quota can turn the history of its keys' values off. */
+  quotasWithoutHistory: 6,
   /** A server reports that it is still freeing disk space, so that writes wait instead of being refused. */
   spaceFreeing: 6,
   /** Servers report how much one entry can change on their disks, and the leader limits Redis requests to that. */

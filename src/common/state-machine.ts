@@ -39,6 +39,8 @@ export interface SpaceUser {
   report(local: SpaceLevel, cluster: SpaceLevel): void;
   /** Receives the space that the server uses or could use, in bytes. */
   fitTo(usableBytes: number): void;
+  /** True if the state has a cache, whose keys are rewritten far more often than their size suggests. */
+  readonly hasCache: boolean;
   /** The changes that the state machine has not passed to its storage yet. */
   readonly unsavedBytes: number;
   /** Makes the next checkpoints free the space that is not in use. With `isUrgent`, they rewrite much for a small gain. */

@@ -118,6 +118,8 @@ export type Command =
       readonly victims?: readonly Victim[];
       /** Limits what the Redis requests of one entry change, or lifts the limit with 0. From release 6. */
       readonly changeBytesMax?: number;
+      /** Sets `Quotas.diskLimit`. From release 6. */
+      readonly diskLimit?: number;
     };
 
 export type ExpireCommand = Extract<Command, { command: 'expire' }>;
@@ -229,7 +231,7 @@ const idBytes = (backup: string): Uint8Array => Buffer.from(backup, 'hex');
 const encodeManaging = ({ access }: Managing, ...fields: readonly unknown[]): Uint8Array =>
   packer.pack(access === undefined ? fields : [...fields, access]);
 
-const EXPIRE_DEFAULTS = [true, null, null, null, null, null, null];
+const EXPIRE_DEFAULTS = [true, null, null, null, null, null, null, null];
 
 /** Omits the trailing fields that have their default values, so that releases without those fields can decode the command. */
 function expireFields({
@@ -240,9 +242,10 @@ function expireFields({
   isNearlyFull,
   victims,
   changeBytesMax,
+  diskLimit,
 }: ExpireCommand): unknown[] {
   const evicted = victims?.map(([key, version]) => [encodeKey(key), version]);
-  const fields = [scans, oldest, purges, oldestRedis, isNearlyFull, evicted, changeBytesMax];
+  const fields = [scans, oldest, purges, oldestRedis, isNearlyFull, evicted, changeBytesMax, diskLimit];
   const count = fields.findLastIndex((field) => field !== undefined) + 1;
   return EXPIRE_DEFAULTS.slice(0, count).map((byDefault, at) => fields[at] ?? byDefault);
 }
@@ -314,6 +317,7 @@ const GATES: readonly (readonly [Feature, (it: Command) => boolean])[] = [
   ['boundedReplies', (it) => (it.command === 'batch' ? it.isServer === true : 'lowest' in it)],
   ['eviction', (it) => 'victims' in it],
   ['changeLimit', (it) => 'changeBytesMax' in it],
+  ['diskEviction', (it) => 'diskLimit' in it],
   ['requestMemory', (it) => it.command === 'note-memory'],
   ['tokenDetails', (it) => it.command === 'note-token-use'],
   [
@@ -383,9 +387,10 @@ function parseExpire(fields: readonly unknown[]): Command | null {
   if (typeof scans !== 'boolean' || !(oldest === null || isUint(oldest))) return null;
   if (!(isNearlyFull === null || typeof isNearlyFull === 'boolean')) return null;
   if (!(purges === null || isId(purges)) || !(oldestRedis === null || isUint(oldestRedis))) return null;
-  const [evicted = null, changeBytesMax = null] = fields.slice(5);
+  const [evicted = null, changeBytesMax = null, diskLimit = null] = fields.slice(5);
   const victims = evicted === null ? undefined : parseVictims(evicted);
   if (victims === null || !(changeBytesMax === null || isUint(changeBytesMax))) return null;
+  if (!(diskLimit === null || isUint(diskLimit))) return null;
   const command: ExpireCommand = {
     command: 'expire',
     ...(!scans && { scans }),
@@ -395,6 +400,7 @@ function parseExpire(fields: readonly unknown[]): Command | null {
     ...(isNearlyFull !== null && { isNearlyFull }),
     ...(victims !== undefined && { victims }),
     ...(changeBytesMax !== null && { changeBytesMax }),
+    ...(diskLimit !== null && { diskLimit }),
   };
   // Trailing fields with their default values are invalid, as are unknown ones.
   return expireFields(command).length === fields.length ? command : null;

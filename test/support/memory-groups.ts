@@ -44,6 +44,15 @@ function createGroup(bytes: number, isInherited: boolean): { readonly leaf: stri
   return { leaf, remove: () => new Set([leaf, group]).forEach((each) => rmdirSync(each)) };
 }
 
+/** Creates a group, and the command that runs a server in it. Remove it after the server has ended. */
+export function inMemoryGroup(bytes: number, isInherited = false): { launcher: string[]; remove(): void } {
+  const group = createGroup(bytes, isInherited);
+  const allocator = `GLIBC_TUNABLES=${serverEnvironment()['GLIBC_TUNABLES']}`;
+  const option = `NODE_OPTIONS="$NODE_OPTIONS ${SERVER_OPTION}"`;
+  const enter = ['sh', '-ec', `echo $$ > "$0/cgroup.procs"; ${option} exec "$@"`, group.leaf];
+  return { launcher: [...enter, 'env', allocator], remove: () => group.remove() };
+}
+
 type Ports = Readonly<Record<`${'Http' | 'Etcd' | 'Memcached' | 'Redis'}Port`, number>>;
 
 export interface LimitedCluster {
@@ -70,19 +79,16 @@ export async function limitedCluster(
   // The temporary directory can be in memory, where its files would count towards the limit.
   const path = mkdtempSync('/var/tmp/kvraft-test-');
   const cluster = await ProcessCluster.create(size, { path, ...settings }, (id) => ports[id]!);
-  const groups: ReturnType<typeof createGroup>[] = [];
+  const groups: ReturnType<typeof inMemoryGroup>[] = [];
   t.after(async () => {
     await cluster[Symbol.asyncDispose]();
     for (const group of groups) group.remove();
     rmSync(path, { recursive: true });
   });
   const limit: LimitedCluster['limit'] = (id, limitBytes, isInherited = false) => {
-    const group = createGroup(limitBytes, isInherited);
+    const group = inMemoryGroup(limitBytes, isInherited);
     groups.push(group);
-    const allocator = `GLIBC_TUNABLES=${serverEnvironment()['GLIBC_TUNABLES']}`;
-    const option = `NODE_OPTIONS="$NODE_OPTIONS ${SERVER_OPTION}"`;
-    const enter = ['sh', '-ec', `echo $$ > "$0/cgroup.procs"; ${option} exec "$@"`, group.leaf];
-    cluster.launchers.set(id, [...enter, 'env', allocator]);
+    cluster.launchers.set(id, group.launcher);
   };
   for (const id of cluster.ids) limit(id, bytes);
   const assertAlive = (after: string): void => {

@@ -90,6 +90,8 @@ export interface Quota {
         readonly evicted: number;
       }
     | undefined;
+  /** Present, and false, if the quota turns the history off. */
+  readonly history?: boolean | undefined;
 }
 
 /** The users, roles and quotas that the current user is allowed to see. */
@@ -111,6 +113,7 @@ export interface QuotaLimits {
   readonly bytes?: number;
   readonly requests?: number;
   readonly evict?: EvictionPolicy;
+  readonly history?: boolean;
 }
 
 export type AccessChange =

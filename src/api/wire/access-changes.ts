@@ -1,4 +1,5 @@
 /** The checks and error messages for changes to users, roles, tokens and quotas, which the typed client and HTTP share. */
+import { defined } from '../../base/defined.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { versionFor } from '../../common/releases.ts';
@@ -13,6 +14,8 @@ import {
 import { EVICTION_POLICIES, isEvictionPolicy } from '../eviction-policies.ts';
 import type { OpStatus } from '../replies.ts';
 import { releaseOfChanges, type SettingChanges } from '../settings.ts';
+
+type GivenQuota = Omit<QuotaLimits, 'history'> & { readonly history?: boolean | undefined };
 
 const quoted = (name: unknown): string => JSON.stringify(name);
 
@@ -56,12 +59,17 @@ export function checkedLabel(label: unknown): string {
   throw invalid(`a label must have 1 to ${limits.nameCharsMax} characters, and no control characters`);
 }
 
-export function checkQuota({ keys, bytes, requests, evict }: QuotaLimits): void {
+/** Returns the limits as they are stored. `history: true` is the default. */
+export function checkedQuota({ history, ...limits }: GivenQuota): QuotaLimits {
+  const { keys, bytes, requests, evict } = limits;
   if (evict !== undefined && !isEvictionPolicy(evict))
     throw invalid(`invalid eviction policy ${quoted(evict)}: use one of ${EVICTION_POLICIES.join(', ')}`);
-  if ((keys ?? bytes) !== undefined) return;
-  if (evict !== undefined) throw invalid('a quota that evicts must set keys or bytes');
-  if (requests === undefined) throw invalid('a quota must set at least one of keys, bytes and requests');
+  if (history !== undefined && typeof history !== 'boolean') throw invalid('history must be a boolean');
+  if (evict !== undefined && (keys ?? bytes) === undefined)
+    throw invalid('a quota that evicts must set keys or bytes');
+  if ((keys ?? bytes ?? requests) === undefined && history !== false)
+    throw invalid('a quota must set at least one of keys, bytes and requests, or turn the history off');
+  return defined({ keys, bytes, requests, evict, history: history === false ? history : undefined });
 }
 
 export const settingsUnsupported = (changes: SettingChanges = {}): KvraftError =>
@@ -84,6 +92,11 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
     return new KvraftError(
       'UNSUPPORTED_VERSION',
       'labeling a token requires version 0.5.0 or newer on the servers',
+    );
+  if (status === 'not-applied' && change.action === 'set-quota' && change.history === false)
+    return new KvraftError(
+      'UNSUPPORTED_VERSION',
+      'turning the history off requires version 0.6.0 or newer on the servers',
     );
   if (status === 'not-applied' && change.action === 'set-quota' && change.evict !== undefined)
     return new KvraftError('UNSUPPORTED_VERSION', 'eviction requires version 0.5.0 or newer on the servers');

@@ -11,7 +11,7 @@ import { jsonBytes } from '../keys/output.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { tableOf } from '../terminal/table.ts';
 
-type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests' | 'evict'>;
+type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests' | 'evict' | 'history'>;
 
 export function registerQuota(program: Command, session: ClientSession): void {
   const quota = program
@@ -31,16 +31,18 @@ export function registerQuota(program: Command, session: ClientSession): void {
         .choices(EVICTION_POLICIES)
         .preset('allkeys-lru'),
     )
+    .option('--no-history', 'let no request read a value once it has been replaced or deleted')
     .addOption(databaseOption())
     .addHelpText(
       'after',
       '\nExamples:\n  kvraft quota set sessions/ --keys 1000000 --bytes 1GiB --requests 1000' +
         '\n  kvraft quota set events: --db 0 --keys 50000' +
-        '\n  kvraft quota set cache: --db 0 --bytes 2GiB --evict',
+        '\n  kvraft quota set cache: --db 0 --bytes 2GiB --evict' +
+        '\n  kvraft quota set secrets/ --no-history',
     )
-    .action((prefix: string, { keys, bytes, requests, evict }: Limits, command: Command) =>
+    .action((prefix: string, { keys, bytes, requests, evict, history }: Limits, command: Command) =>
       runOnKeys(session, command, async ({ quotas }, signal, names) => {
-        const limits = defined({ keys, bytes, requests, evict });
+        const limits = defined({ keys, bytes, requests, evict, history });
         await quotas.set(names.prefix(prefix), { ...limits, signal });
         await session.write('OK\n');
         await names.hint();
@@ -68,9 +70,7 @@ export function registerQuota(program: Command, session: ClientSession): void {
       runOnKeys(session, command, async ({ quotas }, signal, names) => {
         const all = named(await quotas.list({ signal }), names);
         if (json) return session.write(`${JSON.stringify({ quotas: all.map(jsonOf) })}\n`);
-        const evicts = all.some(({ eviction }) => eviction !== undefined);
-        const titles = ['prefix', 'keys', 'bytes', 'requests/s', ...(evicts ? ['eviction', 'evicted'] : [])];
-        await session.write(tableOf([titles, ...all.map((quota) => rowOf(quota).slice(0, titles.length))]));
+        await session.write(tableOf(rowsOf(all)));
       }),
     );
 }
@@ -91,17 +91,21 @@ function parseSize(text: string): number {
   return bytes;
 }
 
-function rowOf({ prefix, keys, bytes, requests, isCounted, eviction }: QuotaInfo): string[] {
-  const of = ({ used, max }: QuotaUse, text: (number: number) => string): string =>
-    `${isCounted ? '' : 'at least '}${text(used)}${max === null ? '' : ` of ${text(max)}`}`;
-  return [
-    prefixText(prefix),
-    of(keys, String),
-    of(bytes, bytesText),
-    requests === null ? '-' : String(requests),
-    eviction?.policy ?? '-',
-    String(eviction?.evicted ?? '-'),
-  ];
+/** The columns for eviction and the history appear only if a quota needs them. */
+function rowsOf(quotas: readonly QuotaInfo[]): string[][] {
+  const evicts = quotas.some(({ eviction }) => eviction !== undefined);
+  const withholds = quotas.some(({ history }) => history === false);
+  const rows = quotas.map(({ prefix, keys, bytes, requests, isCounted, eviction, history }) => {
+    const of = ({ used, max }: QuotaUse, text: (number: number) => string): string =>
+      `${isCounted ? '' : 'at least '}${text(used)}${max === null ? '' : ` of ${text(max)}`}`;
+    return [
+      ...[prefixText(prefix), of(keys, String), of(bytes, bytesText), String(requests ?? '-')],
+      ...(evicts ? [eviction?.policy ?? '-', String(eviction?.evicted ?? '-')] : []),
+      ...(withholds ? [history === false ? 'off' : '-'] : []),
+    ];
+  });
+  const optional = [...(evicts ? ['eviction', 'evicted'] : []), ...(withholds ? ['history'] : [])];
+  return [['prefix', 'keys', 'bytes', 'requests/s', ...optional], ...rows];
 }
 
 const prefixText = (prefix: Bytes): string => (prefix === '' ? 'all keys' : lineText(Buffer.from(prefix)));

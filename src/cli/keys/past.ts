@@ -11,14 +11,14 @@ import { redisOf } from '../../client/collections.ts';
 
 export const RESTORE_HINT = 'use kvraft restore --to with a continuous backup';
 
-/** A duration would name a later version with each request. The user must be allowed to read some keys with the prefix. */
+/** Without `at`, returns the current version. A duration would name a later one with each request. The user must be allowed to read some keys with the prefix. */
 export async function versionAt(
   client: Client,
   prefix: string,
-  at: Moment,
+  at: Moment | undefined,
   signal: AbortSignal,
 ): Promise<number> {
-  await using keys = client.keys({ prefix, at, limit: 1, signal });
+  await using keys = client.keys({ prefix, ...(at !== undefined && { at }), limit: 1, signal });
   return await keys.version;
 }
 

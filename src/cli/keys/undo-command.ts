@@ -149,6 +149,11 @@ async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRu
     printNotice(`using version ${undo.at}, as of ${time}`, run);
   }
   const undone = await undoWithProgress(session, client, undo);
+  for (const skipped of undone.skipped)
+    printNotice(
+      `skipped the prefix ${nameOf(run.keys.nameOf(skipped))}, whose history a quota turns off`,
+      run,
+    );
   if (Object.values(undone.counts).every((count) => count === 0)) await run.keys.hint(undo.at);
   await printSummary(session, undone, run);
   const count = undone.counts.unavailable;

@@ -2,12 +2,14 @@
 import type { Send } from '../../api/collections/commands.ts';
 import type { Source } from '../../api/collections/read.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
+import { includesRange, prefixEnd, type KeyRange } from '../../api/transaction.ts';
+import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { lineText } from '../../base/escape.ts';
-import type { Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
+import type { Bytes, Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { copyCollection, redisOf } from '../../client/collections.ts';
-import { lossOf, sourceOf } from './past.ts';
+import { lossOf, sourceOf, versionAt } from './past.ts';
 
 /** The maximum number of writes in flight. */
 const WRITES_MAX = 100;
@@ -124,6 +126,8 @@ export interface Undone {
   readonly counts: Readonly<Record<Reversal['action'], number>>;
   /** The store's version before the undo, which can be used to revert the undo. */
   readonly version: number;
+  /** The prefixes that were left out, because a quota turns their history off. */
+  readonly skipped: readonly Uint8Array[];
 }
 
 /**
@@ -136,8 +140,8 @@ export async function undoPrefix(
   perform: (reversal: Reversal) => Promise<unknown>,
 ): Promise<Undone> {
   const { prefix, at, signal } = undo;
-  const present = client.range({ prefix, signal });
-  const version = await present.version;
+  const { parts, skipped } = await partsWithHistory(client, undo);
+  const version = await versionAt(client, prefix, undefined, signal);
   const counts = { restore: 0, delete: 0, keep: 0, expired: 0, unavailable: 0 };
   const conflicts: string[] = [];
   const handle = async (change: Change): Promise<void> => {
@@ -151,7 +155,12 @@ export async function undoPrefix(
     }
   };
   // The workers share one iterator, so a large collection does not hold up the keys behind it.
-  const pending = changes(client.range({ prefix, at, signal }), present);
+  const pending = (async function* () {
+    for (const { start, end } of parts) {
+      const bounds = { start: bytesOf(start), ...(end !== null && { end: bytesOf(end) }), signal };
+      yield* changes(client.range({ ...bounds, at }), client.range(bounds));
+    }
+  })();
   const work = async (): Promise<void> => {
     for await (const change of pending)
       if (!isHidden(Buffer.from(change.key).toString(), prefix)) await handle(change);
@@ -159,10 +168,39 @@ export async function undoPrefix(
   // A failure waits for the other keys in flight, so that no collection is left half copied.
   for (const result of await Promise.allSettled(Array.from({ length: WRITES_MAX }, work)))
     if (result.status === 'rejected') throw result.reason;
-  if (conflicts.length === 0) return { counts, version };
+  if (conflicts.length === 0) return { counts, version, skipped };
   const names = `${conflicts.slice(0, NAMED_MAX).join(', ')}${conflicts.length > NAMED_MAX ? ', …' : ''}`;
   const message = `another client changed ${conflicts.length} of the keys during the undo, so these were not reverted: ${names}`;
   throw new KvraftError('VERSION_MISMATCH', message);
+}
+
+/** Divides the keys with the prefix into the ranges that have a history, and the prefixes between them that have none. */
+async function partsWithHistory(
+  client: Client,
+  { prefix, signal }: PrefixUndo,
+): Promise<{ readonly parts: KeyRange[]; readonly skipped: Uint8Array[] }> {
+  const rangeOf = (bytes: Bytes): KeyRange => {
+    const start = textOf(Buffer.from(bytes));
+    return { start, end: prefixEnd(start) };
+  };
+  const [parts, skipped]: [KeyRange[], Uint8Array[]] = [[], []];
+  let rest = rangeOf(prefix);
+  // Quotas are listed in the order of their prefixes.
+  for (const quota of await client.quotas.list({ signal })) {
+    if (quota.history !== false) continue;
+    const gap = rangeOf(quota.prefix);
+    if (includesRange(gap, rangeOf(prefix)))
+      throw new KvraftError(
+        'COMPACTED',
+        'these keys cannot be reverted, because a quota turns their history off',
+      );
+    if (!includesRange(rest, gap)) continue;
+    parts.push({ start: rest.start, end: gap.start });
+    skipped.push(bytesOf(gap.start));
+    if (gap.end === rest.end) return { parts, skipped };
+    rest = { start: gap.end as string, end: rest.end };
+  }
+  return { parts: [...parts, rest], skipped };
 }
 
 /** Yields the keys that differ between two ranges. */

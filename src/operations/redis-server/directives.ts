@@ -202,6 +202,13 @@ const data: readonly Row[] = [
     ({ files }, value) => (files.isAppendOnly = isYes(value)),
   ),
   translated(
+    'save',
+    'with `""` and no append-only file, [turns the history off](#without-persistence); kvraft syncs every write to its own files',
+    (settings, _value, { values }) => {
+      settings.hasSaveRules = values.flatMap((value) => splitLine(value) ?? value).join('') !== '';
+    },
+  ),
+  translated(
     'appendfilename',
     'the name of that file',
     ({ files }, value) => (files.appendFile = fileName(value)),
@@ -283,7 +290,7 @@ const operation: readonly Row[] = [
     'they configure the process of Redis',
   ),
   ignored(
-    `save appendfsync no-appendfsync-on-rewrite aof-* auto-aof-* rdb-* rdbchecksum rdbcompression stop-writes-on-bgsave-error
+    `appendfsync no-appendfsync-on-rewrite aof-* auto-aof-* rdb-* rdbchecksum rdbcompression stop-writes-on-bgsave-error
     sanitize-dump-payload key-load-delay loading-process-events-interval-bytes`,
     'kvraft syncs every write to its own files, and validates all that it loads',
   ),

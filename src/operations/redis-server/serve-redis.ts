@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
@@ -38,6 +39,7 @@ async function redisSettingsOf(
   return {
     ...translation,
     save,
+    isMemoryOnly: !translation.hasSaveRules && !translation.files.isAppendOnly,
     tls: keys && { ...tls, keys },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     isDefaultUserOpen: isOpenTo(users),
@@ -64,6 +66,16 @@ function logReady(
   }
   // Tools such as Testcontainers wait for these words.
   logger.info({ bind, port, tlsPort: tls?.port, unixsocket: socket?.path }, 'Ready to accept connections');
+}
+
+function warnOfDisk({ volume }: Volume, { release }: RunningServer, logger: Logger): void {
+  const history = supports(release, 'quotasWithoutHistory')
+    ? 'No command returns a deleted value, but its bytes can stay in the files until you run kvraft compact'
+    : 'Deleted values can be read in the history until you run kvraft upgrade --finish and restart the server';
+  logger.warn(
+    {},
+    `save "" does not keep the data off the disk: kvraft stores every write in ${volume}, and a restart keeps the keys. ${history}. To keep the data in memory, put the directory on a tmpfs`,
+  );
 }
 
 /** Call this when the server has stopped. */
@@ -123,6 +135,7 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
       lock.release();
       await server.serveRedis(settings);
       if (phase === 'starting') phase = 'serving';
+      if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
       logReady(settings, logger);
     };
     open = () =>

@@ -33,6 +33,8 @@ export interface Settings {
   /** Whether Redis would notify systemd. */
   isSupervised: boolean;
   files: FileNames;
+  /** Whether Redis would write snapshots by itself. */
+  hasSaveRules: boolean;
   writesBack: boolean;
   skipsUnsupported: boolean;
   /** The values of `--use-data`. */
@@ -65,6 +67,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
     appendFile: 'appendonly.aof',
     appendDirectory: 'appendonlydir',
   },
+  hasSaveRules: true,
   writesBack: false,
   skipsUnsupported: false,
   choices: [],

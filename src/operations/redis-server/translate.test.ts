@@ -35,6 +35,18 @@ test('no row hides a name of a later one', () => {
     for (const name of namesOf(row)) assert.equal(rowOf(name.replaceAll('*', 'x')), row, name);
 });
 
+test('the last save decides whether Redis would write snapshots', () => {
+  const saves = (text: string, ...flags: string[]): boolean => ofFile(text, ...flags).hasSaveRules;
+  assert.deepEqual(
+    [saves(''), saves('save ""\nsave 60 1'), saves('save ""', '--save', '60 1')],
+    [true, true, true],
+  );
+  assert.deepEqual(
+    [saves('save 60 1\nsave ""'), saves('save 60 1', '--save', ''), saves('', '--save', '""')],
+    [false, false, false],
+  );
+});
+
 test('a file can have a byte order mark and CRLF, and flags override it', () => {
   const text = '\ufeffPORT 1\r\n  # a "comment\r\nrequirepass "a b"\r\nreplicaof other 1\r\n';
   const { port, password } = ofFile(text, '--port', '2', '--replicaof', 'no', 'one');

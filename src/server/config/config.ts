@@ -151,6 +151,7 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
       msMax: settings.historyMsMax,
       bytesMax: settings.historyBytesMax,
       fitsDisk: explicit.historyBytesMax === undefined,
+      isDefault: (explicit.historyBytesMax ?? explicit.historyMsMax) === undefined,
     },
     redisAnnounce: parseAnnouncements(top, 'redisAnnounce', settings.redisAnnounce),
     sentinelAnnounce: parseAnnouncements(top, 'sentinelAnnounce', settings.sentinelAnnounce),

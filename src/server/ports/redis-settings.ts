@@ -2,6 +2,7 @@
 import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { nodeClock } from '../../base/node-clock.ts';
+import { supports } from '../../common/releases.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
@@ -27,6 +28,8 @@ export interface RedisSettings {
   /** 0 for no limit. */
   readonly idleSecondsMax: number;
   readonly maxmemory: Pick<QuotaLimits, 'bytes' | 'evict'>;
+  /** True if Redis would keep its data only in memory. The history of its keys is then off. */
+  readonly isMemoryOnly: boolean;
   /** The normalized classes of keyspace events. */
   readonly events: string;
   readonly slowLog: Partial<SlowLogSettings>;
@@ -35,14 +38,16 @@ export interface RedisSettings {
 
 /** Does what CONFIG SET would. It writes only what differs, because a server with a full disk must start. */
 export async function applyRedisSettings(
-  { maxmemory: { bytes, evict }, events, slowLog, idleSecondsMax }: RedisSettings,
+  { maxmemory: { bytes, evict }, isMemoryOnly, events, slowLog, idleSecondsMax }: RedisSettings,
   service: Service,
   machine: KvStateMachine,
 ): Promise<void> {
   const deadlineMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
   const quota = machine.quotas.find(REDIS_PREFIX);
-  const isCurrent = quota?.limits.bytes === bytes && quota?.limits.evict === evict;
-  const change = isCurrent ? null : maxmemoryChange(quota, { bytes, evict });
+  const history = isMemoryOnly && supports(machine.release, 'quotasWithoutHistory') ? false : undefined;
+  const { limits = {} } = quota ?? {};
+  const isCurrent = limits.bytes === bytes && limits.evict === evict && limits.history === history;
+  const change = isCurrent ? null : maxmemoryChange(quota, { bytes, evict, history });
   if (change !== null) await changeAccess(service, change, deadlineMs);
   const settings = { redisIdleMsMax: 1_000 * idleSecondsMax };
   if (machine.settings.redisIdleMsMax !== settings.redisIdleMsMax)

@@ -384,6 +384,12 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^critical \[\] .* alarm NOSPACE/,
     ],
   ],
+  'cache-limited-by-disk': [
+    [
+      cluster({ cacheBytesOnDiskMax: 2_048 }),
+      /^warning \[\] a cache evicts .* about 2 KiB of it => add disk space/,
+    ],
+  ],
   'quota-nearly-used': [
     [
       cluster({ nearlyUsedQuotas: [{ prefix: 'caf\xc3\xa9\n', unit: 'keys', used: 95, limit: 100 }] }),

@@ -117,6 +117,8 @@ export interface RunningServer {
   serveRedis(settings: RedisSettings): Promise<void>;
   /** The version of the last change of a key. It is still available after `stop`. */
   readonly version: number;
+  /** The cluster version. */
+  readonly release: number;
   /** Transfers leadership, finishes the requests in flight and closes everything. */
   stop(): Promise<void>;
 }
@@ -467,6 +469,10 @@ export class Server implements OpenServer {
   get others(): readonly Address[] {
     const { serverId } = this.#setup;
     return [...this.#directory.peers].flatMap(([id, addresses]) => (id === serverId ? [] : addresses));
+  }
+
+  get release(): number {
+    return this.#open.machine.release;
   }
 
   get version(): number {

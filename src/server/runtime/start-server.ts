@@ -145,6 +145,9 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     get version() {
       return server.version;
     },
+    get release() {
+      return server.release;
+    },
     memory: config.memory,
     get heldBytes() {
       return server.heldBytes;

@@ -66,6 +66,8 @@ export class ReadView {
   readonly stampMs: number;
   readonly #source: ReadSource;
   readonly #principal: Principal;
+  /** The version of the store when the view was created. */
+  readonly #version: number;
   /** The Redis requests that were admitted and then given up. */
   #admitted: Set<RedisRequest> | null = null;
 
@@ -73,6 +75,7 @@ export class ReadView {
     this.#source = source;
     this.#principal = principal;
     this.stampMs = stampMs;
+    this.#version = source.machine.version;
   }
 
   /** The current record of a key. Its `expiresAtMs` is in log time, and takes its lease into account. */
@@ -185,16 +188,16 @@ export class ReadView {
     return changes;
   }
 
-  /** Admits a scan, which can continue in later turns. */
-  scan(range: KeyRange, options: RangeOptions = {}): Scan {
+  /** Admits a scan, which can continue in later turns. If its request began before this view, see `ReadOptions` for `since`. */
+  scan(range: KeyRange, options: RangeOptions = {}, since = this.#version): Scan {
     if (!this.#source.policy.isIdle(this.#principal)) this.#admit({ ...options, type: 'range', range });
-    return new Scan(this.#source, range, this.#principal, options.isPartial === true);
+    return new Scan(this.#source, range, this.#principal, options.isPartial === true, since);
   }
 
   /** Admits an administrator's scan of all keys. */
   scanAll(action: string): Scan {
     this.#admit({ type: 'admin', action });
-    return new Scan(this.#source, { start: '', end: null }, this.#principal, false);
+    return new Scan(this.#source, { start: '', end: null }, this.#principal, false, this.#version);
   }
 
   lease(id: number): ReturnType<KvStateMachine['lease']> {
@@ -308,12 +311,14 @@ export class Scan {
   readonly #principal: Principal;
   /** In a partial scan, each page is filtered by this principal's permissions at that time. */
   readonly #reader: Principal | null;
+  readonly #since: number;
   #pinned: { readonly pin: ReturnType<KvStateMachine['pin']>; readonly timer: { cancel(): void } } | null =
     null;
   /** Whether a page was filtered. The reader's permissions can have changed since. */
   #wasFiltered = false;
 
-  constructor(source: ReadSource, range: KeyRange, principal: Principal, isPartial: boolean) {
+  constructor(source: ReadSource, range: KeyRange, principal: Principal, isPartial: boolean, since: number) {
+    this.#since = since;
     this.#source = source;
     this.#range = range;
     this.#principal = principal;
@@ -366,7 +371,7 @@ export class Scan {
     assert(this.#contains(query), 'a scan stays within the admitted range');
     this.#wasFiltered ||= !this.isComplete;
     const read = (part: RangeQuery): RangePage =>
-      this.#pinned?.pin.range(part) ?? this.#source.machine.range(part, options);
+      this.#pinned?.pin.range(part) ?? this.#source.machine.range(part, this.#asOfStart(options));
     const { clock, activity } = this.#source;
     const beganMs = clock.monotonicMs();
     const page = readableRange(this.#reader?.enforcedPermissions ?? null, query, read);
@@ -382,7 +387,8 @@ export class Scan {
     if (this.#reader?.can('read', key) === false) return undefined;
     const { machine, clock, activity } = this.#source;
     const beganMs = clock.monotonicMs();
-    const record = this.#pinned === null ? machine.get(key, options) : this.#pinned.pin.get(key);
+    const record =
+      this.#pinned === null ? machine.get(key, this.#asOfStart(options)) : this.#pinned.pin.get(key);
     // In a longer range, a page has already counted the key.
     if (onlyKeyOf(this.#range) !== null)
       activity.read(this.#principal, 'get', key, beganMs, 1, viewBytes(record));
@@ -405,6 +411,10 @@ export class Scan {
   /** Caches the number of keys from `start` to the end of the range, as counted after `knownCount` returned null. */
   cacheCount(at: number, count: number, start = this.#range.start): void {
     if (this.isComplete) this.#source.counts.learn({ start, end: this.#range.end }, at, count);
+  }
+
+  #asOfStart(options?: ReadOptions): ReadOptions | undefined {
+    return options?.at === undefined ? options : { since: this.#since, ...options };
   }
 
   #contains({ start, end }: KeyRange): boolean {

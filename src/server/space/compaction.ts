@@ -9,6 +9,7 @@ import type {
 } from '../../api/http/usage.ts';
 import type { Clock } from '../../base/clock.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { supports } from '../../common/releases.ts';
 import { randomHex } from '../../replication/replica/members/identity.ts';
@@ -141,7 +142,11 @@ class CompactionRun {
   async #compactHistory(first: Survey): Promise<string | null> {
     const { machine, service, clock, ask } = this.#host;
     let latest = first;
-    if (this.#request.keepMs === undefined && this.#request.version === undefined) {
+    const isWhole = this.#request.keepMs === undefined && this.#request.version === undefined;
+    // Sessions record replies such as that of GETDEL. The command drops those that are overdue, even if the history is empty.
+    const erases = isWhole && !machine.withheld.isEmpty;
+    if (isWhole) {
+      if (erases) await this.#pause(limits.replySparedMs);
       latest = await this.#afterRemovals(first);
       // Only a file that has ended before the compaction can be removed.
       await Promise.allSettled(latest.responses.map(({ server }) => ask(server, { ask: 'seal-history' })));
@@ -149,7 +154,7 @@ class CompactionRun {
       if (error !== null) return error;
     }
     const version = this.#target(latest);
-    if (version <= machine.oldestVersionIn('main')) return null;
+    if (version <= machine.oldestVersionIn('main') && !erases) return null;
     this.#checkCaller();
     const outcome = await new Promise<CommandOutcome>((resolve) =>
       service.submit(
@@ -230,8 +235,8 @@ class CompactionRun {
     );
   }
 
-  async #pause(): Promise<void> {
-    await new Promise<void>((resolve) => this.#host.clock.setTimer(POLL_MS, resolve));
+  async #pause(delayMs = POLL_MS): Promise<void> {
+    await new Promise<void>((resolve) => this.#host.clock.setTimer(delayMs, resolve));
     this.#checkCaller();
   }
 

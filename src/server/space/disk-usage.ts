@@ -50,10 +50,15 @@ async function bytesOfFiles(directory: string): Promise<number> {
   return bytes;
 }
 
-/** Returns unused disk space to the file system while the server keeps serving. */
-export async function defragment({ store, machine }: Pick<ServerParts, 'store' | 'machine'>): Promise<void> {
-  machine.space.defragment();
+/** Returns unused disk space to the file system while the server keeps serving. With `erases`, it leaves no byte of a deleted value. */
+export async function defragment(
+  { store, machine }: Pick<ServerParts, 'store' | 'machine'>,
+  erases = false,
+): Promise<void> {
+  machine.space.defragment(erases ? 'erasing' : 'normal');
   do await promisify(store.whenDurable.bind(store))();
   while (machine.space.isDefragmenting);
-  await promisify((done: (error: Error | null) => void) => store.shrink(done))();
+  if (erases && machine.space.hasLeftGarbage)
+    throw new Error('the disk has no space for a copy of the values');
+  await promisify((done: (error: Error | null) => void) => store.shrink(done, 0, erases))();
 }

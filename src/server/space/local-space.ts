@@ -20,6 +20,10 @@ const STUCK_MS_MAX = 15_000;
 const NOTED_BYTES_MIN = 8 * 1024 * 1024;
 const NOTED_SHARE_MIN = 1 / 4;
 const RUNS_MAX = 16;
+/** How long the log can take to replace its files. It needs a checkpoint for that. */
+const RENEWAL_MS_MAX = 30_000;
+
+const STILL_THERE = 'Deleted values may still be in them.';
 
 export interface SpaceParts extends DiskParts, Pick<ServerParts, 'replica'> {
   readonly clock: Clock;
@@ -74,16 +78,16 @@ export class LocalSpace {
   }
 
   /** Returns the unused space in the store's files to the file system. The result is the reason for a failure, or null. */
-  async defragment(): Promise<string | null> {
+  async defragment(erases = false): Promise<string | null> {
     for (let attempt = 1; ; attempt++) {
       try {
-        const isDone = await this.#unlessStuck(defragment(this.#parts));
+        const isDone = await this.#unlessStuck(defragment(this.#parts, erases));
         return isDone
           ? null
           : 'The disk is too full to remove garbage: free some space, and run the command again.';
       } catch (error) {
         if (attempt === ATTEMPTS)
-          return `The server could not rewrite its files: ${messageOf(error)}. The unused space in them is reused for new data.`;
+          return `The server could not rewrite its files: ${messageOf(error)}. ${erases ? STILL_THERE : 'The unused space in them is reused for new data.'}`;
         await this.#until(() => false, RETRY_MS);
       }
     }
@@ -100,8 +104,13 @@ export class LocalSpace {
       failures.push('The server lags behind and has not compacted its history yet: run the command again.');
     // The spare files of the log go first, because the other steps need space.
     await this.#trimLog();
-    const failure = await this.defragment();
+    const erases = !machine.withheld.isEmpty;
+    const failure = await this.defragment(erases);
     if (failure !== null) failures.push(failure);
+    if (erases && !(await this.#renewLog()))
+      failures.push(
+        `The log keeps its old files, as it does for a server that is down and for a continuous backup that lags. ${STILL_THERE} Run the command again later.`,
+      );
     await this.#trimLog();
     const after = await measureDisk(this.#parts);
     const isMuch = after.garbageBytes > Math.max(NOTED_BYTES_MIN, NOTED_SHARE_MIN * after.liveBytes);
@@ -137,6 +146,13 @@ export class LocalSpace {
     replica.compaction.trim();
     await this.#until(() => !wal.isCompacting, LOG_MS_MAX);
     wal.removeSpares();
+  }
+
+  /** Returns false if old files remain. */
+  async #renewLog(): Promise<boolean> {
+    const { wal } = this.#parts;
+    const hasBegun = await this.#until(() => wal.renewFiles(), LOG_MS_MAX);
+    return hasBegun && this.#until(() => !wal.hasOldFiles, RENEWAL_MS_MAX);
   }
 
   /** Returns false if the time is up first. Throws if the server stops. */

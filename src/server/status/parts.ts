@@ -41,6 +41,7 @@ export interface ServerParts {
     readonly memory: Pick<MemoryAccount, 'bytes'>;
     readonly redis: RedisService;
     readonly watch: { readonly count: number };
+    readonly logTimeMs: number;
   };
   readonly tls: Tls | null;
   readonly keys: Pick<KeyStore, 'rotations'>;

@@ -1,3 +1,4 @@
+import { tooNew } from '../../api/operations.ts';
 import { DATABASES } from '../../api/collections/commands.ts';
 import { withNote, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
 import { KvraftError } from '../../common/errors.ts';
@@ -343,7 +344,7 @@ export class Restore {
     if (key.startsWith(namespaces.quota)) {
       const quota = quotaOf(key, record);
       if (quota?.action !== 'set-quota') return false;
-      return quota.evict === undefined || supports(this.#parts.release(), 'eviction');
+      return tooNew([{ op: 'access', change: quota }], this.#parts.release()) === null;
     }
     if (key === REPLICATED_SETTINGS_KEY) {
       const saved = savedSettings(record);

@@ -27,6 +27,8 @@ export class Eviction {
   readonly #parts: EvictionParts;
   /** By the prefix of their quota. They differ between servers. */
   readonly #sweeps = new Map<string, Sweep>();
+  /** The last eviction that only the disk limit required, for diagnosis. A restart forgets it. */
+  lastForDisk: { readonly limitBytes: number; readonly stampMs: number } | null = null;
 
   constructor(parts: EvictionParts) {
     this.#parts = parts;
@@ -49,13 +51,13 @@ export class Eviction {
     const victims = new Map<string, number>();
     for (const { quota, urgency } of due) {
       if (isUsedUp(budget)) break;
-      this.#sweepOf(quota).choose(quota, excessOf(quota, SLACK), { urgency, nowMs }, budget, victims);
+      this.#sweepOf(quota).choose(quota, this.#excessOf(quota, SLACK), { urgency, nowMs }, budget, victims);
     }
     return [...victims];
   }
 
   /** Skips a key that has been written since it was chosen, or that no quota needs to evict any more. */
-  run(victims: readonly Victim[]): void {
+  run(victims: readonly Victim[], stampMs: number): void {
     const { keys, quotas } = this.#parts;
     for (const [key, version] of victims) {
       const record = keys.stored(key);
@@ -64,10 +66,12 @@ export class Eviction {
         (each) =>
           key.startsWith(each.prefix) &&
           isEvictable(each, record) &&
-          isPositive(excessOf(each, SLACK)) &&
+          isPositive(this.#excessOf(each, SLACK)) &&
           quotas.canEvict(each),
       );
       if (quota === undefined) continue;
+      if (!isPositive(excessOf(quota, SLACK)))
+        this.lastForDisk = { limitBytes: quotas.diskLimitOf(quota), stampMs };
       keys.evict(key, record);
       quotas.evicted(quota);
     }
@@ -75,7 +79,7 @@ export class Eviction {
 
   readonly #isDue = (quota: EvictingQuota): boolean => {
     const { quotas, keys, options } = this.#parts;
-    if (!isPositive(excessOf(quota, 0)) || quota.eviction.evictable.keys === 0) return false;
+    if (!isPositive(this.#excessOf(quota, 0)) || quota.eviction.evictable.keys === 0) return false;
     // The keys of a large deletion count until they are removed, which may free enough.
     const isRemoving = keys.tombstones.list.some(
       (each) => intersectionOf(each, rangeOf(quota.prefix)) !== null,
@@ -84,6 +88,13 @@ export class Eviction {
       quotas.canEvict(quota) && (!isRemoving || quotas.backlogOf(quota, options.evictionHeadroom) >= PATIENCE)
     );
   };
+
+  /** Like `excessOf`, and also applies the disk limit. */
+  #excessOf(quota: EvictingQuota, slack: number): Usage {
+    const { keys, bytes } = excessOf(quota, slack);
+    const diskBytes = Math.ceil((1 - slack) * this.#parts.quotas.diskLimitOf(quota));
+    return { keys, bytes: Math.max(bytes, quota.eviction.evictable.bytes - diskBytes) };
+  }
 
   #sweepOf({ prefix, limits: { evict } }: EvictingQuota): Sweep {
     const known = this.#sweeps.get(prefix);

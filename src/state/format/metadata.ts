@@ -11,6 +11,7 @@ const names = [
   'backupSchedule',
   'changeLimit',
   'clock',
+  'diskLimit',
   'expiryMigration',
   'memberMemory',
   'nearlyFull',

@@ -11,7 +11,8 @@ import { HistoryLog, type LogSizes, type StartState } from './history-log.ts';
 import { cursorAt, GAP, mergeLogs, type ScanCursor } from './merged-scan.ts';
 import type { Moment } from './moment.ts';
 import type { HistoryEntry, KeyEntry } from './segment.ts';
-import { type HistoryScope, isInRedisShare } from '../format/history-shares.ts';
+import { LastingChanges } from './lasting-changes.ts';
+import { type HistoryScope, isInRedisShare, type Share } from '../format/history-shares.ts';
 
 /** How much history to keep. The leader's limits apply to all servers. */
 export interface HistoryLimits {
@@ -21,6 +22,8 @@ export interface HistoryLimits {
   readonly fitsDisk?: boolean;
   /** Records replaced longer ago than this, in log time, are compacted soon after. */
   readonly msMax: number;
+  /** True if neither limit has been set, so that they do not apply to caches. */
+  readonly isDefault?: boolean;
 }
 
 /** The versions to compact to: for all keys, and for Redis keys only. */
@@ -52,6 +55,9 @@ const SMALL_SEGMENT_SHARE = 1 / 128;
 /** Even then, open watches get this long to read a change. */
 const KEPT_MS_MIN = 1_000;
 
+/** The size of a log in which all changes are brief. It lets watches and long reads keep up. */
+const BRIEF_BYTES_MAX = 16 * 1024 * 1024;
+
 const EMPTY_STORE: StartState = { version: 0, goneThroughMs: 0, flushedThrough: 0 };
 
 /**
@@ -64,6 +70,8 @@ const EMPTY_STORE: StartState = { version: 0, goneThroughMs: 0, flushedThrough: 
  *
  * The entries of Redis keys have a log of their own. At the size limit, the larger log gives way, so a busy queue cannot take the
  * half that other keys are entitled to. The main log has the flushes and leases that both need, so Redis keys never reach back further.
+ *
+ * A change is brief if its key is in a cache or has no history. A log that has only such changes is kept short.
  *
  * Servers at the same log index have the same versions, but each splits the entries into files independently.
  */
@@ -83,6 +91,9 @@ export class History {
   readonly #redisCompaction: MetadataEntry<number>;
   /** Caches the log time of the first change that is kept after `version`, which determines the next compaction by age. */
   #first = { version: -1, redisStart: 0, stampMs: 0 };
+  readonly #lasting: LastingChanges;
+  /** Whether every change of a share is brief by the current quotas, including the changes from before them. */
+  hasOnlyBriefKeys: (share: Share) => boolean = () => false;
   /** Incremented whenever the history is replaced, which invalidates all earlier moments. */
   epoch = 0;
   /** The version of the last change. */
@@ -102,6 +113,7 @@ export class History {
     this.main = new HistoryLog(storage, this.#cache, 'main', this.#sizes);
     this.redis = new HistoryLog(storage, this.#cache, 'redis', this.#sizes);
     this.#redisCompaction = new MetadataEntry(storage, hash, 'redisCompaction');
+    this.#lasting = new LastingChanges(storage);
   }
 
   /** The history of all keys before this version has been compacted. The state hash covers this number. */
@@ -125,6 +137,10 @@ export class History {
   /** The memory of the cache, and of the indexes that are not in a file yet. */
   get memoryBytes(): number {
     return this.#cache.memoryBytes + this.main.memoryBytes + this.redis.memoryBytes;
+  }
+
+  get hasDefaultLimits(): boolean {
+    return this.#limits.isDefault === true;
   }
 
   /** True if changes are being recorded. */
@@ -162,7 +178,7 @@ export class History {
   }
 
   /** Records an event on a storage key, with the value that the key had before. */
-  append(name: EntryType, key: StateKey, before: Uint8Array | undefined): void {
+  append(name: EntryType, key: StateKey, before: Uint8Array | undefined, isBrief = false): void {
     if (!this.isOn) return;
     const type = entryType[name];
     const log = isInRedisShare(key) && supports(this.#release(), 'historyShares') ? this.redis : this.main;
@@ -173,6 +189,11 @@ export class History {
     }
     log.append(type, key, before, this);
     if (takesVersion(type)) this.version++;
+    if (!isBrief && (takesVersion(type) || name === 'purge')) {
+      // A flush or an announcement has no key, and can hide keys of both shares.
+      if (log === this.main) this.#lasting.main = this.version;
+      if (log === this.redis || key === '') this.#lasting.redis = this.version;
+    }
     if (name === 'flush' || (name === 'announcement' && before !== undefined))
       for (const each of [this.main, this.redis]) each.hide(this.version);
   }
@@ -185,9 +206,11 @@ export class History {
   }
 
   /** Replaces the configured limits with those that the cluster has set. */
-  override({ historyBytesMax, historyMsMax = this.#configured.msMax }: ChosenSettings): void {
-    const size = historyBytesMax === undefined ? this.#configured : { bytesMax: historyBytesMax };
-    this.#limits = { ...size, msMax: historyMsMax };
+  override({ historyBytesMax, historyMsMax }: ChosenSettings): void {
+    const configured = this.#configured;
+    const size = historyBytesMax === undefined ? configured : { bytesMax: historyBytesMax };
+    const isDefault = configured.isDefault === true && (historyBytesMax ?? historyMsMax) === undefined;
+    this.#limits = { ...size, msMax: historyMsMax ?? configured.msMax, isDefault };
     this.main.sizes = this.redis.sizes = this.#sizes;
   }
 
@@ -353,11 +376,13 @@ export class History {
   save(): void {
     this.main.save();
     this.redis.save();
+    if (supports(this.#release(), 'briefHistory')) this.#lasting.save();
   }
 
   /** Loads the history that was saved with this state. See `HistoryLog.load`. */
   load(state: StartState, compactedTo: number): void {
     this.#redisCompaction.load();
+    this.#lasting.load(state.version);
     this.compactedTo = compactedTo;
     this.main.load(state);
     this.redis.load(state);
@@ -397,11 +422,23 @@ export class History {
     return supports(this.#release(), 'spaceReserve') ? this.version + 1 : this.version;
   }
 
-  /** While the history is shrinking, the log that drops its oldest segment next, if any. */
+  /** The log that drops its oldest segment next although the limits allow more, if any. */
   get #shrunk(): HistoryLog | null {
-    if (!this.#isShrinking) return null;
+    if (!this.#isShrinking && this.#larger.bytes <= BRIEF_BYTES_MAX) return null;
     const logs = [this.#larger, this.main, this.redis];
-    return logs.find(({ nextCut }) => nextCut !== null && nextCut <= this.#cutMax) ?? null;
+    const canShrink = (log: HistoryLog): boolean => (log.nextCut ?? Infinity) <= this.#cutMax;
+    return logs.find((log) => (this.#isShrinking || this.#isTooLong(log)) && canShrink(log)) ?? null;
+  }
+
+  /** Compacting the main log also compacts that of Redis keys. */
+  #isTooLong(log: HistoryLog): boolean {
+    if (log.bytes <= BRIEF_BYTES_MAX || !supports(this.#release(), 'briefHistory')) return false;
+    return this.#isBrief('redis') && (log === this.redis || this.#isBrief('main'));
+  }
+
+  #isBrief(share: Share): boolean {
+    const log = this[share];
+    return !log.isOn || this.#lasting[share] < log.oldestVersion || this.hasOnlyBriefKeys(share);
   }
 
   get #larger(): HistoryLog {

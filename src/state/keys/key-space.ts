@@ -432,7 +432,8 @@ export class KeySpace {
     this.hasNewDeadlines = true;
     const value =
       range === null ? undefined : Buffer.from(JSON.stringify({ start: range.start, end: range.end }));
-    this.#history.append('announcement', '', value);
+    const isBrief = range === null || this.#quotas.isBriefRange(range, this.#history.hasDefaultLimits);
+    this.#history.append('announcement', '', value, isBrief);
     this.#onChange(this.#version, range === null ? NO_KEY : ANY_KEY);
     if (range !== null) this.#redis.observer?.hidden(range);
   }
@@ -516,17 +517,22 @@ export class KeySpace {
   #purge(key: string, old: Uint8Array): void {
     this.#flushedCount--;
     this.hasNewDeadlines = true;
-    this.#history.append('purge', this.#recordKey(key), old);
+    this.#history.append('purge', this.#recordKey(key), old, this.#isBrief(key, old, null));
     this.#replace(key, old, undefined);
   }
 
   /** Records a change and returns its version. */
   #change(type: KeyChangeType, key: string, record: Uint8Array | null, old: Uint8Array | undefined): number {
     this.#version++;
-    if (this.#history.isOn) this.#history.append(type, type === 'flush' ? '' : this.#recordKey(key), old);
-    else this.#changes.append(this.#version, type as ChangeType, key, record);
+    if (!this.#history.isOn) this.#changes.append(this.#version, type as ChangeType, key, record);
+    else if (type === 'flush') this.#history.append(type, '', old);
+    else this.#history.append(type, this.#recordKey(key), old, this.#isBrief(key, old, record));
     this.#onChange(this.#version, key);
     return this.#version;
+  }
+
+  #isBrief(key: string, old: Uint8Array | undefined, record: Uint8Array | null): boolean {
+    return !this.#quotas.isEmpty && this.#quotas.isBrief(key, old, record, this.#history.hasDefaultLimits);
   }
 
   #replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined, isLock = false): void {

@@ -4,6 +4,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { bytesOf } from '../../base/byte-strings.ts';
+import { defined } from '../../base/defined.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
@@ -16,6 +17,8 @@ import {
   type Usage,
 } from '../../api/access-change.ts';
 import type { EvictionPolicy } from '../../api/eviction-policies.ts';
+import { MetadataEntry } from '../format/metadata.ts';
+import type { StateHash } from '../format/state-hash.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import { prefixEnd, includesRange, type KeyRange } from '../../api/transaction.ts';
@@ -99,11 +102,18 @@ export class Quotas {
   #nextMs: number | undefined = undefined;
   /** The quotas that have an eviction policy, in order. */
   evicting: readonly EvictingQuota[] = [];
+  /** Those of them that also have a limit. A policy alone, as Redis allows it, evicts nothing. */
+  caches: readonly EvictingQuota[] = [];
+  /** The bytes of evictable keys that each cache can keep while the disks are short of space, or 0 for no limit. From release 6. */
+  readonly diskLimit: MetadataEntry<number>;
+  /** The prefixes of the quotas that turn the history off. */
+  withoutHistory: readonly string[] = [];
   /** Whether the keys under a prefix must stay as they are. A quota then refuses writes, whatever its policy. */
   isProtected: (prefix: string) => boolean = () => false;
 
-  constructor(storage: StateStorage) {
+  constructor(storage: StateStorage, hash: StateHash) {
     this.#storage = storage;
+    this.diskLimit = new MetadataEntry(storage, hash, 'diskLimit');
   }
 
   get isEmpty(): boolean {
@@ -136,7 +146,35 @@ export class Quotas {
     return this.matching(prefix).findLast(({ limits }) => limits.evict !== undefined)?.limits.evict;
   }
 
+  /** Whether the history needs to keep this change of a key only briefly. That applies to caches only if `includesCaches`. */
+  isBrief(
+    key: string,
+    old: Uint8Array | undefined,
+    next: Uint8Array | null,
+    includesCaches: boolean,
+  ): boolean {
+    for (const prefix of this.withoutHistory) if (key.startsWith(prefix)) return true;
+    if (!includesCaches) return false;
+    for (const quota of this.caches) {
+      if (!key.startsWith(quota.prefix) || (old !== undefined && !isEvictable(quota, old))) continue;
+      if (next === null || isEvictable(quota, next)) return true;
+    }
+    return false;
+  }
+
+  /** The same for all changes in a range. */
+  isBriefRange(range: KeyRange, includesCaches: boolean): boolean {
+    const covers = (prefix: string): boolean =>
+      includesRange({ start: prefix, end: prefixEnd(prefix) }, range);
+    if (this.withoutHistory.some(covers)) return true;
+    return (
+      includesCaches &&
+      this.caches.some(({ prefix, limits }) => coverageOf(limits.evict) === 'allkeys' && covers(prefix))
+    );
+  }
+
   load(): void {
+    this.diskLimit.load();
     this.#unsaved.clear();
     this.#quotas = new Map();
     for (const [storageKey, bytes] of this.#storage.range(prefixRange(namespaces.quota)))
@@ -169,7 +207,7 @@ export class Quotas {
       this.#storage.delete(keyOf(prefix));
     } else {
       if (old === undefined && this.#quotas.size >= limits.quotasMax) return 'too-large';
-      const { keys, bytes, requests, evict } = change;
+      const { keys, bytes, requests, evict, history } = change;
       // A policy that covers other keys needs another count.
       const isKept =
         old !== undefined && (evict === undefined || coverageOf(evict) === coverageOf(old.limits.evict));
@@ -178,7 +216,7 @@ export class Quotas {
         : { prefix, keys: 0, bytes: 0, cursor: prefix, dueMs: Math.max(stampMs, 1) };
       const quota: Quota = {
         ...counts,
-        limits: { keys, bytes, requests, ...(evict !== undefined && { evict }) },
+        limits: { keys, bytes, requests, ...defined({ evict, history }) },
         ...(evict !== undefined && {
           eviction: {
             evictable: eviction?.evictable ?? NO_USAGE,
@@ -257,7 +295,15 @@ export class Quotas {
       const behind = quota[unit] - Math.max(limit, quota.eviction.lowest[unit]);
       return behind / Math.max(HEADROOM_SHARE * limit, headroom[unit]);
     };
-    return Math.max(shareOf('keys'), shareOf('bytes'));
+    const diskBytes = this.diskLimitOf(quota);
+    const diskShare = (quota.eviction.evictable.bytes / diskBytes - 1) / HEADROOM_SHARE;
+    const share = Math.max(shareOf('keys'), shareOf('bytes'));
+    return diskShare > 0 ? Math.max(share, diskShare) : share;
+  }
+
+  /** The bytes of evictable keys that the disks have space for, or Infinity. */
+  diskLimitOf(quota: EvictingQuota): number {
+    return (hasLimit(quota) && this.diskLimit.value) || Infinity;
   }
 
   /** Whether changes have to wait for eviction, because they add to a quota that has used up its headroom. */
@@ -359,6 +405,7 @@ export class Quotas {
         ...[keys, bytes, cursor === null ? 0 : crc32(bytesOf(cursor)) + 1, dueMs],
         ...(countsFrom === undefined ? [] : [countsFrom]),
         ...(eviction === undefined ? [] : [crc32(limits.evict ?? ''), ...countersOf(eviction)]),
+        ...(limits.history === false ? [crc32('history')] : []),
       ],
     );
   }
@@ -369,7 +416,10 @@ export class Quotas {
     const lengths = new Set([...this.#quotas.keys()].map((prefix) => prefix.length));
     this.#nextMs = undefined;
     this.#lengths = [...lengths].sort((a, b) => a - b);
-    this.evicting = [...this.#quotas.values()].filter((quota): quota is EvictingQuota => 'eviction' in quota);
+    const all = [...this.#quotas.values()];
+    this.evicting = all.filter((quota): quota is EvictingQuota => 'eviction' in quota);
+    this.caches = this.evicting.filter(hasLimit);
+    this.withoutHistory = all.flatMap(({ prefix, limits }) => (limits.history === false ? [prefix] : []));
   }
 }
 
@@ -406,6 +456,8 @@ const shown = ({ prefix, limits, keys, bytes, cursor, eviction }: Quota): ShownQ
 const countersOf = ({ evictable, lowest, evicted }: EvictionState): number[] => [
   ...[evictable.keys, evictable.bytes, lowest.keys, lowest.bytes, evicted],
 ];
+
+const hasLimit = ({ limits }: Quota): boolean => (limits.keys ?? limits.bytes) !== undefined;
 
 /** `allkeys` or `volatile`. */
 const coverageOf = (policy: EvictionPolicy | undefined): string | undefined => policy?.split('-')[0];

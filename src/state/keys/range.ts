@@ -13,6 +13,8 @@ export interface ReadOptions {
   readonly at?: number;
   /** Also accept a compacted `at`, as long as the history still holds the changes after it. */
   readonly ignoresCompaction?: boolean;
+  /** The version at which the request began, by default the current one. Values that were gone by then can be withheld. */
+  readonly since?: number;
   /** Include the record's `history`. */
   readonly withHistory?: boolean;
   /** Return an empty value, without reading the stored one. */

@@ -1,6 +1,8 @@
 import type { SpaceLevel, SpaceUser } from '../../common/state-machine.ts';
 import type { History } from '../history/history.ts';
+import type { Quotas } from '../keys/quotas.ts';
 import type { PageStore } from '../pages/pages.ts';
+import type { Thoroughness } from '../values/garbage.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 
 /** The disk space of the state machine's files. It differs between servers, and no command depends on it. */
@@ -8,13 +10,30 @@ export class FileSpace implements SpaceUser {
   readonly #values: ValueStorage;
   readonly #history: History;
   readonly #pages: Pick<PageStore, 'unwrittenBytes'>;
-  /** True if this server, as the leader, wants writes that add data to be refused. */
-  isNearlyFull = false;
+  readonly #quotas: Pick<Quotas, 'caches'>;
+  /** The best level that a quorum has. The leader acts on it. */
+  clusterLevel: SpaceLevel = 'ample';
+  usableBytes = Infinity;
 
-  constructor(values: ValueStorage, history: History, pages: Pick<PageStore, 'unwrittenBytes'>) {
+  constructor(
+    values: ValueStorage,
+    history: History,
+    pages: Pick<PageStore, 'unwrittenBytes'>,
+    quotas: Pick<Quotas, 'caches'>,
+  ) {
     this.#pages = pages;
     this.#values = values;
     this.#history = history;
+    this.#quotas = quotas;
+  }
+
+  /** True if this server, as the leader, wants writes that add data to be refused. */
+  get isNearlyFull(): boolean {
+    return this.clusterLevel === 'nearly-full';
+  }
+
+  get hasCache(): boolean {
+    return this.#quotas.caches.length > 0;
   }
 
   /** The bytes of current values and of uncompacted history. The rest is freed as new changes arrive. */
@@ -42,11 +61,12 @@ export class FileSpace implements SpaceUser {
   }
 
   report(local: SpaceLevel, cluster: SpaceLevel): void {
-    this.isNearlyFull = cluster === 'nearly-full';
+    this.clusterLevel = cluster;
     this.#history.conserveSpace(local !== 'ample' || cluster !== 'ample', cluster !== 'ample');
   }
 
   fitTo(usableBytes: number): void {
+    this.usableBytes = usableBytes;
     this.#history.fitTo(usableBytes);
     this.#values.fitTo(usableBytes);
   }
@@ -58,13 +78,18 @@ export class FileSpace implements SpaceUser {
   /** Like `defragment`, but watches keep their most recent changes. */
   reclaim(isUrgent: boolean): void {
     this.#history.dropCompacted();
-    this.#values.defragment(isUrgent);
+    this.#values.defragment(isUrgent ? 'urgent' : 'normal');
   }
 
   /** Starts freeing unused space now. The work is done by checkpoints, until `isDefragmenting` becomes false. */
-  defragment(): void {
+  defragment(thoroughness?: Thoroughness): void {
     this.#history.dropCompacted(0);
-    this.#values.defragment();
+    this.#values.defragment(thoroughness);
+  }
+
+  /** True if the last defragmentation has ended early, because its copies did not fit. */
+  get hasLeftGarbage(): boolean {
+    return this.#values.hasLeftGarbage;
   }
 
   get isDefragmenting(): boolean {

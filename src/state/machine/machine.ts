@@ -17,6 +17,8 @@ import { changesOfKey, type KeyChange } from '../past/key-changes.ts';
 import { lastingPin } from '../past/lasting-pin.ts';
 import { formerLeaseName, OldKeys, versionError } from '../past/old-keys.ts';
 import { noteUpgrade } from '../redis/past-collections.ts';
+import type { WithheldValues } from '../past/withheld-values.ts';
+import type { Eviction } from '../eviction/eviction.ts';
 import { Revisions } from '../past/revisions.ts';
 import { type HistoryScope, scopeOf, scopeOfKey } from '../format/history-shares.ts';
 import type { KeyUses } from '../keys/key-uses.ts';
@@ -41,7 +43,14 @@ import type { KeyPin } from '../keys/pinned-keys.ts';
 import type { QuotaView } from '../keys/quotas.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../keys/range.ts';
 import type { RecordView, TimeBase } from '../format/records.ts';
-import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from '../format/records.ts';
+import {
+  decodeRecord,
+  decodeWithHistory,
+  inLogTime,
+  recordVersion,
+  timeBase,
+  valueBytes,
+} from '../format/records.ts';
 import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from '../redis/executor.ts';
 import type { PubSubView } from '../redis/pubsub.ts';
@@ -105,6 +114,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** Reads keys as encoded records (`keys/records.ts`), without the policy of a server. */
   readonly records: Pick<KeySpace, 'stored' | 'storedIn' | 'visible' | 'visibleIn'>;
   readonly revisions: Revisions;
+  readonly withheld: WithheldValues;
+  readonly eviction: Pick<Eviction, 'lastForDisk'>;
   /** The disk space of the history and the value files. */
   readonly space: FileSpace;
   readonly memory: Omit<MemberMemory, 'load' | 'set'>;
@@ -126,6 +137,8 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.redis = parts.redisExecutor;
     this.records = parts.keys;
     this.revisions = new Revisions(parts.past, this);
+    this.withheld = parts.withheld;
+    this.eviction = parts.eviction;
     this.listings = new Listings(parts.storage, parts.leases, parts.sessions);
     this.space = parts.space;
     this.memory = parts.settings.memberMemory;
@@ -280,6 +293,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     const record = this.#keysAt(options, key).visible(key);
     if (record === undefined) return undefined;
     const { withHistory = false, keysOnly } = options;
+    if (keysOnly !== true && this.#mayWithhold(options)) this.withheld.check(key, recordVersion(record));
     return withHistory ? decodeWithHistory(record, keysOnly) : decodeRecord(record, keysOnly);
   }
 
@@ -297,7 +311,10 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   /** Returns a page of keys as of the last applied entry. Throws like `get`. */
   range(query: RangeQuery, options: Omit<ReadOptions, 'withHistory'> = NOW): RangePage {
-    return this.#keysAt(options, query).range(query);
+    const page = this.#keysAt(options, query).range(query);
+    if (query.keysOnly !== true && this.#mayWithhold(options))
+      for (const { key, record } of page.entries) this.withheld.check(key, record.version);
+    return page;
   }
 
   /** Starts to measure keys by prefix, at log time `nowMs`. */
@@ -477,8 +494,9 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.known.read({ from, limit, bytesMax, withPrevious, omits, scope });
   }
 
-  /** Returns up to `limit` retained changes of a key before a version, newest first. */
+  /** Returns up to `limit` retained changes of a key before a version, newest first. Throws `COMPACTED` if its history is off. */
   changesOf(key: string, before: number, limit: number): KeyChange[] {
+    this.withheld.check(key);
     return this.#parts.history.isOn ? changesOfKey(this.#parts.past, key, before, limit) : [];
   }
 
@@ -639,6 +657,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
     const versionMax = this.version + Number(supports(this.#release, 'fullCompaction'));
     if (command.version <= versionMax) this.#parts.known.compact(command.version);
+    if (!this.withheld.isEmpty) this.#parts.sessions.forgetOverdueValues(stampMs);
     return { status: 'compacted', version: this.oldestVersionIn('main') };
   }
 
@@ -660,6 +679,10 @@ export class KvStateMachine implements StateMachine<Reply> {
       : versionError(at, { version: this.version, oldestVersion: this.oldestVersionIn(scope) });
     if (refusal !== null) throw refusal;
     return new OldKeys(past, history.after(at));
+  }
+
+  #mayWithhold({ at, since }: ReadOptions): boolean {
+    return at !== undefined && at < (since ?? this.version) && !this.withheld.isEmpty;
   }
 
   /** With authentication enabled, only its owner may use a session. */

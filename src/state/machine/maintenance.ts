@@ -3,6 +3,7 @@ import type { StateStorage } from '../../replication/store/store.ts';
 import type { Access } from '../access/access.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { ExpireCommand } from '../commands.ts';
+import type { DiskLimit } from '../eviction/disk-limit.ts';
 import type { Eviction } from '../eviction/eviction.ts';
 import type { FileSpace } from './file-space.ts';
 import type { History } from '../history/history.ts';
@@ -39,6 +40,7 @@ interface MaintenanceParts {
   readonly expiryMigration: ExpiryMigration;
   readonly quotas: Quotas;
   readonly eviction: Eviction;
+  readonly diskLimit: DiskLimit;
   readonly sessions: Sessions;
   readonly access: Access;
   readonly redis: RedisState;
@@ -64,7 +66,7 @@ export class Maintenance {
 
   /** The log time of the next deadline, or null. */
   nextMs(): number | null {
-    const { keys, removal, access, migration, quotas, sessions, history, redis } = this.#parts;
+    const { keys, removal, access, migration, quotas, sessions, history, redis, diskLimit } = this.#parts;
     if (this.#hasSpaceChanged || this.#parts.changeLimit.due !== null || this.#parts.eviction.isDue) return 0;
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
@@ -79,14 +81,14 @@ export class Maintenance {
       keys.hasNewDeadlines = false;
     }
     // The session and history deadlines change with every write, so they are not cached.
-    const nextMs = earliest(this.#found.nextMs, sessions.nextMs(), history.nextMs());
+    const nextMs = earliest(this.#found.nextMs, sessions.nextMs(), history.nextMs(), diskLimit.nextMs);
     return nextMs === Infinity ? null : nextMs;
   }
 
   /** Builds the expire command for log time `nowMs` at this cluster version. */
   command(nowMs: number, release: number): ExpireCommand {
     if (!supports(release, 'extendedCommands')) return { command: 'expire' };
-    const { history, removal, space, eviction } = this.#parts;
+    const { history, removal, space, eviction, diskLimit } = this.#parts;
     const changeBytesMax = this.#parts.changeLimit.due;
     const purgesLess = removal.nextPurgeMs !== null && nowMs < this.writtenMs + QUIET_AFTER_MS;
     return {
@@ -96,6 +98,7 @@ export class Maintenance {
       ...(this.#hasSpaceChanged ? { isNearlyFull: space.isNearlyFull } : {}),
       ...(changeBytesMax === null ? {} : { changeBytesMax }),
       ...(eviction.isDue ? { victims: eviction.choose(nowMs) } : {}),
+      ...((diskLimit.nextMs ?? Infinity) <= nowMs ? { diskLimit: diskLimit.wantedBytes } : {}),
       ...(purgesLess ? { purges: PURGED_DURING_WRITES } : {}),
     };
   }
@@ -107,6 +110,7 @@ export class Maintenance {
       oldestRedis,
       isNearlyFull,
       changeBytesMax,
+      diskLimit,
       purges = Infinity,
       victims = [],
     }: ExpireCommand,
@@ -120,7 +124,8 @@ export class Maintenance {
     const before = keys.count;
     this.#parts.atomicRemoval.expire(stampMs);
     removal.run(stampMs, options, scans === false ? 0 : purges);
-    this.#parts.eviction.run(victims);
+    this.#parts.eviction.run(victims, stampMs);
+    if (diskLimit !== undefined) this.#parts.diskLimit.set(diskLimit, stampMs);
     access.expireDue(stampMs);
     redis.removeDiscarded(stampMs);
     if (scans !== false) {

@@ -1,11 +1,13 @@
 /** Creates the parts of the key-value state machine and connects them. */
-import { databasePrefix } from '../../api/redis/request.ts';
+import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { Access } from '../access/access.ts';
+import { rangeOf } from '../access/permissions.ts';
 import { AtomicRemoval } from '../keys/atomic-removal.ts';
 import { ClusterClock } from '../cluster/clock.ts';
 import { Alarms } from '../cluster/alarms.ts';
+import { DiskLimit } from '../eviction/disk-limit.ts';
 import { Eviction } from '../eviction/eviction.ts';
 import { FileSpace } from './file-space.ts';
 import { History, type HistoryLimits } from '../history/history.ts';
@@ -13,6 +15,7 @@ import { PagedValues } from '../history/paged-values.ts';
 import { noteEdit, PastCollections } from '../redis/past-collections.ts';
 import { KeySpace } from '../keys/key-space.ts';
 import { KnownChanges } from '../past/known-changes.ts';
+import { WithheldValues } from '../past/withheld-values.ts';
 import { Leases } from '../leases/leases.ts';
 import { ChangeLog } from '../legacy/change-log.ts';
 import { ExpiryMigration } from '../legacy/expiry-migration.ts';
@@ -51,7 +54,9 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const history = new History({ storage, hash, release: host.release }, limits, options.changeLogBytesMax);
   const clock = new ClusterClock(storage, hash, history);
   const leases = new Leases(storage, hash, history, options);
-  const quotas = new Quotas(storage);
+  const quotas = new Quotas(storage, hash);
+  history.hasOnlyBriefKeys = (share) =>
+    quotas.isBriefRange(rangeOf(share === 'redis' ? REDIS_PREFIX : ''), history.hasDefaultLimits);
   const access = new Access(storage, hash, (stampMs) =>
     supports(host.release(), 'tokenDetails') && clock.epochMs !== null ? stampMs + clock.epochMs : null,
   );
@@ -90,17 +95,18 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     redis,
     settings,
     alarms: new Alarms(storage, hash),
-    space: new FileSpace(storage, history, redis.pages),
+    space: new FileSpace(storage, history, redis.pages, quotas),
     changeLimit: new ChangeLimit(storage, hash),
     nearlyFull: new MetadataEntry<boolean>(storage, hash, 'nearlyFull'),
   };
   const keys = new KeySpace(base);
   const past = { storage: records, history, clock, leases, tombstones: keys.tombstones };
   const known = new KnownChanges(changes, past);
+  const withheld = new WithheldValues(quotas, keys);
   const removal = new Removal(storage, keys, leases);
   const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);
   const expiryMigration = new ExpiryMigration(storage, hash, keys);
-  const state = { ...base, keys, past, known, removal, atomicRemoval, expiryMigration };
+  const state = { ...base, keys, past, known, withheld, removal, atomicRemoval, expiryMigration };
   const cache = new BatchCache(redis.pages);
   const txn: Txn = new Txn({
     ...state,
@@ -121,7 +127,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     state: redis,
     cache,
     changeLimit: base.changeLimit,
-    pastAt: (version) => new PastCollections(past, version),
+    pastAt: (version) => new PastCollections(past, withheld, version),
     release: host.release,
   });
   const raiseIds = (above: number): void => {
@@ -135,12 +141,14 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     liveImport.databases
       .map(databasePrefix)
       .some((imported) => imported.startsWith(prefix) || prefix.startsWith(imported));
+  const eviction = new Eviction(state);
   return {
     ...state,
+    eviction,
     txn,
     redisExecutor,
     liveImport,
-    maintenance: new Maintenance({ ...state, eviction: new Eviction(state) }),
+    maintenance: new Maintenance({ ...state, eviction, diskLimit: new DiskLimit(state) }),
     restore,
   };
 }

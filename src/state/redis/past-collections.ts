@@ -7,7 +7,7 @@
 import { RedisError } from '../../api/redis/reply.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey } from '../../replication/store/store.ts';
-import { collectionId, historyOf, isCollection, unpaged } from '../format/records.ts';
+import { collectionId, historyOf, isCollection, recordVersion, unpaged } from '../format/records.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { pageKey } from '../pages/pages.ts';
 import { rootPagesOf } from './saved-pages.ts';
@@ -15,6 +15,7 @@ import { wholeOf } from '../format/stand-in.ts';
 import type { History } from '../history/history.ts';
 import type { Moment } from '../history/moment.ts';
 import { type HistoryParts, OldKeys, versionError } from '../past/old-keys.ts';
+import type { WithheldValues } from '../past/withheld-values.ts';
 
 const UPGRADE_KEY: StateKey = `${namespaces.machine}collectionHistory`;
 
@@ -35,14 +36,16 @@ export class PastCollections {
   readonly #history: History;
   readonly #moment: Moment;
   readonly #keys: OldKeys;
+  readonly #withheld: WithheldValues;
 
   /** Throws `COMPACTED` unless the history has all changes after this version. */
-  constructor(parts: HistoryParts, at: number) {
+  constructor(parts: HistoryParts, withheld: WithheldValues, at: number) {
     const { history } = parts;
     const oldestVersion = history.oldestVersion('all');
     const refusal = versionError(at, { version: history.version, oldestVersion });
     if (refusal !== null && at !== oldestVersion - 1) throw refusal;
     this.#history = history;
+    this.#withheld = withheld;
     this.#moment = history.after(at);
     this.#keys = new OldKeys(parts, this.#moment);
   }
@@ -50,6 +53,7 @@ export class PastCollections {
   /** Includes an expired key until the change that removes it, so that this change can be undone. Throws an error reply if pages are lost. */
   readonly record = (key: string): Uint8Array | undefined => {
     const record = this.#keys.unflushed(key);
+    if (record !== undefined) this.#withheld.check(key, recordVersion(record));
     if (record === undefined || !isCollection(record)) return record && unpaged(record);
     const loss = this.#lossOf(record);
     if (loss !== null)

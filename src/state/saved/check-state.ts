@@ -46,7 +46,7 @@ export function checkState(below: StateStorage): StateCheck {
   const storage = checkValueFiles(below);
   const header = loadHeader(storage);
   const hash = new StateHash();
-  const quotas = new Quotas(storage);
+  const quotas = new Quotas(storage, hash);
   quotas.load();
   const savedQuotas = quotas.counters;
   quotas.forget();

@@ -212,13 +212,16 @@ export class Sessions {
   beginBound(stampMs: number): void {
     for (const session of this.#sessions.values()) {
       this.#update(session, { acknowledgedMs: session.lastActivityMs });
-      const oversized = [...session.replies].filter(([, { results }]) => results?.some(isOversized));
-      for (const [number] of oversized) {
-        this.#dropReply(session, number);
-        this.#add(session, number, null);
-      }
+      this.#forgetResults(session, isOversized);
     }
     for (const pool of POOLS) this.#evict(pool, 0, null, stampMs);
+  }
+
+  /** Forgets the values in overdue replies, because they may be those of keys without a history. */
+  forgetOverdueValues(stampMs: number): void {
+    for (const session of this.#sessions.values())
+      if (session.acknowledgedMs + this.#options.replySparedMs <= stampMs)
+        this.#forgetResults(session, ({ value }) => value !== undefined);
   }
 
   /** Returns up to `limit` sessions with ids above `after`, in id order, for operators. */
@@ -344,6 +347,14 @@ export class Sessions {
         evictedThrough = Math.max(evictedThrough, number);
       }
       this.#update(session, { evictedThrough });
+    }
+  }
+
+  /** Replaces the replies that have such a result with a marker, so that their requests still do not execute again. */
+  #forgetResults(session: State, matches: (result: OpResult) => boolean): void {
+    for (const [number] of [...session.replies].filter(([, { results }]) => results?.some(matches))) {
+      this.#dropReply(session, number);
+      this.#add(session, number, null);
     }
   }
 

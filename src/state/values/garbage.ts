@@ -9,15 +9,22 @@ export interface FileUsage {
 
 /** One collection takes this share of all bytes, which limits the space that the moved values need meanwhile. */
 const BATCH_SHARE = 1 / 8;
+
 /** Defragmentation rewrites a file unless more than this share of it is in use. */
-const DENSE_SHARE = 7 / 8;
-/** Scattered removals from collections rewrite their pages, and can use up the reserve with a little garbage in every file. */
-const URGENT_DENSE_SHARE = 63 / 64;
+export const DENSE_SHARES = {
+  normal: 7 / 8,
+  /** Scattered removals from collections rewrite their pages, and can use up the reserve with a little garbage in every file. */
+  urgent: 63 / 64,
+  /** Leaves no byte of a deleted value. */
+  erasing: 1 - Number.EPSILON,
+} as const;
+
+export type Thoroughness = keyof typeof DENSE_SHARES;
 
 /** A defragmentation of the files whose numbers are below `below`. */
 export interface Defragmentation {
   readonly below: number;
-  readonly isUrgent: boolean;
+  readonly denseShare: number;
 }
 
 /**
@@ -34,8 +41,7 @@ export function chooseGarbage<File extends FileUsage>(
   slackBytes: number,
   defragmentation: Defragmentation | null,
 ): File[] {
-  const { below = 0, isUrgent = false } = defragmentation ?? {};
-  const denseShare = isUrgent ? URGENT_DENSE_SHARE : DENSE_SHARE;
+  const { below = 0, denseShare = 0 } = defragmentation ?? {};
   const total = files.reduce((sum, { valueBytes }) => sum + valueBytes, 0);
   const used = files.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const shareMax = total > 2 * used + slackBytes ? 1 / 2 : 0;

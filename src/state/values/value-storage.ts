@@ -5,7 +5,14 @@ import { Buffers } from '../format/entry-log.ts';
 import type { Share } from '../format/history-shares.ts';
 import { prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import { chooseGarbage, copiedBytes, withinSpace, type Defragmentation } from './garbage.ts';
+import {
+  chooseGarbage,
+  copiedBytes,
+  DENSE_SHARES,
+  withinSpace,
+  type Defragmentation,
+  type Thoroughness,
+} from './garbage.ts';
 import {
   damagedFile,
   decodeReference,
@@ -66,6 +73,8 @@ export class ValueStorage implements StateStorage {
   retainsHeads = false;
   /** Called while a key still has its old value; `value` is null for a deletion. Only a `ChangeFeed` sets this. */
   beforeWrite: ((key: StateKey, value: Uint8Array | null) => void) | null = null;
+  /** True if garbage has stayed since `defragment`, because there was no space to copy the values beside it. */
+  hasLeftGarbage = false;
   /** The files of other components. */
   readonly files: StateFiles;
   readonly #storage: StateStorage;
@@ -196,9 +205,11 @@ export class ValueStorage implements StateStorage {
     this.#fileBytesMax = FILE_DISK_SHARE * usableBytes;
   }
 
-  /** Makes the next checkpoints rewrite all existing files that contain much garbage, or with `isUrgent`, even a little. */
-  defragment(isUrgent = false): void {
-    if (this.#files.size > 0) this.#defragmentation = { below: this.#nextFile, isUrgent };
+  /** Makes the next checkpoints rewrite all existing files that contain garbage. It never weakens a defragmentation in progress. */
+  defragment(thoroughness: Thoroughness = 'normal'): void {
+    const denseShare = Math.max(DENSE_SHARES[thoroughness], this.#defragmentation?.denseShare ?? 0);
+    if (this.#files.size > 0) this.#defragmentation = { below: this.#nextFile, denseShare };
+    this.hasLeftGarbage = false;
   }
 
   get isDefragmenting(): boolean {
@@ -421,7 +432,10 @@ export class ValueStorage implements StateStorage {
       if (files.length === 0) {
         // If space is short, continue once this checkpoint is durable and has removed the collected files.
         if (garbage.length > 0 && (this.#collected.length > 0 || this.#headroomBytes > 0)) this.#budget = 0;
-        else this.#defragmentation = null;
+        else {
+          this.hasLeftGarbage ||= garbage.length > 0;
+          this.#defragmentation = null;
+        }
         return 0;
       }
       for (const file of files) this.#copiedBytes += copiedBytes(file);

@@ -17,6 +17,7 @@ function serverWith(change: {
   replayMs?: number;
   wantedCut?: number;
   logFitsDisk?: boolean;
+  hasCache?: boolean;
   usableBytes?: number;
   refusal?: string;
   archived?: number;
@@ -67,7 +68,11 @@ function serverWith(change: {
       reserveBytes: 400,
     }),
     snapshots: { sentTo: () => change.snapshot },
-    machine: { replayMs: change.replayMs, archived: archived === undefined ? null : { index: archived } },
+    machine: {
+      space: { hasCache: change.hasCache },
+      replayMs: change.replayMs,
+      archived: archived === undefined ? null : { index: archived },
+    },
     prng: createPrng(1),
     options: { logBytesMax, logFitsDisk: change.logFitsDisk, dirtyBytesMax: 100 },
   } as never);
@@ -111,6 +116,15 @@ test('a small disk lowers the default limit of the log, but not a configured one
   const busy = { last: 500, durable: 490, usableBytes: 3_200 };
   assert.deepEqual(stepsOf({ ...busy, logFitsDisk: true }), [450]);
   assert.deepEqual(stepsOf(busy), []);
+});
+
+test('the default log of a cache follows the size of the state, unless a follower needs more', () => {
+  const busy = { last: 60 * MIB, durable: 58 * MIB, logBytesMax: 192 * MIB, stateBytes: 128 * MIB };
+  const cache = { ...busy, hasCache: true, logFitsDisk: true };
+  assert.deepEqual(stepsOf(cache), [56 * MIB]);
+  assert.deepEqual(stepsOf({ ...cache, follower: { matchIndex: MIB, recentActive: false } }), [MIB]);
+  for (const other of [{ hasCache: false }, { logFitsDisk: false }, { stateBytes: 1_024 * MIB }])
+    assert.deepEqual(stepsOf({ ...cache, ...other }), []);
 });
 
 test('an idle server compacts a log that it would keep under load', () => {

@@ -15,7 +15,7 @@ export type LogNode = Pick<CoreNode, 'id' | 'firstIndex' | 'evict' | 'termAt' | 
 interface CompactionParts {
   readonly node: LogNode;
   readonly store: Store;
-  readonly machine: Pick<StateMachine, 'replayMs' | 'archived' | 'logBytesMax'>;
+  readonly machine: Pick<StateMachine, 'replayMs' | 'archived' | 'logBytesMax' | 'space'>;
   readonly wal: Wal;
   readonly snapshots: Pick<SnapshotTraffic, 'sentTo'>;
   readonly space: Pick<DiskSpace, 'refusal'>;
@@ -35,6 +35,9 @@ const KEPT_PER_SNAPSHOT_BYTE = 4;
 
 /** The part of a disk that the default of `logBytesMax` takes at most. */
 const DISK_SHARE = 1 / 8;
+/** Unless a reader needs more, the default log of a cache takes this share of the state's size, and at least these bytes. */
+const CACHE_STATE_SHARE = 1 / 4;
+const CACHE_BYTES_MIN = 16 * 1024 * 1024;
 /** The part of the reserve that the log takes for a reader while space is short. */
 const AFFORDABLE_SHARE = 1 / 8;
 
@@ -138,10 +141,18 @@ export class LogCompaction {
     return machine.logBytesMax ?? Math.min(options.logBytesMax, diskBytes);
   }
 
+  /** The size that the log keeps to while no reader is behind. A cache soon writes more log than a snapshot of it would take. */
+  get #usualBytesMax(): number {
+    const { machine, options } = this.#parts;
+    const isDefault = options.logFitsDisk === true && machine.logBytesMax === undefined;
+    if (!isDefault || machine.space?.hasCache !== true) return this.bytesMax;
+    return Math.min(this.bytesMax, Math.max(CACHE_BYTES_MIN, CACHE_STATE_SHARE * this.#stateBytes));
+  }
+
   /** Compacts to well below the limit, so that compactions and the checkpoints that they need are rare. */
   #limitSize(): void {
     const { node, store, wal, prng } = this.#parts;
-    const bytesMax = this.bytesMax;
+    const bytesMax = this.#usualBytesMax;
     const durableIndex = store.durablePosition.index;
     const bytesAfterCheckpoint = wal.entries.bytesAfter(durableIndex);
     const isIdle = durableIndex === store.position.index || bytesAfterCheckpoint <= IDLE_SHARE_MAX * bytesMax;
@@ -207,13 +218,17 @@ export class LogCompaction {
   }
 
   get #idleCutAboveBytes(): number {
+    return Math.min(
+      Math.max(IDLE_STATE_SHARE * this.#stateBytes, IDLE_CUT_BYTES_MIN),
+      IDLE_CUT_SHARE * this.bytesMax,
+    );
+  }
+
+  get #stateBytes(): number {
     const { store } = this.#parts;
     const { index } = store.durablePosition;
     if (index !== this.#state.index) this.#state = { index, bytes: store.bytesOnDisk };
-    return Math.min(
-      Math.max(IDLE_STATE_SHARE * this.#state.bytes, IDLE_CUT_BYTES_MIN),
-      IDLE_CUT_SHARE * this.bytesMax,
-    );
+    return this.#state.bytes;
   }
 }
 

@@ -30,6 +30,9 @@ const RESERVE_SEGMENT_SHARE_MIN = 1 / 8;
 /** A log segment takes at most these shares of the usable space, and of the space that the state leaves. */
 const SEGMENT_SHARE = 1 / 64;
 const SEGMENT_FREE_SHARE = 1 / 8;
+/** The log of a cache follows the size of the state, so its segments take at most this share of that, or these bytes. */
+const SEGMENT_CACHE_SHARE = 1 / 32;
+const SEGMENT_CACHE_BYTES = 4 * MIB;
 /** If the next entry could leave less than this share of the reserve free, garbage is collected before any more entries are applied. */
 const URGENT_SHARE = 1 / 2;
 /** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
@@ -284,6 +287,9 @@ export class SpaceReserve {
     const affordable = Math.min(
       SEGMENT_SHARE * this.usableBytes,
       SEGMENT_FREE_SHARE * (freeBytes + logBytes),
+      machine.space?.hasCache === true
+        ? Math.max(SEGMENT_CACHE_SHARE * stateBytes, SEGMENT_CACHE_BYTES)
+        : Infinity,
     );
     // On a full disk, the unused part of the log makes space for a checkpoint.
     wal.limitSegments(space.isFull ? 0 : affordable);

@@ -42,7 +42,7 @@ export interface StreamsHost {
   read(cursor: Cursor, query: StreamQuery): EventPage | 'compacted';
 }
 
-type Start = Pick<WatchRequest, 'from' | 'scope' | 'isResumed'>;
+type Start = Pick<WatchRequest, 'from' | 'scope' | 'isResumed' | 'since'>;
 
 /** Sends one watch to a client as server-sent events. */
 export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
@@ -132,10 +132,10 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
   }
 
   fail({ code, message }: KvraftError): void {
-    const { next, scope, isAdmitted: isResumed } = this.#watch;
+    const { next, scope, since, isAdmitted: isResumed } = this.#watch;
     const isDenied = code === 'PERMISSION_DENIED' || code === 'UNAUTHENTICATED';
     if (code !== 'COMPACTED' && !isDenied)
-      return this.#reopenLater({ from: next, scope: scope.number, isResumed });
+      return this.#reopenLater({ from: next, scope: scope.number, isResumed, since });
     const { version } = this.#host.service.store;
     this.#write(`${idLine(version)}event: lost\ndata: ${JSON.stringify({ code, message })}\n\n`);
     if (isDenied) this.stopping();

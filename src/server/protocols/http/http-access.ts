@@ -15,7 +15,7 @@ import {
   checkedPassword,
   checkedRole,
   checkedTokenId,
-  checkQuota,
+  checkedQuota,
 } from '../../../api/wire/access-changes.ts';
 import { evictionOf, tokenDetails, type AccessPage } from '../../../api/wire/access-page.ts';
 import { presentedBy } from './http-credentials.ts';
@@ -94,6 +94,7 @@ const changeShape = operation({
     bytes: limit,
     requests: limit,
     evict: optional(oneOf(...EVICTION_POLICIES)),
+    history: optional(flag),
   }),
   'remove-quota': record({ op: oneOf('remove-quota'), prefix: prefixBytes }),
   enable: record({ op: oneOf('enable') }),
@@ -159,6 +160,7 @@ const pageShape = record({
           evicted: whole(0),
         }),
       ),
+      history: optional(flag),
     }),
     Infinity,
   ),
@@ -246,6 +248,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
       requests: quota.limits.requests ?? null,
       isCounted: quota.isCounted,
       eviction: evictionOf(quota),
+      history: quota.limits.history,
     })),
     unnamed: page.unnamed.map(([address, connections]) => ({ address, connections })),
     next: page.next === null ? null : Buffer.from(page.next).toString('base64url'),
@@ -295,9 +298,8 @@ class Changing {
       case 'remove-token':
         return this.#apply({ action: request.op, token: request.id });
       case 'set-quota': {
-        const { op: action, ...quota } = request;
-        checkQuota(quota);
-        return this.#apply({ action, ...quota });
+        const { op: action, prefix, ...limits } = request;
+        return this.#apply({ action, prefix, ...checkedQuota(limits) });
       }
       case 'remove-quota':
         return this.#apply({ action: request.op, prefix: request.prefix });

@@ -25,10 +25,10 @@ export class RpcWatches {
   readonly #waiting = new Map<number, { readonly call: RpcCall; close(): void }>();
   readonly #blocked = new Set<Watch<ChangePage>>();
   /**
-   * Counts, for each position returned to the client, the replies that it has not resumed from yet. A request that
-   * resumes from such a position is not a new watch.
+   * For each position returned to the client, the replies that it has not resumed from yet, and the earliest `since` of their watches.
+   * A request that resumes from such a position is not a new watch.
    */
-  readonly #positions = new Map<string, number>();
+  readonly #positions = new Map<string, { count: number; since: number }>();
 
   constructor(
     { service, clock }: { service: KvService; clock: Clock },
@@ -48,13 +48,23 @@ export class RpcWatches {
       return this.#service.watch.position(principal, rangeOf(prefix), call.deadlineMs, (position) =>
         position instanceof KvraftError
           ? call.fail(position)
-          : this.#answer(call, request, { ...position, events: [] }),
+          : this.#answer(call, request, position.next - 1, { ...position, events: [] }),
       );
     }
     if (!this.#accepts(call)) return;
-    const isResumed = this.#takePosition(prefix, from);
+    const since = this.#takePosition(prefix, from);
+    const isResumed = since !== undefined;
     const opened = this.#service.watch.open<ChangePage>(
-      { principal, ranges: [rangeOf(prefix)], from, scope, isResumed, withPrevious, wantsProgress: true },
+      {
+        principal,
+        ranges: [rangeOf(prefix)],
+        from,
+        scope,
+        isResumed,
+        since,
+        withPrevious,
+        wantsProgress: true,
+      },
       {
         read: (cursor) => readChanges(cursor, PAGE_LIMITS),
         hasCapacity: () => this.#host.hasCapacity(),
@@ -65,7 +75,7 @@ export class RpcWatches {
             return this.#fail(call.id, tooLarge(first));
           this.#end(call.id);
           const events = changes.map((change) => eventOf(change, this.#service, this.#host));
-          this.#answer(call, request, { next, events, scope: watch.scope.number });
+          this.#answer(call, request, watch.since, { next, events, scope: watch.scope.number });
         },
         fail: (error) => this.#fail(call.id, error),
       },
@@ -114,9 +124,15 @@ export class RpcWatches {
     return false;
   }
 
-  #answer(call: RpcCall, request: WatchRequest, { scope, ...page }: Required<RpcWatchPage>): void {
+  #answer(
+    call: RpcCall,
+    request: WatchRequest,
+    since: number,
+    { scope, ...page }: Required<RpcWatchPage>,
+  ): void {
     const name = this.#nameOf(request.prefix, page.next);
-    this.#positions.set(name, (this.#positions.get(name) ?? 0) + 1);
+    const known = this.#positions.get(name) ?? { count: 0, since };
+    this.#positions.set(name, { count: known.count + 1, since: Math.min(known.since, since) });
     // Evict the oldest position, because a client that closes a watch between two requests does not report that.
     const [oldest = ''] = this.#positions.size > rpcLimits.watchesMax ? this.#positions.keys() : [];
     this.#positions.delete(oldest);
@@ -124,12 +140,12 @@ export class RpcWatches {
     call.answer(encodeReply.watch(call.id, request.scope === undefined ? page : { ...page, scope }));
   }
 
-  #takePosition(prefix: string, from: number): boolean {
+  /** Returns the `since` of the watch that has reached this position, or undefined if none has. */
+  #takePosition(prefix: string, from: number): number | undefined {
     const name = this.#nameOf(prefix, from);
-    const count = this.#positions.get(name) ?? 0;
-    if (count > 1) this.#positions.set(name, count - 1);
-    else this.#positions.delete(name);
-    return count > 0;
+    const known = this.#positions.get(name);
+    if (known !== undefined && --known.count === 0) this.#positions.delete(name);
+    return known?.since;
   }
 
   #nameOf(prefix: string, version: number): string {

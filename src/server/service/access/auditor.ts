@@ -214,7 +214,13 @@ function detailsOf(change: AccessChange): object | undefined {
     case 'set-settings':
       return change.settings;
     case 'set-quota':
-      return { keys: change.keys, bytes: change.bytes, requests: change.requests, evict: change.evict };
+      return {
+        keys: change.keys,
+        bytes: change.bytes,
+        requests: change.requests,
+        evict: change.evict,
+        history: change.history,
+      };
     default:
       return undefined;
   }

@@ -18,6 +18,8 @@ export interface Cursor {
   readonly scope: ReadScope;
   readonly withPrevious: boolean;
   readonly next: number;
+  /** The version of the store when the client began to watch. */
+  readonly since: number;
   covers(key: string): boolean;
 }
 
@@ -48,6 +50,20 @@ export const bytesOf = ({ key, record, previous }: ChangeEvent): number =>
 
 const isEvent = (change: Change): change is ChangeEvent => change.type !== 'announcement';
 
+/** Whether a change has a value that a quota withholds from this watch, because it may have been gone before the watch began. */
+function isWithheld({ hub, since }: Cursor, { version, key, record, previous }: ChangeEvent): boolean {
+  if (version > since) return false;
+  return [record, previous].some(
+    (each) => each != null && each.value.length > 0 && hub.machine.withheld.has(key, each.version),
+  );
+}
+
+/** Returns `compacted` in the place of a page that has such a change. */
+export function unlessWithheld<P extends ChangePage>(cursor: Cursor, page: P | 'compacted'): P | 'compacted' {
+  if (page === 'compacted' || cursor.hub.machine.withheld.isEmpty) return page;
+  return page.changes.some((change) => isWithheld(cursor, change)) ? 'compacted' : page;
+}
+
 /** The parts of the watched ranges in which a flush or an announcement has hidden keys. Empty for any other change. */
 export function hiddenRanges({ ranges }: Cursor, change: Change): readonly KeyRange[] {
   if (isEvent(change)) return change.type === 'flush' ? ranges : [];
@@ -68,7 +84,7 @@ export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits
     ranges.some(({ start, end }) => start === '' && end === null) &&
     chunk.every(isEvent)
   )
-    return { changes: chunk, isEmpty: chunk.length === 0, next: next + chunk.length };
+    return unlessWithheld(cursor, { changes: chunk, isEmpty: chunk.length === 0, next: next + chunk.length });
   const changes: ChangeEvent[] = [];
   let bytes = 0;
   for (const change of chunk) {
@@ -82,7 +98,7 @@ export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits
     }
     next = change.version + 1;
   }
-  return { changes, isEmpty: changes.length === 0, next };
+  return unlessWithheld(cursor, { changes, isEmpty: changes.length === 0, next });
 }
 
 /** A page that is empty unless the next changes affect a watched key. */
@@ -109,10 +125,11 @@ export interface SummaryPage<T> extends Page {
  * Counts the changes under each prefix, and lists about `newest` of them. `madeAtMs` returns the log time of a change.
  */
 export function readSummaries<T>(
-  { hub, ranges, scope, next: from }: Cursor,
+  cursor: Cursor,
   newest: number,
   format: (change: ChangeEvent, madeAtMs: () => number | null) => T,
 ): SummaryPage<T> | 'compacted' {
+  const { hub, ranges, scope, next: from } = cursor;
   const { machine } = hub;
   const found = keysFrom(hub, from, ranges);
   if (found === 'compacted') return found;
@@ -123,9 +140,10 @@ export function readSummaries<T>(
       if (key === '' || (key < ANY_KEY && key.startsWith(prefix) && scope.has(key))) indexes.push(i);
     const listed = newestOf(keys, indexes, prefix, newest).flatMap((i) => {
       const changes = machine.changes(versionOf(i), 1, Infinity, { scope: scopeOf(ranges) });
-      return changes === 'compacted'
-        ? []
-        : changes.filter(isEvent).map((change) => format(change, () => machine.madeAtMs(change.version)));
+      return (changes === 'compacted' ? [] : changes)
+        .filter(isEvent)
+        .filter((change) => !isWithheld(cursor, change))
+        .map((change) => format(change, () => machine.madeAtMs(change.version)));
     });
     return indexes.length === 0 ? [] : [{ prefix, changes: indexes.length, newest: listed }];
   });

@@ -2,7 +2,14 @@ import type { Change, ChangeEvent } from '../../../state/format/change-event.ts'
 import { scopeOfKey } from '../../../state/format/history-shares.ts';
 import type { RecordView } from '../../../state/format/records.ts';
 import type { KeyRange } from '../../../api/transaction.ts';
-import { bytesOf, hiddenRanges, type ChangePage, type Cursor, type PageLimits } from './pages.ts';
+import {
+  bytesOf,
+  hiddenRanges,
+  unlessWithheld,
+  type ChangePage,
+  type Cursor,
+  type PageLimits,
+} from './pages.ts';
 
 /** The approximate heap overhead of a change that is held back. */
 const HELD_OVERHEAD_BYTES = 512;
@@ -43,6 +50,10 @@ export class TransactionReader {
   }
 
   read(cursor: Cursor): TransactionPage | 'compacted' {
+    return unlessWithheld(cursor, this.#read(cursor));
+  }
+
+  #read(cursor: Cursor): TransactionPage | 'compacted' {
     const open = this.#open;
     if (open === null) return this.#readWhole(cursor);
     const changes: ChangeEvent[] = [];
@@ -95,7 +106,7 @@ export class TransactionReader {
     const [first] = chunk;
     if (first !== undefined && next === cursor.next) {
       this.#open = first.transaction ?? first.version;
-      return this.read(cursor);
+      return this.#read(cursor);
     }
     changes.length = count;
     return { changes, isEmpty: count === 0, next, version: next - 1 };
@@ -172,7 +183,8 @@ export class TransactionReader {
     const { key, previous, version, transaction = version } = change;
     if (!this.#options.wantsPrevious || previous?.history?.modified !== transaction) return change;
     const at = machine.revisions.stateAt(transaction - 1, scopeOfKey(key));
-    const earlier = typeof at === 'number' && at > 0 ? machine.get(key, { at, withHistory: true }) : null;
+    const earlier =
+      typeof at === 'number' && at > 0 ? machine.get(key, { at, since: at, withHistory: true }) : null;
     return { ...change, previous: earlier ?? null };
   }
 

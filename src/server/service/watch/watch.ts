@@ -29,6 +29,8 @@ export interface WatchRequest {
   readonly scope?: number | undefined;
   /** The protocol continues a watch that was admitted before, so it is neither audited nor counted against a rate quota again. */
   readonly isResumed?: boolean;
+  /** The `since` of the watch that this one continues. */
+  readonly since?: number | undefined;
   /** Requires permission to read all keys of the ranges, and decides without a read barrier. Otherwise unreadable keys are left out. */
   readonly needsFullAccess?: boolean;
   readonly withPrevious?: boolean;
@@ -60,6 +62,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   readonly withPrevious: boolean;
   /** The version that the client asked to start from. */
   readonly start: number;
+  readonly since: number;
   next: number;
   resumeFrom: number;
   isAdmitted: boolean;
@@ -83,6 +86,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     this.scope = new ReadScope(principal, ranges, needsFullAccess ? ALL_KEYS : request.scope);
     this.withPrevious = request.withPrevious ?? false;
     this.start = from === 0 ? hub.machine.version + 1 : from;
+    this.since = request.since ?? hub.machine.version;
     this.next = this.start;
     this.#isSeeking = request.byTransaction ?? false;
     this.resumeFrom = request.wantsProgress ? this.start : Infinity;

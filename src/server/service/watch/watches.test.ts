@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { KvraftError } from '../../../common/errors.ts';
 import { Guard } from '../../../common/guard.ts';
 import { limits } from '../../../common/limits.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import { createPrng } from '../../../base/prng.ts';
 import { rangeOf } from '../../../state/access/permissions.ts';
 import { Client, open, remove, run, set } from '#test/support/state/kv.js';
@@ -93,6 +94,28 @@ class Bench {
     return follower;
   }
 }
+
+for (const [kind, options] of Object.entries({ plain: {}, 'by transaction': LIKE_ETCD }))
+  test(`without a history, a ${kind} watch gets only the values that have existed since it began`, () => {
+    const bench = new Bench();
+    bench.machine.upgrade(RELEASE, 0);
+    const change = { action: 'set-quota', prefix: 'secret/', history: false } as const;
+    new Client(bench.machine).do(0, { op: 'access', change });
+    const live = bench.follow('', 0, options);
+    bench.write(['secret/a', 'plain']);
+    bench.remove('secret/a');
+    bench.write(['plain', 'secret/b']);
+    const late = bench.follow('', 1, options);
+    const resumed = bench.follow('', 1, { ...options, since: live.watch.since });
+    const others = [bench.follow('plain', 1, options), bench.follow('', 4, options)];
+    bench.settle();
+    assert.deepEqual([late.errors, late.pages], [['COMPACTED'], []]);
+    for (const follower of [live, resumed]) assert.deepEqual(versionsOf(follower), [1, 2, 3, 4, 5]);
+    assert.deepEqual(others.map(versionsOf), [
+      [2, 4],
+      [4, 5],
+    ]);
+  });
 
 test('a watch gets the changes of one iteration in one page, and idle watches cause no reads', () => {
   const bench = new Bench();

@@ -3,11 +3,14 @@ import { redisKeyOf } from '../../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { bytesText } from '../../../common/input/parse-bytes.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
-import type { Fields, Metrics, Problems } from '../subsystem.ts';
+import { perCluster } from '../facts.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface QuotaFields {
   /** Absent before version 0.4.0. */
   readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
+  /** The size to which a lack of disk space has recently limited caches. Absent if it has not, and before version 0.6.0. */
+  readonly cacheBytesOnDiskMax?: number;
 }
 
 /** A limit of a storage quota that is more than 90% used by keys that it cannot evict. The prefix has one character per byte. */
@@ -20,6 +23,9 @@ interface NearlyUsedQuota {
 
 /** The threshold of the alert in deploy/alerts.yaml. */
 const QUOTA_SHARE_MAX = 0.9;
+
+/** The limit ends whenever eviction has made space, so the last one is reported for this long. */
+const DISK_LIMIT_SHOWN_MS = 600_000;
 
 const nearlyUsedQuotas = ({ quotas }: Pick<KvStateMachine, 'quotas'>): NearlyUsedQuota[] =>
   [...quotas].flatMap(({ prefix, limits, used, eviction }) =>
@@ -34,6 +40,13 @@ export const fields: Fields<QuotaFields> = {
   nearlyUsedQuotas: {
     read: ({ machine }) => nearlyUsedQuotas(machine),
     othersSee: (quotas, permissions) => quotas.filter(({ prefix }) => permissions.mayReadSome(prefix)),
+  },
+  cacheBytesOnDiskMax: {
+    read({ machine, service }) {
+      const { limitBytes, stampMs = -Infinity } = machine.eviction.lastForDisk ?? {};
+      return service.logTimeMs - stampMs < DISK_LIMIT_SHOWN_MS ? limitBytes : undefined;
+    },
+    othersSee: all,
   },
 };
 
@@ -88,5 +101,19 @@ export const problems = {
           nextStep: `${facts.command(`du${db}`)} shows what uses it: delete keys, or raise it with ${facts.command(`quota set${db} <prefix> --${unit} <limit>`)}, repeating its other limits`,
         };
       }),
+  },
+  'cache-limited-by-disk': {
+    severity: 'warning',
+    rank: 345,
+    meaning:
+      'In the last ten minutes, a [cache](quotas.md#caches) has evicted keys because the disks were low on space.',
+    find: perCluster(({ cacheBytesOnDiskMax: bytes }, { command }) =>
+      bytes === undefined
+        ? null
+        : {
+            summary: `a cache evicts keys before its quota is reached, because the disks have space for only about ${bytesText(bytes)} of it`,
+            nextStep: `add disk space, or lower its limit below that; ${command('du')} shows what else uses the space`,
+          },
+    ),
   },
 } satisfies Problems<QuotaFields>;

@@ -15,6 +15,7 @@ const views: Readonly<Record<string, readonly [View, title: string]>> = {
   'disk-low': ['storage', 'Show storage'],
   'backup-pins-space': ['storage', 'Show storage'],
   'disk-unwritable': ['storage', 'Show storage'],
+  'cache-limited-by-disk': ['storage', 'Show storage'],
   'cluster-full': ['storage', 'Show storage'],
   'quota-nearly-used': ['quotas', 'Show quotas'],
   'requests-refused': ['load', 'Show refused clients'],

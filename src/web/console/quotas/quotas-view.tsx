@@ -65,6 +65,7 @@ const columns: readonly Column<Quota>[] = [
     cell: ({ eviction }) =>
       eviction === undefined ? 'none' : `${eviction.policy}, ${countText(eviction.evicted)} evicted`,
   }),
+  titled({ title: 'History', cell: ({ history }) => (history === false ? 'off' : 'on') }),
 ];
 
 const actions = actionsColumn<Quota>((quota) => (
@@ -171,6 +172,7 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
     requests: String(quota?.requests ?? ''),
   });
   const [evict, setEvict] = useState<EvictionPolicy | ''>(quota?.eviction?.policy ?? '');
+  const [history, setHistory] = useState(quota?.history !== false);
   const prefix = quota?.prefix ?? prefixOf(typedPrefix);
   const isTaken =
     quota === null &&
@@ -182,7 +184,8 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
   });
   const invalid = parsed.filter(([, limit]) => limit === null).map(([name]) => name);
   const limits: QuotaLimits = Object.fromEntries(parsed.filter(([, limit]) => limit !== null));
-  const isIncomplete = evict === '' ? parsed.length === 0 : (limits.keys ?? limits.bytes) === undefined;
+  const isIncomplete =
+    evict === '' ? parsed.length === 0 && history : (limits.keys ?? limits.bytes) === undefined;
   const isExceeded =
     quota !== null &&
     (quota.keys.used > (limits.keys ?? Infinity) || quota.bytes.used > (limits.bytes ?? Infinity));
@@ -193,7 +196,13 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
       change={
         isTaken || isIncomplete || invalid.length > 0
           ? null
-          : { op: 'set-quota', prefix, ...limits, ...(evict !== '' && { evict }) }
+          : {
+              op: 'set-quota',
+              prefix,
+              ...limits,
+              ...(evict !== '' && { evict }),
+              ...(!history && { history }),
+            }
       }
       done={quota === null ? 'Quota created.' : 'Quota saved.'}
     >
@@ -234,6 +243,17 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
           ))}
         </select>
       </label>
+      <label class="field">
+        <span class="field-label">Replaced and deleted values</span>
+        <select
+          class="input"
+          value={history ? 'on' : 'off'}
+          onChange={({ currentTarget }) => setHistory(currentTarget.value === 'on')}
+        >
+          <option value="on">Keep them in the history</option>
+          <option value="off">Let no request read them</option>
+        </select>
+      </label>
       {evict !== '' ? (
         <Notice tone="warn">
           Set a number of keys or a size. Keys beyond it are deleted, including existing ones.
@@ -243,7 +263,10 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
           The usage already exceeds this limit. Existing keys are kept, but writes that add data will fail.
         </Notice>
       ) : (
-        <p class="quiet">Set at least one limit. Existing keys are kept, even if they exceed it.</p>
+        <p class="quiet">
+          Set at least one limit, or turn the history off. Existing keys are kept, even if they exceed a
+          limit.
+        </p>
       )}
     </ChangeDialog>
   );

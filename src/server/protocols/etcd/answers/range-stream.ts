@@ -23,6 +23,8 @@ interface Cursor {
   readonly selection: Selection;
   /** The version at which all chunks are read. */
   readonly at: number;
+  /** The version at which the request began. */
+  readonly since: number;
   readonly header: Header;
   /** The start of the next chunk. */
   start: string;
@@ -97,6 +99,7 @@ export class RangeStream implements Receiver<Request> {
     this.#schedule({
       selection,
       at,
+      since: store.version,
       header: this.#backend.header(),
       start: range.start,
       sentKeys: 0,
@@ -118,7 +121,7 @@ export class RangeStream implements Receiver<Request> {
     // The history does not hold version 0, the empty store.
     const hasSentAll = what === 'count' || cursor.at === 0 || (limit > 0 && cursor.sentKeys === limit);
     const proceed = (view: ReadView): void => {
-      const scan = view.scan(range, { isStep: true });
+      const scan = view.scan(range, { isStep: true }, cursor.since);
       if (hasSentAll) this.#sendCount(scan, cursor);
       else this.#sendChunk(scan, cursor);
     };

@@ -93,7 +93,7 @@ export class ResultReader {
   *#choose({ conditions, ifHeld, otherwise }: TransactionRequest, at: number): Steps<TransactionResult> {
     let held = true;
     for (const condition of conditions) {
-      const scan = this.#view.scan(condition.range, { isStep: true });
+      const scan = this.#view.scan(condition.range, { isStep: true }, at);
       held = yield* this.#reader.holds(scan, condition, at, this.#store);
       if (!held) break;
     }
@@ -127,11 +127,11 @@ export class ResultReader {
     const { request_range: get, request_put: put, request_delete_range: remove } = op;
     if (result.step === 'transaction')
       return { step: 'transaction', ...(yield* this.#complete(op.request_txn as TxnRequest, result)) };
-    if (get !== undefined && get.revision > 0)
-      return {
-        step: 'get',
-        ...(yield* this.#select(selectionOf(get), stateAt(this.#store, get.revision, [rangeOf(get)]))),
-      };
+    if (get !== undefined && get.revision > 0) {
+      const at = stateAt(this.#store, get.revision, [rangeOf(get)]);
+      const scan = this.#view.scan(rangeOf(get), { isStep: true });
+      return { step: 'get', ...(yield* this.#reader.select(scan, selectionOf(get), at)) };
+    }
     if (result.step !== 'omitted') return result;
     if (get !== undefined) return { step: 'get', ...(yield* this.#select(selectionOf(get), result.at)) };
     const range: KeyRange = remove === undefined ? oneKey(textOf(put?.key as Uint8Array)) : rangeOf(remove);
@@ -144,7 +144,8 @@ export class ResultReader {
       : { step: 'delete', deleted: count, previous: found };
   }
 
+  /** Reads the state that the transaction itself has seen. */
   #select(selection: Selection, at: number, right: 'read' | 'write' = 'read'): Steps<Found> {
-    return this.#reader.select(this.#view.scan(selection.range, { isStep: true, right }), selection, at);
+    return this.#reader.select(this.#view.scan(selection.range, { isStep: true, right }, at), selection, at);
   }
 }

@@ -206,7 +206,10 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
   #failed(id: bigint, range: KeyRange, error: KvraftError): void {
     if (error.code !== 'COMPACTED') return this.#cancel(id, { cancel_reason: reasonOf(error) });
     const oldest = this.#backend.service.store.revisions.oldestWatchable(scopeOf([range]));
-    this.#cancel(id, { compact_revision: revisionOf(oldest) });
+    // A watch that has failed within the history has met a withheld value. Its client must not try the same revision again.
+    const { next = 0, since = 0 } = this.#watches.get(id) ?? {};
+    const isWithheld = next > 0 && next >= oldest && next <= since;
+    this.#cancel(id, { compact_revision: revisionOf(isWithheld ? since + 1 : oldest) });
   }
 
   #cancel(id: bigint, response: Response): void {

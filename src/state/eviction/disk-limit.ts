@@ -1,0 +1,63 @@
+/** Lets caches give way when the disks fill before their quotas do, from release 6. See docs/adr/0074-eviction.md. */
+import { supports } from '../../common/releases.ts';
+import type { SpaceLevel } from '../../common/state-machine.ts';
+import type { Quotas } from '../keys/quotas.ts';
+
+/** A cache keeps this share of the disk, because evicting more would not help much. */
+const KEPT_SHARE = 1 / 16;
+/** Each step lowers the limit to this share of the largest cache. */
+const STEP_SHARE = 15 / 16;
+/** A step waits until the files can have shrunk after the last one. The larger they are, the longer that takes. */
+const STEP_MS_MIN = 1_000;
+const SHRUNK_BYTES_PER_MS = 32 * 1024;
+
+export interface DiskLimitParts {
+  readonly quotas: Quotas;
+  readonly space: { readonly clusterLevel: SpaceLevel; readonly usableBytes: number };
+  readonly release: () => number;
+}
+
+/**
+ * Chooses `Quotas.diskLimit` on the leader. When space becomes short, caches stop growing. While it stays short, the largest one
+ * shrinks step by step. Once it is ample, the limit ends.
+ */
+export class DiskLimit {
+  readonly #parts: DiskLimitParts;
+  /** The log time of the last change. It may differ between servers. */
+  #changedMs = 0;
+
+  constructor(parts: DiskLimitParts) {
+    this.#parts = parts;
+  }
+
+  /** The log time at which the limit has to change, or null. */
+  get nextMs(): number | null {
+    const { wantedBytes } = this;
+    const bytes = this.#bytes;
+    if (wantedBytes === bytes) return null;
+    if (wantedBytes === 0 || bytes === 0) return 0;
+    const shrinkMs = this.#parts.space.clusterLevel === 'short' ? bytes / SHRUNK_BYTES_PER_MS : 0;
+    return this.#changedMs + Math.max(STEP_MS_MIN, shrinkMs);
+  }
+
+  /** The next limit, or 0 for none. */
+  get wantedBytes(): number {
+    const { quotas, space, release } = this.#parts;
+    if (space.clusterLevel === 'ample' || !supports(release(), 'diskEviction')) return 0;
+    const bytes = this.#bytes;
+    const keptBytes = Math.ceil(KEPT_SHARE * space.usableBytes);
+    const largestBytes = Math.max(0, ...quotas.caches.map(({ eviction }) => eviction.evictable.bytes));
+    if (largestBytes <= keptBytes) return bytes;
+    if (bytes === 0) return largestBytes;
+    return largestBytes > bytes ? bytes : Math.max(keptBytes, Math.floor(STEP_SHARE * largestBytes));
+  }
+
+  set(bytes: number, stampMs: number): void {
+    this.#parts.quotas.diskLimit.value = bytes;
+    this.#changedMs = stampMs;
+  }
+
+  get #bytes(): number {
+    return this.#parts.quotas.diskLimit.value ?? 0;
+  }
+}

@@ -1,0 +1,127 @@
+/** Keys whose history a quota turns off: no command returns a deleted value, and `kvraft compact` erases its bytes. */
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { textOf } from '#dist/base/byte-strings.js';
+import { connect } from '#dist/client/index.js';
+import { kvraft } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { ProcessCluster } from '../../support/processes.ts';
+import { RedisService } from '../../support/redis-service.ts';
+import { bytesOf, EtcdClient } from '../../support/server/protocols/etcd/etcd.ts';
+
+const SECRET = 'burn-after-reading';
+const TURNED_OFF = /a quota turns (the|their) history off/;
+
+const filesWithSecret = (directory: string): string[] =>
+  readdirSync(directory, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => join(parentPath, name))
+    .filter((path) => readFileSync(path).includes(SECRET));
+
+test('redis-server without persistence withholds deleted values, and kvraft compact erases them', async (t) => {
+  const service = await RedisService.create(t);
+  const flags = ['--save', '', '--appendonly', 'no'];
+  let server = await service.start('kvraft', ...flags);
+  let redis = service.client();
+  // These go to the database, to a value file, and to the pages of a collection. Their neighbors keep those files dense.
+  await redis.set('small', SECRET);
+  await redis.set('large', SECRET.repeat(100));
+  await redis.hset(
+    'hash',
+    Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`field${at}`, SECRET])),
+  );
+  await redis.rpush('list', 'kept', SECRET);
+  await redis.set('neighbor', 'x'.repeat(2 ** 20));
+  await server.stop();
+  server = await service.start('kvraft', ...flags);
+  assert.match(server.log, /"level":40.*does not keep the data off the disk.*kvraft compact/);
+  redis = service.client();
+  await redis.set('expiring', SECRET, 'PX', 1);
+  await redis.del('large', 'hash');
+  assert.equal(await redis.rpop('list'), SECRET);
+  assert.equal(await redis.getdel('small'), SECRET);
+
+  for (const line of [
+    'history small',
+    'undo small',
+    'get small --at 1',
+    'range --at 1',
+    'undo --prefix s --to 1',
+  ]) {
+    const { code, stdout, stderr } = await service.kvraft(...line.split(' '), '--db', '0');
+    assert.ok(code !== 0 && !stdout.includes(SECRET), line);
+    assert.match(stderr, TURNED_OFF, line);
+  }
+  assert.notDeepEqual(filesWithSecret(service.directory), []);
+  const { code, stderr } = await service.kvraft('compact', '--yes');
+  assert.equal(code, 0, stderr);
+  assert.deepEqual(filesWithSecret(service.directory), []);
+
+  await server.stop('SIGKILL');
+  await service.start('kvraft');
+  redis = service.client();
+  assert.deepEqual([await redis.dbsize(), await redis.lrange('list', 0, -1)], [2, ['kept']]);
+  await redis.del('list');
+  assert.equal(
+    (await service.kvraft('undo', 'list', '--db', '0')).code,
+    0,
+    'with persistence, the history is on',
+  );
+});
+
+test('in a cluster, watches get every change, and no protocol returns a deleted value', async (t) => {
+  const ports = await freePorts(6);
+  await using cluster = await ProcessCluster.create(3, {}, (id) => ({
+    HttpPort: ports[id]!,
+    EtcdPort: ports[3 + id]!,
+  }));
+  cluster.startAll();
+  await cluster.leader();
+  const run = (...args: string[]) => kvraft(...args, '--config', cluster.configFile);
+  assert.equal((await run('quota', 'set', 'app/secret/', '--no-history')).code, 0);
+  assert.match((await run('quota', 'list')).stdout, /app\/secret\/.* off\n/);
+  await using db = await connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}` });
+  const { version: from } = await db.put('app/plain', 'old');
+  const watch = db.watch({ prefix: 'app/', previous: true });
+  await watch.started;
+  const { version } = await db.put('app/secret/a', SECRET);
+  await db.put('app/secret/a', 'second');
+  await db.delete('app/secret/a');
+  await db.put('app/secret/b', 'current');
+  await db.put('app/plain', 'new');
+  const seen: string[] = [];
+  for await (const event of watch)
+    if (seen.push(event.type === 'put' ? textOf(event.value) : event.type) === 5) break;
+  assert.deepEqual(seen, [SECRET, 'second', 'delete', 'current', 'new']);
+
+  await assert.rejects(db.get('app/secret/a', { at: version }), TURNED_OFF);
+  await assert.rejects(db.history('app/secret/a'), TURNED_OFF);
+  await assert.rejects(db.watch({ fromVersion: from })[Symbol.asyncIterator]().next(), { code: 'COMPACTED' });
+  const response = await fetch(`http://127.0.0.1:${ports[0]}/v1/history/app/secret/a`);
+  assert.match(await response.text(), TURNED_OFF);
+  const etcd = new EtcdClient(ports[3]!);
+  t.after(() => etcd.close());
+  const range = { key: bytesOf('app/'), range_end: bytesOf('app0'), revision: version + 1 };
+  await assert.rejects(etcd.ask('etcdserverpb.KV', 'Range', range), /compacted/);
+  await assert.rejects(
+    etcd.ask('etcdserverpb.KV', 'Txn', { success: [{ request_range: range }] }),
+    /compacted/,
+  );
+  const watching = etcd.open('etcdserverpb.Watch', 'Watch');
+  watching.send({ create_request: { key: bytesOf('app/secret/a'), start_revision: version + 1 } });
+  const [, ended] = await watching.until(({ length }) => length === 2);
+  assert.deepEqual([ended!.canceled, ended!.events], [true, []]);
+  assert.ok(ended!.compact_revision > version + 3, 'the client can watch again from there');
+
+  const undone = await run('undo', '--prefix', 'app/', '--to', String(from));
+  assert.match(undone.stderr, /skipped the prefix "app\/secret\/"/);
+  assert.deepEqual(
+    [textOf((await db.get('app/plain'))!.value), textOf((await db.get('app/secret/b'))!.value)],
+    ['old', 'current'],
+  );
+
+  assert.equal((await run('compact', '--yes')).code, 0);
+  assert.deepEqual(filesWithSecret(cluster.folder), []);
+});
