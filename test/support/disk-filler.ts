@@ -180,7 +180,7 @@ export class DiskFiller {
     }
   }
 
-  /** Adds data until it is refused although `isCheckpointed`. Changes count twice until then. */
+  /** Adds data until it is refused although `isCheckpointed`. A refusal can end while space is being freed. */
   async fillUp(clients: Clients, type: DataType, isCheckpointed: () => Promise<boolean>): Promise<void> {
     const isFull = async (): Promise<boolean> => {
       if (!(await isCheckpointed())) return false;

@@ -366,7 +366,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /=> add disk space, or delete files outside .* uses 32 MiB of its disk, and other files 128 MiB\); or delete keys/,
     ],
     [
-      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 27, otherBytes: 2 ** 25 } }),
+      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 27, otherBytes: 2 ** 24 } }),
       /=> `kvraft du` shows what uses the space/,
     ],
     [cluster({}, { diskSpace: 'nearly-full' }), /^warning \[1\] .* nearly full =>/],

@@ -29,7 +29,7 @@ export const HOST_FAULTS: readonly Fault[] = [
       const skip = await cluster.startWithClocks();
       const client = await cluster.connect(0);
       const put = (): Promise<boolean> => isAccepted(client.put(`bulk/${randomUUID()}`, randomBytes(MIB)));
-      // A pending checkpoint counts twice, and stops the writes early.
+      // A refusal can end while space is being freed.
       do while (await put());
       while ((await checkpointed(cluster)) && (await put()));
       return {

@@ -82,7 +82,7 @@ interface ReserveHooks {
   readonly release: () => number;
 }
 
-/** What a server tells its peers about its disk. */
+/** What a server reports to its peers about its disk. */
 interface DiskReport {
   readonly level: ServerLevel;
   readonly changeBytesMax: number;

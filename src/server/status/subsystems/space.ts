@@ -75,7 +75,7 @@ export const OLD_COPIES_TAKE_SPACE = 'the files from before its rebuild take the
 const ADD_SPACE = 'add disk space, or delete files outside the data directory';
 
 /** A server's own journal, and the files that it is freeing or receiving, count as other files. They take less than this. */
-const OTHER_SHARE_MIN = 1 / 2;
+const OTHER_SHARE_MIN = 1 / 4;
 const OTHER_BYTES_MIN = 4 * 1024 * 1024;
 
 /** Names the other files on the disks of these servers, if they take enough to matter. Otherwise it is empty. */
