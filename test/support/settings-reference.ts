@@ -85,7 +85,8 @@ function releaseTable(): Table {
   const table = [['Added in', 'Settings']];
   for (let release = 2; release <= RELEASE; release++) {
     const names = CONFIG_SETTINGS.filter(([, row]) => row.release === release).map(([name]) => name);
-    table.push([versionFor(release), [...(NESTED_BY_RELEASE[release] ?? []), ...names].map(code).join(', ')]);
+    const added = [...(NESTED_BY_RELEASE[release] ?? []), ...names];
+    if (added.length > 0) table.push([versionFor(release), added.map(code).join(', ')]);
   }
   return table;
 }
