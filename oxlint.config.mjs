@@ -29,7 +29,7 @@ const wrappers = {
     'src/base/{direct-socket,replace-file,retry}.ts',
     'src/common/input/files.ts',
     'src/common/program-version.ts',
-    'src/common/{crash-record,output-files,own-directories,process-limits,source-file}.ts',
+    'src/common/{crash-record,memory-files,output-files,own-directories,process-limits,source-file}.ts',
     'src/base/listening-port.ts',
     'src/replication/wal/node-vfs.ts',
     'src/replication/wal/*-lock.ts',
