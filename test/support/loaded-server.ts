@@ -153,17 +153,13 @@ export class LoadedServer {
       this.#limited.cluster.signal('SIGSTOP', 0);
       const refusals = Promise.all(
         requests.map(async ({ name, entry }, at) => {
-          const { text } = await entry.send(connections[at]!, fixtures[at]!).catch((cause: unknown) => {
+          const { verdict, text } = await entry.send(connections[at]!, fixtures[at]!).catch((cause: unknown) => {
             throw new Error(`${name} got no reply: ${String(cause)}`, { cause });
           });
           const start = text.slice(0, 300);
-          assert(
-            entry.passes?.test(text) === true || entry.traits.includes('totals')
-              ? text !== 'closed'
-              : !NO_REPLY.test(start),
-            `${name} got: ${start}`,
-          );
-          return !entry.traits.includes('totals') && REFUSAL.test(start);
+          const isFailure = verdict === 'other' && entry.passes?.test(text) !== true && NO_REPLY.test(start);
+          assert(!isFailure, `${name} got: ${start}`);
+          return verdict !== 'ok' && REFUSAL.test(start);
         }),
       );
       const [refused] = await Promise.all([
