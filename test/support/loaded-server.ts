@@ -12,6 +12,7 @@ import {
   type Ports,
   type Protocol,
 } from './policy/entry.ts';
+import { http } from './policy/http.ts';
 import { rpc, setOp, type RpcConnection } from './policy/rpc.ts';
 import { createRoot, setPassword, setRole } from './policy/server.ts';
 import { anonymousBytesOf, cpuSeconds } from './process-usage.ts';
@@ -19,13 +20,15 @@ import { until } from './processes.ts';
 
 /** The directory of another build to test, such as that of an earlier release. */
 const BUILD = process.env['KVRAFT_TEST_BUILD'];
-export const PATIENCE_MS = 600_000;
+const PATIENCE_MS = 600_000;
 /** Only these differ from the defaults, so that a busy machine causes no timeout. */
 const SETTINGS = { requestTimeoutMs: PATIENCE_MS, diskStallMsMax: PATIENCE_MS };
+/** How long the server can answer none of the requests that it has. */
+const SILENCE_MS_MAX = 180_000;
 /** Stays below the limit on queued logins per address. */
 const LOGINS_MAX = 40;
 
-const REFUSAL = /OVERLOADED|^503 |too many requests|TRYAGAIN/;
+const REFUSAL = /"not-applied","retryable":true|^503 |too many requests|TRYAGAIN/;
 const NO_REPLY = /^\s*$|\bclosed$|TIMEOUT|INTERNAL|internal error/;
 
 export interface Request {
@@ -97,13 +100,24 @@ export class LoadedServer {
     return askAdmin({ host, port, timeoutMs: PATIENCE_MS }, request);
   }
 
-  /** Releases before 6 have no accounts but two. */
-  async unaccountedMib(): Promise<number> {
-    const status = await until('the server responds', () => this.#limited.cluster.status(0), PATIENCE_MS);
-    const { memory, logBytes, unflushedBytes } = status;
-    return Math.round(
-      (memory?.unaccountedBytes ?? anonymousBytesOf(this.#pid) - logBytes - unflushedBytes) / MIB,
-    );
+  /**
+   * The memory beyond the accounts: of the process, and of its objects and buffers. The latter leaves out the free memory that the
+   * allocator keeps after a load. Releases before 6 export no accounts.
+   */
+  async unaccounted(): Promise<{ readonly processMib: number; readonly objectsMib: number }> {
+    using connection = await http.connect(this.ports, this.login);
+    const { body } = await connection.exchange('GET', '/metrics');
+    const sum = (name: string): number =>
+      [...body.matchAll(new RegExp(`^${name}\\S* (\\d+)$`, 'gm'))].reduce(
+        (bytes, [, each]) => bytes + Number(each),
+        0,
+      );
+    const objectBytes = sum('nodejs_heap_size_used_bytes') + sum('nodejs_external_memory_bytes');
+    assert(objectBytes > 0, body.slice(0, 300));
+    return {
+      processMib: Math.round((sum('kvraft_memory_unaccounted_bytes') || anonymousBytesOf(this.#pid)) / MIB),
+      objectsMib: Math.round((objectBytes - sum('kvraft_memory_account_bytes')) / MIB),
+    };
   }
 
   /** Runs one step of a test, and reports the server's peak memory and processor time. */
@@ -117,7 +131,7 @@ export class LoadedServer {
     try {
       const note = (await run()) ?? 'done';
       const seconds = Math.max(0, cpuSeconds(this.#pid) - startS).toFixed(1);
-      const unaccounted = await this.unaccountedMib();
+      const { processMib: unaccounted } = await this.unaccounted();
       this.#t.diagnostic(
         `${name}: ${note}, ${seconds} s, peak ${peakBytes >> 20} MiB, then ${unaccounted} MiB unaccounted`,
       );
@@ -149,25 +163,35 @@ export class LoadedServer {
     const fixtures: Fixture[] = [];
     for (const request of requests) fixtures.push(await this.#fixtureFor(request));
     const connections = await this.connect(requests.map(({ protocol }) => protocol));
-    try {
-      this.#limited.cluster.signal('SIGSTOP', 0);
-      const refusals = Promise.all(
-        requests.map(async ({ name, entry }, at) => {
-          const { verdict, text } = await entry.send(connections[at]!, fixtures[at]!).catch((cause: unknown) => {
-            throw new Error(`${name} got no reply: ${String(cause)}`, { cause });
-          });
-          const start = text.slice(0, 300);
-          const isFailure = verdict === 'other' && entry.passes?.test(text) !== true && NO_REPLY.test(start);
-          assert(!isFailure, `${name} got: ${start}`);
-          return verdict !== 'ok' && REFUSAL.test(start);
-        }),
+    const unanswered = new Map(requests.map(({ name }, at) => [at, name]));
+    let refused = 0;
+    const exchange = async ({ name, entry }: Request, at: number): Promise<void> => {
+      const { verdict, text } = await entry.send(connections[at]!, fixtures[at]!).catch((cause: unknown) => {
+        throw new Error(`${name} got no reply: ${String(cause)}`, { cause });
+      });
+      const start = text.slice(0, 300);
+      if (verdict !== 'ok' && REFUSAL.test(start)) refused++;
+      else if (verdict === 'other' && entry.passes?.test(text) !== true)
+        assert.doesNotMatch(start, NO_REPLY, `${name} got: ${start}`);
+      unanswered.delete(at);
+      silence.refresh();
+    };
+    let silence!: NodeJS.Timeout;
+    const silent = new Promise<never>((_, reject) => {
+      const names = (): string => [...new Set(unanswered.values())].join('; ');
+      silence = setTimeout(
+        () => reject(new Error(`${unanswered.size} requests got no reply: ${names()}`)),
+        SILENCE_MS_MAX,
       );
-      const [refused] = await Promise.all([
-        refusals,
-        nextTurn().then(() => this.#limited.cluster.signal('SIGCONT', 0)),
-      ]);
-      return `${refused.filter(Boolean).length} of ${requests.length} refused`;
+    });
+    const { cluster } = this.#limited;
+    try {
+      cluster.signal('SIGSTOP', 0);
+      const resumed = nextTurn().then(() => cluster.signal('SIGCONT', 0));
+      await Promise.race([Promise.all([...requests.map(exchange), resumed]), silent]);
+      return `${refused} of ${requests.length} refused`;
     } finally {
+      clearTimeout(silence);
       for (const connection of connections) connection[Symbol.dispose]();
     }
   }

@@ -8,7 +8,7 @@ import { mayHaveHiddenLimit, memoryLimitBytes } from '../../common/process-limit
 
 const MIB = 1024 * 1024;
 /** What does not shrink: Node.js, the young generation, the store's thread and the sessions. */
-const FIXED_BYTES = 128 * MIB;
+export const FIXED_BYTES = 128 * MIB;
 /** The share of the rest that one request can use. The share of V8's heap limit is higher, because a request also uses buffers. */
 const REQUEST_SHARE = 0.4;
 const REQUEST_HEAP_SHARE = 3 / 4;

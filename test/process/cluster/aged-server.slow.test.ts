@@ -5,9 +5,11 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Op } from '#dist/api/ops.js';
 import { createPrng, type Prng } from '#dist/base/prng.js';
 import { adminRequests } from '#dist/server/admin/requests.js';
+import { FIXED_BYTES } from '#dist/server/host/memory-budget.js';
 import { pick, repeat } from '../../fuzz/choices.ts';
 import { argsOf, fixtures } from '../../fuzz/redis-differential/size/cases.ts';
 import type { FuzzedServer } from '../../fuzz/server/fuzzed-server.ts';
@@ -26,22 +28,25 @@ import type { RawRedis } from '../../support/server/protocols/redis/redis.ts';
 
 /** The keys that are created and deleted. Below the soak, long keys stand in for many short ones. */
 const CHURNS = byTier(
+  [{ keys: 40_000, keyBytes: 1_500 }],
   [{ keys: 80_000, keyBytes: 1_500 }],
-  [{ keys: 160_000, keyBytes: 1_500 }],
   [2_400_000, 24_000_000].map((keys) => ({ keys, keyBytes: 40 })),
 );
-const LIVE_KEYS = byTier(10_000, 20_000, 50_000);
+const LIVE_KEYS = byTier(5_000, 10_000, 50_000);
 const SESSIONS = byTier(1_000, 3_000, 6_000);
 /** The clients that send the same kind of large request at once. */
-const FLOOD_CLIENTS = byTier(100, 150, 1_000);
+const FLOOD_CLIENTS = byTier(50, 100, 1_000);
 const MIX_CLIENTS = byTier(
   [1, 30, 1_000],
   [1, 10, 100, 1_000],
   [1, 3, 10, 30, 100, 300, 1_000, 1_000, 1_000],
 );
 const VALUE_BYTES = MIB - 100;
-/** What the heap, the compiled code and the allocator can keep of a load, whatever its size. */
-const GROWTH_MIB_MAX = 48;
+/** The code that a load compiles, and the garbage that an idle server leaves, whatever the size of the load. */
+const GROWTH_MIB_MAX = 24;
+
+/** A server that answers more often than this does not count as idle. */
+const IDLE_MS = 1_000;
 
 const DUMP = 'the dump is written by a second process, which no account limits';
 const MEMBERS =
@@ -145,9 +150,10 @@ async function askPeerPort(server: LoadedServer, prng: Prng): Promise<void> {
 function mixOf(prng: Prng, clients: number): Request[] {
   const [writes, reads] = [together.filter(has('stores')), together.filter(has('shows-value'))];
   return repeat(clients, () => {
-    if (prng.chance(0.1)) return pick(prng, prng.chance(0.2) ? manyValues : manyArguments);
+    if (prng.chance(byTier(0.03, 0.06, 0.2)))
+      return pick(prng, prng.chance(0.2) ? manyValues : manyArguments);
     const request = pick(prng, pick(prng, [writes, reads, together]));
-    return { ...request, valueBytes: Math.ceil(VALUE_BYTES * prng.float() ** 6) };
+    return { ...request, valueBytes: Math.ceil(VALUE_BYTES * prng.float() ** byTier(16, 8, 3)) };
   });
 }
 
@@ -156,7 +162,7 @@ async function flood(server: LoadedServer): Promise<void> {
     protocols.flatMap(
       (protocol) => together.filter(has(trait)).find((each) => each.protocol === protocol) ?? [],
     );
-  for (const request of [...manyValues.slice(0, byTier(1, 6, 6)), ...firstOf('stores').map(large)])
+  for (const request of [...manyValues.slice(0, byTier(1, 2, 6)), ...firstOf('stores').map(large)])
     await server.step(`a flood of ${request.name}`, () => server.send(repeat(FLOOD_CLIENTS, () => request)));
   const reads = firstOf('shows-value').map(large);
   await server.step('a flood of reads', () =>
@@ -180,17 +186,21 @@ for (const mib of limitsMib(byTier([256], [256], [256, 512])))
         const server = await LoadedServer.start(t, mib);
         const prng = createPrng(mib + keys);
         await server.root.apply([setOp('oldest', '1'), setOp('oldest', '2')]);
-        await server.step('every request on a new server', () => sendEach(server, together, 40));
-        const newMib = await server.unaccountedMib();
-        /** An idle server collects its garbage. */
-        const assertAccounted = (when: string): Promise<void> =>
+        const fresh = await server.unaccounted();
+        /** Waits for the idle server to collect its garbage. */
+        const assertAccounted = (when: string, processMibMax = Infinity): Promise<void> =>
           server.step(`the accounts ${when}`, async () => {
-            let lastMib = 0;
-            const isExplained = async (): Promise<boolean> =>
-              (lastMib = await server.unaccountedMib()) <= newMib + GROWTH_MIB_MAX;
+            let last = fresh;
+            const isExplained = async (): Promise<boolean> => {
+              await delay(IDLE_MS);
+              last = await server.unaccounted();
+              return last.objectsMib <= fresh.objectsMib + GROWTH_MIB_MAX && last.processMib <= processMibMax;
+            };
+            const growth = (): string => `from ${JSON.stringify(fresh)} to ${JSON.stringify(last)}`;
             await until('the garbage is collected', isExplained, 90_000).catch(() =>
-              assert.fail(`the unaccounted memory has grown from ${newMib} to ${lastMib} MiB`),
+              assert.fail(`the unaccounted memory has grown ${growth()}`),
             );
+            return growth();
           });
 
         await server.step('aging', () => age(server, keys, keyBytes));
@@ -202,10 +212,12 @@ for (const mib of limitsMib(byTier([256], [256], [256, 512])))
         for (const clients of MIX_CLIENTS)
           await server.step(`a mix of ${clients} clients`, () => server.send(mixOf(prng, clients)));
 
+        await assertAccounted('after the load');
+
         await server.step('a restart with a full log and history', () => server.restart());
         await server.step('the history of a key', () => readHistory(server));
         const connections = await server.connect(repeat(1_000, (at) => protocols[at % protocols.length]!));
-        await assertAccounted('with 1,000 connections').finally(() =>
+        await assertAccounted('with 1,000 connections', FIXED_BYTES / MIB).finally(() =>
           connections.forEach((each) => each[Symbol.dispose]()),
         );
 

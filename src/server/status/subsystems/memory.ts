@@ -20,6 +20,7 @@ const ACCOUNTS = {
   unflushed: ({ store }) => store.dirtyBytes,
   readCache: ({ store }) => store.cachedBytes,
   changes: ({ machine }) => machine.changeLogBytes,
+  history: ({ machine }) => machine.historyMemoryBytes,
   scans: ({ machine }) => machine.pinned.bytes,
   sessions: ({ machine }) => machine.sessionCount * SESSION_BYTES + machine.recordedReplyBytes,
   leases: ({ machine }) => machine.leaseCount * LEASE_BYTES,
