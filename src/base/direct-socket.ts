@@ -9,6 +9,10 @@ import { Socket, type OnReadOpts, type Server, type SocketConstructorOpts } from
 interface Handle {
   /** -1 on Windows, and after the socket has closed. */
   readonly fd?: number;
+  /** True while the stream wants input. */
+  readonly reading?: boolean;
+  readStart?(): void;
+  readStop?(): void;
 }
 
 const IS_NODE = !('bun' in process.versions || 'deno' in process.versions);
@@ -68,6 +72,17 @@ export function withDirectReads(accepted: Socket, takenBytes = 0): Socket {
   // The server counts the connection until the accepted socket is destroyed.
   socket.once('close', () => accepted.destroy());
   return socket;
+}
+
+/**
+ * Stops or restarts the reads of a TLS socket, beside its `pause` or `resume`. A paused stream would otherwise fill its buffer, which
+ * takes over 100 KiB for each connection. The stream is not aware of the stop, and so does not undo it.
+ */
+export function setTlsReading(socket: Socket, reads: boolean): void {
+  const handle = IS_ENABLED && 'encrypted' in socket ? handleOf(socket) : null;
+  if (handle?.reading !== true) return;
+  if (reads) handle.readStart?.();
+  else handle.readStop?.();
 }
 
 /** The descriptor for `writeDirectly`, or -1. */

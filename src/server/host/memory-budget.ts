@@ -21,6 +21,8 @@ const CLIENT_SHARE = 0.3;
 const LARGE_VALUE_BYTES = 4.5 * limits.valueBytesCeiling;
 /** What an idle connection takes. */
 export const CONNECTION_BYTES = 16 * 1024;
+/** With TLS, Node.js adds the state of OpenSSL and a buffer for one read. */
+export const TLS_CONNECTION_BYTES = 96 * 1024;
 
 export interface MemoryBudget {
   /** The memory that the server's process can use. */

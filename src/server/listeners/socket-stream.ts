@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
-import { descriptorOf, withDirectReads, writeDirectly } from '../../base/direct-socket.ts';
+import { descriptorOf, setTlsReading, withDirectReads, writeDirectly } from '../../base/direct-socket.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
@@ -78,11 +78,13 @@ export class SocketStream implements ClientStream {
   }
 
   pause(): void {
-    if (!this.#isHttp1) this.#socket.pause();
+    if (this.#isHttp1) return;
+    this.#socket.pause();
+    setTlsReading(this.#socket, false);
   }
 
   resume(): void {
-    if (!this.#isHttp1) this.#socket.resume();
+    if (!this.#isHttp1) this.#resume();
   }
 
   /**
@@ -90,13 +92,18 @@ export class SocketStream implements ClientStream {
    * could lose the last replies.
    */
   end(): void {
-    this.#socket.resume();
+    this.#resume();
     this.#hasEnded = true;
     if (this.#waiting.length === 0) this.#end();
   }
 
   destroy(): void {
     this.#socket.destroy();
+  }
+
+  #resume(): void {
+    if (this.#socket.isPaused() && !this.#isHttp1) setTlsReading(this.#socket, true);
+    this.#socket.resume();
   }
 
   #serveBytes(handler: StreamHandler): void {

@@ -1,6 +1,6 @@
 /** What the memory of a server holds, and how much of it no account explains (docs/adr/0070-memory-accounts.md). */
 import { anonymousMemoryBytes } from '../../../common/process-limits.ts';
-import { CONNECTION_BYTES } from '../../host/memory-budget.ts';
+import { CONNECTION_BYTES, TLS_CONNECTION_BYTES } from '../../host/memory-budget.ts';
 import type { ServerParts } from '../parts.ts';
 import type { Fields, Metrics } from '../subsystem.ts';
 
@@ -13,7 +13,8 @@ const LEASE_BYTES = 256;
  * labels of `kvraft_memory_account_bytes`.
  */
 const ACCOUNTS = {
-  connections: ({ admission }) => admission.connections * CONNECTION_BYTES,
+  connections: ({ admission, tls }) =>
+    admission.connections * (tls === null ? CONNECTION_BYTES : TLS_CONNECTION_BYTES),
   clients: ({ service }) => service.memory.bytes,
   proposals: ({ replica }) => replica.requests.measures.proposals.bytes,
   log: ({ replica }) => replica.node.logBytes,
