@@ -35,7 +35,7 @@ for (const [name, workload] of Object.entries(workloads))
     assert(crowd.peakBytes > LIMIT / 4, 'the requests overlap');
   });
 
-test('random mixes of protocols, sizes, pipelines and speeds stay within the bound, and nobody is disconnected', () => {
+test('random mixes of protocols, sizes, pipelines and speeds stay within the bound, and no client is disconnected', () => {
   const all = Object.values(workloads);
   for (let seed = 1; seed <= sample(12); seed++) {
     const crowd = new Crowd(seed, LIMIT);

@@ -513,11 +513,6 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.known.keys(from, limit);
   }
 
-  /** The cache of the history, and its indexes that are not in a file yet. */
-  get historyMemoryBytes(): number {
-    return this.#parts.history.memoryBytes;
-  }
-
   /** The accounted size of the changes kept in memory. */
   get changeLogBytes(): number {
     return this.#parts.changes.bytes;

@@ -13,7 +13,7 @@ import { FIXED_BYTES } from '#dist/server/host/memory-budget.js';
 import { pick, repeat } from '../../fuzz/choices.ts';
 import { argsOf, fixtures } from '../../fuzz/redis-differential/size/cases.ts';
 import type { FuzzedServer } from '../../fuzz/server/fuzzed-server.ts';
-import { valueOf, type Schema } from '../../fuzz/server/http-targets.ts';
+import { valueOf } from '../../fuzz/server/http-targets.ts';
 import { byTier } from '../../support/full.ts';
 import { LoadedServer, type Request } from '../../support/loaded-server.ts';
 import { limitsMib, MIB, withoutMemoryGroups as skip } from '../../support/memory-groups.ts';
@@ -137,7 +137,7 @@ async function askPeerPort(server: LoadedServer, prng: Prng): Promise<void> {
   const noAddresses = { ownedPort: () => assert.fail('a request with an address must be left out') };
   for (const [ask, { shape, needs }] of Object.entries(adminRequests)) {
     if (ask in LEFT_OUT) continue;
-    const fields = valueOf(prng, shape.schema as Schema, noAddresses as unknown as FuzzedServer) as object;
+    const fields = valueOf(prng, shape.schema, noAddresses as unknown as FuzzedServer) as object;
     const reply =
       needs === 'secret'
         ? await server.askPeerPort({ ask, ...fields })
@@ -186,11 +186,16 @@ for (const mib of limitsMib(byTier([256], [256], [256, 512])))
         const server = await LoadedServer.start(t, mib);
         const prng = createPrng(mib + keys);
         await server.root.apply([setOp('oldest', '1'), setOp('oldest', '2')]);
+        // The sandbox of scripts reserves a large buffer, of which it touches little.
+        const runScript = (): Promise<string> =>
+          server.send(blocksOf('EVAL', [['EVAL', 'return 1', '0']]).slice(0, 1));
+        await runScript();
         const fresh = await server.unaccounted();
         /** Waits for the idle server to collect its garbage. */
         const assertAccounted = (when: string, processMibMax = Infinity): Promise<void> =>
           server.step(`the accounts ${when}`, async () => {
             let last = fresh;
+            await runScript();
             const isExplained = async (): Promise<boolean> => {
               await delay(IDLE_MS);
               last = await server.unaccounted();

@@ -29,7 +29,7 @@ export class ThreadStream implements ClientStream {
   /** Input that was delivered, and has not been reported as consumed. */
   #consumedBytes = 0;
   #isPaused = false;
-  /** True until the client thread is told to resume, which waits until `#unread` is empty. */
+  /** True if the client thread has paused the socket. It resumes only once `#unread` is empty. */
   #isSocketPaused = false;
   /** Input that was already in transit when the stream was paused. Null marks the end of input. */
   #unread: RingQueue<Buffer | null> | null = null;
