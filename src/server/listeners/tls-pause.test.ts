@@ -20,7 +20,7 @@ test('the input of a paused TLS connection stays in its socket', async (t) => {
   t.after(() => server.close());
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  const client = connect({ port, host: '127.0.0.1', rejectUnauthorized: false, noDelay: true });
+  const client = connect({ port, host: '127.0.0.1', rejectUnauthorized: false }).setNoDelay();
   t.after(() => client.destroy());
   const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
   const stream = new SocketStream(

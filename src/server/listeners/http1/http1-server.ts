@@ -149,11 +149,24 @@ export class Http1Server {
   #refuseIfIncomplete(error: Error, socket: Socket): void {
     const connection = this.#connections.get(socket);
     if (connection === undefined) return this.#refuse(error, socket);
+    if (connection.requests[0]?.takeWasPaused() === true)
+      return this.#extendTimeout(error, socket, connection);
     const previous = connection.latest?.complete === true ? connection.latest : null;
     afterInput(nodeClock, () => {
       const { latest } = connection;
       if (latest === previous || latest?.complete !== true) this.#refuse(error, socket);
     });
+  }
+
+  /** The client could not send while the server had paused its request. Node.js reports the timeout of a request only once. */
+  #extendTimeout(error: Error, socket: Socket, connection: Connection): void {
+    const { latest } = connection;
+    const timer = nodeClock.setTimer(this.#server.requestTimeout, () => {
+      socket.off('close', cancel);
+      if (connection.latest === latest && latest?.complete !== true) this.#refuseIfIncomplete(error, socket);
+    });
+    const cancel = (): void => timer.cancel();
+    socket.once('close', cancel);
   }
 
   /** Closes a connection whose input is malformed or timed out, after responding to its earlier requests. */

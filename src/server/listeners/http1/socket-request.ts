@@ -23,6 +23,7 @@ export class SocketRequest extends Http1Request {
   /** The request stream must not be resumed before `receive`, or its buffered data would be lost. */
   #isReceiving = false;
   #isPaused = false;
+  #wasPaused = false;
   #takesLong = false;
   #hasInputEnded = false;
   /** True if the whole response was passed to Node.js, but ending it waits for the end of the request body. */
@@ -52,7 +53,7 @@ export class SocketRequest extends Http1Request {
 
   pause(): void {
     if (this.isOver) return;
-    this.#isPaused = true;
+    this.#isPaused = this.#wasPaused = true;
     if (this.#isReceiving) this.#request.pause();
   }
 
@@ -97,6 +98,13 @@ export class SocketRequest extends Http1Request {
   takesLong(): void {
     this.#takesLong = true;
     this.#endIfGone();
+  }
+
+  /** True if the body has been paused at any time since the last call. */
+  takeWasPaused(): boolean {
+    const wasPaused = this.#wasPaused;
+    this.#wasPaused = this.#isPaused;
+    return wasPaused;
   }
 
   /** Called when no more input will arrive, because the client half-closed or sent a malformed request. */
