@@ -44,6 +44,8 @@ const MIX_CLIENTS = byTier(
 const VALUE_BYTES = MIB - 100;
 /** The code that a load compiles, and the garbage that an idle server leaves, whatever the size of the load. */
 const GROWTH_MIB_MAX = 24;
+/** A load of large requests leaves more behind: 25 to 42 MiB, which levels off when the load is repeated. */
+const LOADED_GROWTH_MIB_MAX = 56;
 
 /** A server that answers more often than this does not count as idle. */
 const IDLE_MS = 1_000;
@@ -192,14 +194,18 @@ for (const mib of limitsMib(byTier([256], [256], [256, 512])))
         await runScript();
         const fresh = await server.unaccounted();
         /** Waits for the idle server to collect its garbage. */
-        const assertAccounted = (when: string, processMibMax = Infinity): Promise<void> =>
+        const assertAccounted = (
+          when: string,
+          growthMibMax = GROWTH_MIB_MAX,
+          processMibMax = Infinity,
+        ): Promise<void> =>
           server.step(`the accounts ${when}`, async () => {
             let last = fresh;
             await runScript();
             const isExplained = async (): Promise<boolean> => {
               await delay(IDLE_MS);
               last = await server.unaccounted();
-              return last.objectsMib <= fresh.objectsMib + GROWTH_MIB_MAX && last.processMib <= processMibMax;
+              return last.objectsMib <= fresh.objectsMib + growthMibMax && last.processMib <= processMibMax;
             };
             const growth = (): string => `from ${JSON.stringify(fresh)} to ${JSON.stringify(last)}`;
             await until('the garbage is collected', isExplained, 90_000).catch(() =>
@@ -217,20 +223,21 @@ for (const mib of limitsMib(byTier([256], [256], [256, 512])))
         for (const clients of MIX_CLIENTS)
           await server.step(`a mix of ${clients} clients`, () => server.send(mixOf(prng, clients)));
 
-        await assertAccounted('after the load');
+        await assertAccounted('after the load', LOADED_GROWTH_MIB_MAX);
 
         await server.step('a restart with a full log and history', () => server.restart());
         await server.step('the history of a key', () => readHistory(server));
         const connections = await server.connect(repeat(1_000, (at) => protocols[at % protocols.length]!));
-        await assertAccounted('with 1,000 connections', FIXED_BYTES / MIB).finally(() =>
+        await assertAccounted('with 1,000 connections', GROWTH_MIB_MAX, FIXED_BYTES / MIB).finally(() =>
           connections.forEach((each) => each[Symbol.dispose]()),
         );
 
         const sendAlone = async (discards: boolean): Promise<void> => {
           for (const request of everyRequest.filter(has('alone')))
             if (/flush|compact/i.test(request.name) === discards) {
-              await server.step(request.name, () => server.send([request]));
-              await server.enableAuthentication();
+              await server.step(request.name, () =>
+                server.send([request]).finally(() => server.enableAuthentication()),
+              );
             }
         };
         await sendAlone(false);
