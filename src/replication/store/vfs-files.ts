@@ -103,6 +103,8 @@ export class VfsFiles implements BackendFiles {
   waitingBytesMax = 64 * 1024 * 1024;
   /** The remaining size of the removed files whose blocks are being freed. */
   #freeingBytes = 0;
+  /** The free space that they lead to. The disk shows a freed block before its callback runs, so adding them can count it twice. */
+  #freedBytesMax = Infinity;
   reportDamage: (error: Error) => void = () => undefined;
   prefetcher: DiskPrefetcher | null = null;
 
@@ -158,9 +160,14 @@ export class VfsFiles implements BackendFiles {
   }
 
   freeBytes(): number {
+    return this.#freeAfterRemovals() - this.waitingBytes;
+  }
+
+  #freeAfterRemovals(): number {
     try {
       // The directory itself does not exist until the first file is written.
-      return freeIn(dirname(this.#path)) + this.#freeingBytes - this.waitingBytes;
+      const bytes = freeIn(dirname(this.#path));
+      return Math.max(bytes, Math.min(bytes + this.#freeingBytes, this.#freedBytesMax));
     } catch {
       // The space is unknown, so only a failed write can show that the disk is full.
       return Infinity;
@@ -283,6 +290,7 @@ export class VfsFiles implements BackendFiles {
         this.#freeingBytes += bytes - remainingBytes;
         remainingBytes = bytes;
       };
+      this.#freedBytesMax = this.#freeAfterRemovals() + (file?.bytes ?? 0);
       try {
         const free = this.#vfs.detach(`${this.#path}/${name}`, setRemaining);
         this.#operations.start();
