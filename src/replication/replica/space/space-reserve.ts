@@ -379,7 +379,9 @@ export class SpaceReserve {
     const state = `${store.position.index} ${space.isFull} ${isPinned}`;
     if (state === this.#reclaimedState) return;
     this.#reclaimedState = state;
-    if (space.isFull || this.#freeBytes < RESERVE_FREE_SHARE * this.reserveBytes) machine.space?.shed();
+    // The history keeps the pages that removals replace, and the leader compacts it more slowly than they can.
+    const leftBytes = this.#freeBytes - this.#waitingChangeBytes;
+    if (space.isFull || leftBytes < RESERVE_FREE_SHARE * this.reserveBytes) machine.space?.shed();
     // A backup keeps the files that it reads, so rewriting them would only take more space.
     if (!isPinned) machine.space?.reclaim(this.#isUrgent);
     this.#isReclaiming = true;
