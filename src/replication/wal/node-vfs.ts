@@ -170,7 +170,7 @@ function checkSpace(directory: string, size: number, done: Done): void {
     }
     // If the free space is unknown, the preallocation itself detects a full disk.
     const free = freeBytes(directory, space);
-    const message = `ENOSPC: the disk is full: ${directory} has ${free} bytes left, but ${size} are needed`;
+    const message = `ENOSPC: the disk is full in ${directory}: it has ${free} bytes left, but ${size} are needed`;
     done(free >= size ? null : Object.assign(new Error(message), { code: 'ENOSPC' }));
   });
 }
