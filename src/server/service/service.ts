@@ -124,6 +124,7 @@ export class Service {
       replica.traces,
     );
     this.activity = activity;
+    activity.slowLog.hidesValues = () => !machine.withheld.isEmpty;
     machine.timer = activity.times;
     if (gate.auditor !== null) machine.redis.reportAccesses();
     this.leader = replica.leaderContact;

@@ -199,7 +199,7 @@ export class Activity implements Subjects {
   ): void {
     const samples = durationMs >= HEAVY_MS || valueBytes >= HEAVY_BYTES ? this.#heavy : this.#light;
     if (samples.wants(nowMs)) samples.add(sampleOf(caller, request, key, isWrite, durationMs, valueBytes));
-    if (durationMs >= this.slowLog.floorMs) this.slowLog.add(caller, request, key, durationMs);
+    if (durationMs >= this.slowLog.floorMs) this.slowLog.add(caller, request, key, isWrite, durationMs);
     // A Redis connection adds its commands itself, in the order in which they arrive.
     if (this.feed.isOn && caller.protocol !== 'redis') {
       const { protocol, peer } = caller;

@@ -1,4 +1,5 @@
 /** What SLOWLOG and LATENCY report: the requests of all protocols that ran for long, without the time that they waited. */
+import { redisKeyOf } from '../../../api/collections/commands.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { describeOp } from '../../../state/machine/describe.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
@@ -67,9 +68,21 @@ const NO_SPIKES: Spikes = { history: [], maxMs: 0, sumMs: 0, count: 0 };
 /** The last three digits of an id are those of the server's. */
 const ID_STEP = 1_000;
 
+/** Keeps the command and its first key. The mark is the one that Redis uses for passwords. */
+function redacted(entry: SlowLogEntry): SlowLogEntry {
+  const names = [entry.key, redisKeyOf(entry.key)?.name];
+  return {
+    ...entry,
+    args: entry.args.map((arg, at) => (at === 0 || names.includes(arg) ? arg : '(redacted)')),
+  };
+}
+
 export class SlowLog {
   /** A request that runs for less is of no interest. */
   floorMs = 0;
+  /** True while a quota turns the history off. The arguments of writes could then reveal deleted values. */
+  hidesValues: () => boolean = () => false;
+  readonly #writes = new WeakSet<SlowLogEntry>();
   readonly #clock: Clock;
   readonly #serverId: number;
   #settings = DEFAULTS;
@@ -87,12 +100,12 @@ export class SlowLog {
     return this.#settings;
   }
 
-  add(caller: Caller, request: Executed, key: string, durationMs: number): void {
+  add(caller: Caller, request: Executed, key: string, isWrite: boolean, durationMs: number): void {
     const atMs = Math.floor(this.#clock.wallMs());
     if (durationMs >= this.#spikeFloorMs) this.#addSpike(Math.floor(atMs / 1_000), Math.round(durationMs));
     if (durationMs < this.#entryFloorMs) return;
     this.#lastId = Math.max(this.#lastId + ID_STEP, atMs * ID_STEP + (this.#serverId % ID_STEP));
-    this.#entries.unshift({
+    const entry = {
       id: this.#lastId,
       atMs,
       durationUs: Math.round(durationMs * 1_000),
@@ -101,13 +114,18 @@ export class SlowLog {
       address: endpoint(caller.peer.address, caller.peer.port),
       name: caller.clientName,
       user: caller.user,
-    });
+    };
+    if (isWrite) this.#writes.add(entry);
+    this.#entries.unshift(entry);
     this.#entries.splice(this.#settings['slowlog-max-len']);
   }
 
   answer({ limit, user, reset, settings }: SlowLogQuestion): SlowLogAnswer {
     const entries = this.#entries.filter((entry) => user === undefined || entry.user === user);
-    const answer = { entries: entries.slice(0, limit), length: entries.length, spikes: this.#spikes };
+    const shown = entries
+      .slice(0, limit)
+      .map((entry) => (this.#writes.has(entry) && this.hidesValues() ? redacted(entry) : entry));
+    const answer = { entries: shown, length: entries.length, spikes: this.#spikes };
     if (reset === 'entries') this.#entries = [];
     if (reset === 'spikes') this.#spikes = NO_SPIKES;
     if (settings !== undefined) this.#configure(settings);
