@@ -111,8 +111,8 @@ export const problems = {
       bytes === undefined
         ? null
         : {
-            summary: `a cache evicts keys before its quota is reached, because the disks have space for only about ${bytesText(bytes)} of it`,
-            nextStep: `add disk space, or lower its limit below that; ${command('du')} shows what else uses the space`,
+            summary: `a cache has evicted keys before its quota was reached, because the disks had space for only about ${bytesText(bytes)} of it`,
+            nextStep: `add disk space, or lower its limit to two thirds of that; ${command('du')} shows the servers' other data, and this warning ends ten minutes after the last such eviction`,
           },
     ),
   },
