@@ -82,8 +82,8 @@ export interface QuotaLimits {
   readonly requests?: number | undefined;
   /** Deletes keys to stay within `keys` and `bytes`, instead of refusing writes. From release 5. */
   readonly evict?: EvictionPolicy | undefined;
-  /** False if no request may read the values that the keys had earlier. From release 6. */
-  readonly history?: false | undefined;
+  /** False if no request may read the values that the keys had earlier. A change that omits it keeps it. From release 6. */
+  readonly history?: boolean | undefined;
 }
 
 export type QuotaChange =
@@ -290,7 +290,7 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
     bytes: isLimit,
     requests: isLimit,
     evict: isOptional(isEvictionPolicy),
-    history: isOptional((value) => value === false),
+    history: isOptional((value) => typeof value === 'boolean'),
   },
   'remove-quota': { prefix: isPrefix },
   'set-settings': { settings: isSettingChanges },

@@ -367,7 +367,7 @@ function needOf(op: Op): { readonly name: string; readonly release: number } {
     return { name: 'denying commands', release: releaseOf('deniedCommands') };
   if (op.op === 'access' && op.change?.action === 'add-token' && op.change.label !== undefined)
     return { name: 'labeling a token', release: releaseOf('tokenDetails') };
-  if (op.op === 'access' && op.change?.action === 'set-quota' && op.change.history === false)
+  if (op.op === 'access' && op.change?.action === 'set-quota' && op.change.history !== undefined)
     return { name: 'turning the history off', release: releaseOf('quotasWithoutHistory') };
   if (op.op === 'access' && op.change?.action === 'set-quota' && op.change.evict !== undefined)
     return { name: 'eviction', release: releaseOf('eviction') };

@@ -13,7 +13,7 @@ export interface QuotaOptions extends CallOptions {
   readonly requests?: number;
   /** Deletes keys by this policy to stay within `keys` and `bytes`, instead of refusing writes. */
   readonly evict?: EvictionPolicy;
-  /** If `false`, no request can read a value once it has been replaced or deleted. */
+  /** If `false`, no request can read a value once it has been replaced or deleted. If omitted, it stays as it is. */
   readonly history?: boolean;
 }
 

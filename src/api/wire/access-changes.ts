@@ -15,8 +15,6 @@ import { EVICTION_POLICIES, isEvictionPolicy } from '../eviction-policies.ts';
 import type { OpStatus } from '../replies.ts';
 import { releaseOfChanges, type SettingChanges } from '../settings.ts';
 
-type GivenQuota = Omit<QuotaLimits, 'history'> & { readonly history?: boolean | undefined };
-
 const quoted = (name: unknown): string => JSON.stringify(name);
 
 /** Throws `INVALID_ARGUMENT`, as do the other checks. */
@@ -59,17 +57,20 @@ export function checkedLabel(label: unknown): string {
   throw invalid(`a label must have 1 to ${limits.nameCharsMax} characters, and no control characters`);
 }
 
-/** Returns the limits as they are stored. `history: true` is the default. */
-export function checkedQuota({ history, ...limits }: GivenQuota): QuotaLimits {
-  const { keys, bytes, requests, evict } = limits;
+/** Returns only the fields that are set. */
+export function checkedQuota({ keys, bytes, requests, evict, history }: QuotaLimits): QuotaLimits {
   if (evict !== undefined && !isEvictionPolicy(evict))
     throw invalid(`invalid eviction policy ${quoted(evict)}: use one of ${EVICTION_POLICIES.join(', ')}`);
   if (history !== undefined && typeof history !== 'boolean') throw invalid('history must be a boolean');
   if (evict !== undefined && (keys ?? bytes) === undefined)
     throw invalid('a quota that evicts must set keys or bytes');
-  if ((keys ?? bytes ?? requests) === undefined && history !== false)
-    throw invalid('a quota must set at least one of keys, bytes and requests, or turn the history off');
-  return defined({ keys, bytes, requests, evict, history: history === false ? history : undefined });
+  if ((keys ?? bytes ?? requests) === undefined && history !== false) {
+    const otherwise = history
+      ? ': to turn the history on without a limit, remove the quota'
+      : ', or turn the history off';
+    throw invalid(`a quota must set at least one of keys, bytes and requests${otherwise}`);
+  }
+  return defined({ keys, bytes, requests, evict, history });
 }
 
 export const settingsUnsupported = (changes: SettingChanges = {}): KvraftError =>
@@ -93,10 +94,10 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
       'UNSUPPORTED_VERSION',
       'labeling a token requires version 0.5.0 or newer on the servers',
     );
-  if (status === 'not-applied' && change.action === 'set-quota' && change.history === false)
+  if (status === 'not-applied' && change.action === 'set-quota' && change.history !== undefined)
     return new KvraftError(
       'UNSUPPORTED_VERSION',
-      'turning the history off requires version 0.6.0 or newer on the servers',
+      'turning the history off or on requires version 0.6.0 or newer on the servers',
     );
   if (status === 'not-applied' && change.action === 'set-quota' && change.evict !== undefined)
     return new KvraftError('UNSUPPORTED_VERSION', 'eviction requires version 0.5.0 or newer on the servers');

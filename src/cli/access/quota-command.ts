@@ -2,16 +2,20 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
 import { defined } from '../../base/defined.ts';
 import { lineText } from '../../base/escape.ts';
-import type { Bytes, QuotaInfo, QuotaOptions, QuotaUse } from '../../client/index.ts';
+import type { Bytes, QuotaInfo, QuotaOptions, Quotas, QuotaUse } from '../../client/index.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import { jsonOption } from '../keys/arguments.ts';
 import { runOnKeys } from '../keys/command-keys.ts';
 import { databaseOption, type KeyNaming } from '../keys/key-naming.ts';
 import { jsonBytes } from '../keys/output.ts';
 import type { ClientSession } from '../connection/session.ts';
+import { printNotice } from '../program/errors.ts';
 import { tableOf } from '../terminal/table.ts';
 
 type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests' | 'evict' | 'history'>;
+
+const HISTORY_IS_ON =
+  'the history is on again, so values that were deleted earlier can be read: kvraft compact discards them';
 
 export function registerQuota(program: Command, session: ClientSession): void {
   const quota = program
@@ -21,7 +25,7 @@ export function registerQuota(program: Command, session: ClientSession): void {
 
   session
     .addOptions(quota.command('set'))
-    .description('set the quota of a prefix, replacing any existing quota')
+    .description('set the quota of a prefix, replacing its limits')
     .argument('<prefix>', 'key prefix; an empty prefix matches all keys')
     .option('--keys <number>', 'maximum number of keys', parseNumber)
     .option('--bytes <size>', 'maximum size of keys and values, such as 500MB or 1GiB', parseSize)
@@ -31,6 +35,7 @@ export function registerQuota(program: Command, session: ClientSession): void {
         .choices(EVICTION_POLICIES)
         .preset('allkeys-lru'),
     )
+    .option('--history', 'turn the history on again')
     .option('--no-history', 'let no request read a value once it has been replaced or deleted')
     .addOption(databaseOption())
     .addHelpText(
@@ -43,8 +48,14 @@ export function registerQuota(program: Command, session: ClientSession): void {
     .action((prefix: string, { keys, bytes, requests, evict, history }: Limits, command: Command) =>
       runOnKeys(session, command, async ({ quotas }, signal, names) => {
         const limits = defined({ keys, bytes, requests, evict, history });
+        const old = await quotaOf(quotas, names.prefix(prefix), signal);
         await quotas.set(names.prefix(prefix), { ...limits, signal });
         await session.write('OK\n');
+        const dropped = old === undefined ? [] : optionsOf(old).filter(([name]) => !(name in limits));
+        const options = dropped.map(([name, value]) => `--${name} ${value}`).join(' ');
+        if (options !== '')
+          printNotice(`the quota no longer has ${options}: to keep that, repeat the command with it`, {});
+        if (history === true && old?.history === false) printNotice(HISTORY_IS_ON, {});
         await names.hint();
       }),
     );
@@ -56,8 +67,10 @@ export function registerQuota(program: Command, session: ClientSession): void {
     .addOption(databaseOption())
     .action((prefix: string, _options: object, command: Command) =>
       runOnKeys(session, command, async ({ quotas }, signal, names) => {
+        const old = await quotaOf(quotas, names.prefix(prefix), signal);
         await quotas.remove(names.prefix(prefix), { signal });
         await session.write('OK\n');
+        if (old?.history === false) printNotice(HISTORY_IS_ON, {});
       }),
     );
 
@@ -74,6 +87,17 @@ export function registerQuota(program: Command, session: ClientSession): void {
       }),
     );
 }
+
+async function quotaOf(quotas: Quotas, prefix: Bytes, signal: AbortSignal): Promise<QuotaInfo | undefined> {
+  const all = await quotas.list({ signal });
+  return all.find((quota) => Buffer.from(quota.prefix).equals(Buffer.from(prefix)));
+}
+
+/** The options of `quota set` that give a quota its limits. */
+const optionsOf = ({ keys, bytes, requests, eviction }: QuotaInfo): [string, string | number | null][] =>
+  Object.entries({ keys: keys.max, bytes: bytes.max, requests, evict: eviction?.policy ?? null }).filter(
+    ([, value]) => value !== null,
+  );
 
 const named = (quotas: readonly QuotaInfo[], naming: KeyNaming): QuotaInfo[] =>
   quotas

@@ -44,8 +44,9 @@ export async function applyRedisSettings(
 ): Promise<void> {
   const deadlineMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
   const quota = machine.quotas.find(REDIS_PREFIX);
-  const history = isMemoryOnly && supports(machine.release, 'quotasWithoutHistory') ? false : undefined;
   const { limits = {} } = quota ?? {};
+  const hasHistory = !isMemoryOnly || !supports(machine.release, 'quotasWithoutHistory');
+  const history = hasHistory === (limits.history ?? true) ? limits.history : hasHistory;
   const isCurrent = limits.bytes === bytes && limits.evict === evict && limits.history === history;
   const change = isCurrent ? null : maxmemoryChange(quota, { bytes, evict, history });
   if (change !== null) await changeAccess(service, change, deadlineMs);

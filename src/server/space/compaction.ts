@@ -83,6 +83,10 @@ class CompactionRun {
       const message = `version ${version} does not exist yet: the current version is ${machine.version}`;
       throw invalid(message);
     }
+    if (!this.#isWhole && !machine.withheld.isEmpty)
+      this.#notes.add(
+        'The deleted values of keys without a history stay in the files. To erase them, discard the whole history.',
+      );
     const first = await this.#survey();
     const disks = first.responses.map(({ answer }) => answer.disk);
     const oldestBefore = machine.oldestVersionIn('main');
@@ -115,6 +119,10 @@ class CompactionRun {
     return result(0, outcomes);
   }
 
+  get #isWhole(): boolean {
+    return this.#request.keepMs === undefined && this.#request.version === undefined;
+  }
+
   /** A server that is left out keeps its garbage, and its scans do not hold back the compaction. */
   /** Only a real compaction waits for a busy server. */
   #survey(): Promise<Survey> {
@@ -142,10 +150,9 @@ class CompactionRun {
   async #compactHistory(first: Survey): Promise<string | null> {
     const { machine, service, clock, ask } = this.#host;
     let latest = first;
-    const isWhole = this.#request.keepMs === undefined && this.#request.version === undefined;
     // Sessions record replies such as that of GETDEL. The command drops those that are overdue, even if the history is empty.
-    const erases = isWhole && !machine.withheld.isEmpty;
-    if (isWhole) {
+    const erases = this.#isWhole && !machine.withheld.isEmpty;
+    if (this.#isWhole) {
       if (erases) await this.#pause(limits.replySparedMs);
       latest = await this.#afterRemovals(first);
       // Only a file that has ended before the compaction can be removed.

@@ -207,7 +207,9 @@ export class Quotas {
       this.#storage.delete(keyOf(prefix));
     } else {
       if (old === undefined && this.#quotas.size >= limits.quotasMax) return 'too-large';
-      const { keys, bytes, requests, evict, history } = change;
+      const { keys, bytes, requests, evict } = change;
+      // Whoever changes a limit, perhaps with an older client, must not reveal the deleted values by accident.
+      const history = (change.history ?? old?.limits.history) === false ? false : undefined;
       // A policy that covers other keys needs another count.
       const isKept =
         old !== undefined && (evict === undefined || coverageOf(evict) === coverageOf(old.limits.evict));

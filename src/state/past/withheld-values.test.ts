@@ -26,6 +26,16 @@ const ENDS: Record<string, Op | null> = {
   expired: null,
 };
 
+test('the history stays off when the limits change, until a change turns it on', () => {
+  const redis = withSecret();
+  const { quotas, withheld } = redis.opened.machine;
+  const change = { action: 'set-quota', prefix: OFF.change.prefix, keys: 10 } as const;
+  redis.client.do(1, { op: 'access', change });
+  assert.throws(() => withheld.check(KEY), WITHHELD);
+  redis.client.do(1, { op: 'access', change: { ...change, history: true } });
+  assert.deepEqual([withheld.isEmpty, quotas.find(change.prefix)?.limits.history], [true, undefined]);
+});
+
 for (const [how, op] of Object.entries(ENDS))
   test(`no read returns a value that was ${how} under a quota without history`, () => {
     const redis = withSecret();

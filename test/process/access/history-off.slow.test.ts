@@ -38,10 +38,13 @@ test('redis-server without persistence withholds deleted values, and kvraft comp
   server = await service.start('kvraft', ...flags);
   assert.match(server.log, /"level":40.*does not keep the data off the disk.*kvraft compact/);
   redis = service.client();
+  await redis.config('SET', 'slowlog-log-slower-than', 0);
   await redis.set('expiring', SECRET, 'PX', 1);
   await redis.del('large', 'hash');
   assert.equal(await redis.rpop('list'), SECRET);
   assert.equal(await redis.getdel('small'), SECRET);
+  const slowLog = JSON.stringify(await redis.slowlog('GET', 128));
+  assert.ok(slowLog.includes('expiring') && !slowLog.includes(SECRET), slowLog);
 
   for (const line of [
     'history small',
@@ -122,6 +125,13 @@ test('in a cluster, watches get every change, and no protocol returns a deleted 
     ['old', 'current'],
   );
 
+  assert.equal((await run('quota', 'set', 'app/secret/', '--keys', '9')).stderr, '');
+  await assert.rejects(db.history('app/secret/a'), TURNED_OFF);
+  assert.match((await run('compact', '--keep-history')).stdout, /deleted values .* stay in the files/);
   assert.equal((await run('compact', '--yes')).code, 0);
   assert.deepEqual(filesWithSecret(cluster.folder), []);
+
+  const { stderr } = await run('quota', 'set', 'app/secret/', '--bytes', '1MB', '--history');
+  assert.match(stderr, /no longer has --keys 9:[^]*the history is on again/);
+  assert.deepEqual(await db.quotas.list().then((all) => all.map(({ history }) => history)), [undefined]);
 });

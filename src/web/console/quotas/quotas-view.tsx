@@ -201,7 +201,7 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
               prefix,
               ...limits,
               ...(evict !== '' && { evict }),
-              ...(!history && { history }),
+              ...((!history || quota?.history === false) && { history }),
             }
       }
       done={quota === null ? 'Quota created.' : 'Quota saved.'}

@@ -43,7 +43,8 @@ export function parseMaxmemory(name: string, value: string): QuotaLimits | strin
 /** Keeps the quota's other limits. Returns null if there is nothing to change. */
 export function maxmemoryChange(quota: ShownQuota | null, given: QuotaLimits): QuotaChange | null {
   const limits = { ...quota?.limits, ...given };
-  if (Object.values(limits).some((limit) => limit !== undefined))
+  // A history that is on is the default, and needs no quota.
+  if (Object.values(limits).some((limit) => limit !== undefined && limit !== true))
     return { action: 'set-quota', prefix: REDIS_PREFIX, ...limits };
   return quota === null ? null : { action: 'remove-quota', prefix: REDIS_PREFIX };
 }
