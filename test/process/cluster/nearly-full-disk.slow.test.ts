@@ -187,12 +187,12 @@ test(
   },
 );
 
-/** Fills a disk until less than the smallest reserve is left, even once the log has shrunk. */
-async function nearlyFill(cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<void> {
-  const { walBytesOnDisk = 0 } = (await cluster.status(id)) ?? {};
-  disk.fill(8 * MIB - walBytesOnDisk);
-  await until('the server notices', async () => cluster.logs.get(id)?.includes('the disk is nearly full'));
-}
+/** Fills a disk until less than the smallest reserve is left, and takes what the server frees in response. */
+const nearlyFill = (cluster: ProcessCluster, id: number, disk: SmallDisk): Promise<unknown> =>
+  until('the server notices', async () => {
+    disk.fill(7 * MIB);
+    return cluster.logs.get(id)?.includes('the disk is nearly full');
+  });
 
 test('every protocol can remove data, but not add any, while a majority lacks space', { skip }, async () => {
   const [RedisPort = 0, HttpPort = 0, MemcachedPort = 0, EtcdPort = 0, otherPort = 0] = await freePorts(5);
