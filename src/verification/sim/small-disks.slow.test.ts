@@ -9,7 +9,8 @@ import { runPrimaryBackupWorld } from './primary-backup/world.ts';
 import { SMALL_LOG, Stage } from './scenarios/stage.ts';
 import { runWorld } from './world.ts';
 
-const SEEDS = byTier(16, 40, 400);
+/** Most runs only make writes wait, so it takes this many for a quorum to become nearly full. */
+const SEEDS = byTier(40, 40, 400);
 const ONLY_WORKLOAD = {
   typedClients: 0,
   furtherClients: 0,

@@ -42,8 +42,8 @@ const MIX_CLIENTS = byTier(
   [1, 3, 10, 30, 100, 300, 1_000, 1_000, 1_000],
 );
 const VALUE_BYTES = MIB - 100;
-/** The code that a load compiles, and the garbage that an idle server leaves, whatever the size of the load. */
-const GROWTH_MIB_MAX = 24;
+/** Compiled code, garbage, and the small caches without an account. They level off at 28 MiB, however much is written. */
+const GROWTH_MIB_MAX = 36;
 /** A load of large requests leaves more behind: 25 to 42 MiB, which levels off when the load is repeated. */
 const LOADED_GROWTH_MIB_MAX = 56;
 
