@@ -387,7 +387,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'cache-limited-by-disk': [
     [
       cluster({ cacheBytesOnDiskMax: 2_048 }),
-      /^warning \[\] a cache evicts .* about 2 KiB of it => add disk space/,
+      /^warning \[\] a cache has evicted .* about 2 KiB of it => add disk space/,
     ],
   ],
   'quota-nearly-used': [

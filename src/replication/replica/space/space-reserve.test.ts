@@ -126,10 +126,11 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
   user.unsavedBytes = 33 * MIB;
   assert.deepEqual(tickAt(200), [true, 'checkpoint']);
   user.unsavedBytes = 0;
-  assert.deepEqual(tickAt(127), [true, 'urgent']);
-  assert.deepEqual(tickAt(63), [true, 'shed', 'urgent']);
+  // The next entry can change 64 MiB.
+  assert.deepEqual(tickAt(128), [true, 'urgent']);
+  assert.deepEqual(tickAt(127), [true, 'shed', 'urgent']);
   store.pinned = {};
-  assert.deepEqual(tickAt(127), [true], 'the files of a backup are not rewritten');
+  assert.deepEqual(tickAt(128), [true], 'the files of a backup are not rewritten');
   store.checkpointError = new Error('the disk is full');
   assert.equal(reserve.mustWait, false);
 });
