@@ -5,7 +5,7 @@ import { defaultKvOptions } from '#dist/state/options.js';
 import { Admission } from '#dist/server/listeners/admission.js';
 import type { ClientConnection } from '#dist/server/listeners/client-connection.js';
 import { KvraftError } from '#dist/common/errors.js';
-import { rangeOf } from '#dist/state/access/permissions.js';
+import { rangeOf } from '#dist/api/transaction.js';
 import { readChanges } from '#dist/server/service/watch/pages.js';
 import type { KvService } from '#dist/server/service/kv-service.js';
 import { defaultInFlightBytesMax, defaultUnsentBytesMax } from '#dist/server/listeners/request-connection.js';

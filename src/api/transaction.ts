@@ -156,6 +156,11 @@ export function* touchedBy({
   return undefined;
 }
 
+/** Returns the range of keys with this prefix. */
+export function rangeOf(prefix: string): KeyRange {
+  return { start: prefix, end: prefixEnd(prefix) };
+}
+
 /** Returns the exclusive end of the range of keys with this prefix, or null if it has no upper bound. */
 export function prefixEnd(prefix: string): string | null {
   let length = prefix.length;

@@ -2,10 +2,10 @@
 import type { Send } from '../../api/collections/commands.ts';
 import type { Source } from '../../api/collections/read.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
-import { includesRange, prefixEnd, type KeyRange } from '../../api/transaction.ts';
+import { includesRange, rangeOf, type KeyRange } from '../../api/transaction.ts';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import { lineText } from '../../base/escape.ts';
-import type { Bytes, Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
+import type { Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { copyCollection, redisOf } from '../../client/collections.ts';
@@ -179,17 +179,14 @@ async function partsWithHistory(
   client: Client,
   { prefix, signal }: PrefixUndo,
 ): Promise<{ readonly parts: KeyRange[]; readonly skipped: Uint8Array[] }> {
-  const rangeOf = (bytes: Bytes): KeyRange => {
-    const start = textOf(Buffer.from(bytes));
-    return { start, end: prefixEnd(start) };
-  };
   const [parts, skipped]: [KeyRange[], Uint8Array[]] = [[], []];
-  let rest = rangeOf(prefix);
+  const whole = rangeOf(textOf(Buffer.from(prefix)));
+  let rest = whole;
   // Quotas are listed in the order of their prefixes.
   for (const quota of await client.quotas.list({ signal })) {
     if (quota.history !== false) continue;
-    const gap = rangeOf(quota.prefix);
-    if (includesRange(gap, rangeOf(prefix)))
+    const gap = rangeOf(textOf(Buffer.from(quota.prefix)));
+    if (includesRange(gap, whole))
       throw new KvraftError(
         'COMPACTED',
         'these keys cannot be reverted, because a quota turns their history off',

@@ -1,9 +1,8 @@
 import type { KeyUsage } from '../../api/http/usage.ts';
-import type { KeyRange } from '../../api/transaction.ts';
+import { rangeOf, type KeyRange } from '../../api/transaction.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
-import { rangeOf } from '../../state/access/permissions.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { reportOf } from '../../state/usage/report.ts';
 import type { UsageQuery } from '../../state/usage/usage-scan.ts';

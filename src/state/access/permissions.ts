@@ -1,4 +1,4 @@
-import { prefixEnd } from '../../api/transaction.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import type { Grants, KeyRange, PermissionLevel } from '../../api/access-change.ts';
 
 /** A user's permissions, as key ranges. A permission on all keys also covers resources that are not keys. */
@@ -76,11 +76,6 @@ export const commandDenial = (user: string, command: string): string =>
 
 export const ALL_PERMISSIONS = new Permissions([{ read: [], write: [], manage: [''] }]);
 export const NO_PERMISSIONS = new Permissions([]);
-
-/** Returns the range of keys with this prefix. */
-export function rangeOf(prefix: string): KeyRange {
-  return { start: prefix, end: prefixEnd(prefix) };
-}
 
 /** Merges ranges into sorted, disjoint ranges that cover the same keys. */
 function joined(ranges: readonly KeyRange[]): KeyRange[] {

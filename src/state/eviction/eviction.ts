@@ -5,8 +5,7 @@
  * them against the replicated state before it deletes it.
  */
 import type { Usage } from '../../api/access-change.ts';
-import { intersectionOf } from '../../api/transaction.ts';
-import { rangeOf } from '../access/permissions.ts';
+import { intersectionOf, rangeOf } from '../../api/transaction.ts';
 import type { Victim } from '../commands.ts';
 import type { KvOptions } from '../options.ts';
 import { isEvictable, type EvictingQuota, type Quotas } from '../keys/quotas.ts';

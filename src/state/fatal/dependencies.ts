@@ -4,8 +4,8 @@ import {
   isInRange,
   oneKey,
   onlyKeyOf,
-  prefixEnd,
   touchedBy,
+  rangeOf,
   type KeyRange,
 } from '../../api/transaction.ts';
 import { namedKeys } from '../redis/table.ts';
@@ -66,7 +66,7 @@ function rangesOf(op: Op): { readonly right: string; readonly range: KeyRange }[
   return [
     ...[...namedKeys(op.request)].map(({ right, key, isPrefix }) => ({
       right,
-      range: isPrefix === true ? { start: key, end: prefixEnd(key) } : oneKey(key),
+      range: isPrefix === true ? rangeOf(key) : oneKey(key),
     })),
     ...(op.request.watched ?? []).map(({ key }) => ({ right: 'read', range: oneKey(key) })),
   ];

@@ -2,7 +2,6 @@ import { assert } from '../../base/assert.ts';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateKey } from '../../replication/store/store.ts';
-import { rangeOf } from '../access/permissions.ts';
 import { ANY_KEY, NO_KEY, type ChangeType } from '../format/change-event.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { KeyUses } from './key-uses.ts';
@@ -28,7 +27,7 @@ import {
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { DatabaseObserver } from './key-observer.ts';
 import type { StateHash } from '../format/state-hash.ts';
-import { intersectionOf, onlyKeyOf, type KeyRange } from '../../api/transaction.ts';
+import { intersectionOf, onlyKeyOf, rangeOf, type KeyRange } from '../../api/transaction.ts';
 import type { LazyValues, ValueStorage } from '../values/value-storage.ts';
 
 const RECORDS = prefixRange(namespaces.record);

@@ -21,7 +21,7 @@ import { MetadataEntry } from '../format/metadata.ts';
 import type { StateHash } from '../format/state-hash.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
-import { prefixEnd, includesRange, type KeyRange } from '../../api/transaction.ts';
+import { prefixEnd, includesRange, rangeOf, type KeyRange } from '../../api/transaction.ts';
 import { contentBytes, recordLease, recordVersion, storedExpiryMs } from '../format/records.ts';
 import type { OpStatus } from '../../api/replies.ts';
 
@@ -164,8 +164,7 @@ export class Quotas {
 
   /** The same for all changes in a range. */
   isBriefRange(range: KeyRange, includesCaches: boolean): boolean {
-    const covers = (prefix: string): boolean =>
-      includesRange({ start: prefix, end: prefixEnd(prefix) }, range);
+    const covers = (prefix: string): boolean => includesRange(rangeOf(prefix), range);
     if (this.withoutHistory.some(covers)) return true;
     return (
       includesCaches &&
@@ -346,7 +345,7 @@ export class Quotas {
   rangeDeleted(range: KeyRange, version: number): void {
     this.#nextMs = undefined;
     for (const quota of this.#quotas.values()) {
-      if (!includesRange(range, { start: quota.prefix, end: prefixEnd(quota.prefix) })) continue;
+      if (!includesRange(range, rangeOf(quota.prefix))) continue;
       this.#unsaved.add(Object.assign(reset(quota), { cursor: null, countsFrom: version }));
     }
   }

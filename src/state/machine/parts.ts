@@ -3,7 +3,7 @@ import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
 import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { Access } from '../access/access.ts';
-import { rangeOf } from '../access/permissions.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import { AtomicRemoval } from '../keys/atomic-removal.ts';
 import { ClusterClock } from '../cluster/clock.ts';
 import { Alarms } from '../cluster/alarms.ts';

@@ -5,7 +5,7 @@
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { supports } from '../../common/releases.ts';
-import { commandDenial, rangeOf, type Permissions } from '../access/permissions.ts';
+import { commandDenial, type Permissions } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import {
   collectionType,
@@ -18,7 +18,7 @@ import {
 import { recordTimeBase, timeBase, type CollectionType, type TimeOffsets } from '../format/records.ts';
 import type { ShownQuota } from '../../api/access-change.ts';
 import type { EvictionPolicy } from '../../api/eviction-policies.ts';
-import { isInRange, type KeyRange } from '../../api/transaction.ts';
+import { isInRange, rangeOf, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
 import { Collection, type RemovedPages } from './collection.ts';

@@ -1,6 +1,7 @@
 /** Predicts whether a user is allowed to run a command, for ACL DRYRUN, ACL LOG and `redis.acl_check_cmd`. */
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
-import { rangeOf, type Permissions } from '../access/permissions.ts';
+import type { Permissions } from '../access/permissions.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import { option } from './arguments.ts';
 import { channelsOf, containersOf, keysOf, rightOf, type Command, type CommandRow } from './command.ts';
 import { parseFlags } from './flags.ts';

@@ -10,7 +10,7 @@ import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
 import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
 import type { Commands } from '../../api/collections/commands.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
-import { rangeOf } from '../access/permissions.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { changeRecord, timeBase } from '../format/records.ts';

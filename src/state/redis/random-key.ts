@@ -3,7 +3,7 @@
  * prefixes of the keys. It can reach any key, but favors those with a rare prefix.
  */
 import { supports } from '../../common/releases.ts';
-import { rangeOf } from '../access/permissions.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import type { Database } from './database.ts';
 import { UNITS_PER_MS } from './work.ts';
 

@@ -5,7 +5,7 @@
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { KeyRange } from '../../api/access-change.ts';
-import { rangeOf } from '../access/permissions.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import { epochOfRequest } from '../legacy/request-clock.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../format/records.ts';

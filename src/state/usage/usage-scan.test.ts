@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { checkSaved, open, remove, run, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { createPrng } from '../../base/prng.ts';
-import { rangeOf } from '../access/permissions.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import { ValueFile } from '../values/value-file.ts';
 import type { UsageRow } from './prefix-table.ts';
 import { reportOf, type UsageReport } from './report.ts';

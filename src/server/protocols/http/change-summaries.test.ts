@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { rangeOf } from '../../../state/access/permissions.ts';
+import { rangeOf } from '../../../api/transaction.ts';
 import { MachineService } from '#test/support/server/service/machine-service.js';
 import type { Cursor } from '../../service/watch/pages.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { limits } from '../../../common/limits.ts';
 import { nodeClock } from '../../../base/node-clock.ts';
-import { rangeOf } from '../../../state/access/permissions.ts';
+import { rangeOf } from '../../../api/transaction.ts';
 import { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { bothWays as test } from '#test/support/server/listeners/threads/both-ways.js';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { invalid } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { rangeOf } from '../../../state/access/permissions.ts';
+import { rangeOf } from '../../../api/transaction.ts';
 import type { ChangeEvent } from '../../../state/format/change-event.ts';
 import type { KvService } from '../../service/kv-service.ts';
 import { readChanges, type Cursor } from '../../service/watch/pages.ts';

@@ -11,6 +11,7 @@ import {
   onlyKeyOf,
   putsOf,
   touchedBy,
+  rangeOf,
   type TransactionRequest,
 } from '../../../api/transaction.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
@@ -101,7 +102,7 @@ export class Policy {
     );
     for (const { key } of namedKeys(request)) keys.delete(key);
     const ranges = accesses.flatMap(({ key, isPrefix, isAllowed }) =>
-      isAllowed && isPrefix ? { start: key, end: prefixEnd(key) } : [],
+      isAllowed && isPrefix ? rangeOf(key) : [],
     );
     this.#setup.rates.charge(principal.peer, [...keys, ranges]);
   }
@@ -285,8 +286,7 @@ function missingForAdmin(action: string, permissions: Permissions): string | nul
 /** Most Redis writes reveal something about the old value, so they need both permissions. */
 function missingForRedis(request: RedisRequest, permissions: Permissions): string | null {
   for (const { right, key, isPrefix } of namedKeys(request)) {
-    if (isPrefix && !permissions.mayRange(right, key, prefixEnd(key)))
-      return onRange(right, { start: key, end: prefixEnd(key) });
+    if (isPrefix && !permissions.mayRange(right, key, prefixEnd(key))) return onRange(right, rangeOf(key));
     if (!permissions.may(right, key)) return onKey(right, key);
     if (!permissions.may('read', key)) return onKey('read', key);
   }
@@ -371,7 +371,7 @@ function* countedByRedis(
 ): Generator<string | readonly KeyRange[]> {
   for (const { key } of namedKeys(request)) yield key;
   for (const start of scannedPrefixes(request)) {
-    const range = { start, end: prefixEnd(start) };
+    const range = rangeOf(start);
     yield permissions?.partsOf('read', range) ?? [range];
   }
 }

@@ -1,8 +1,7 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { KvraftError } from '../../../common/errors.ts';
 import { databaseOf, REDIS_PREFIX } from '../../../api/redis/request.ts';
-import { intersectionOf, type KeyRange } from '../../../api/transaction.ts';
-import { rangeOf } from '../../../state/access/permissions.ts';
+import { intersectionOf, rangeOf, type KeyRange } from '../../../api/transaction.ts';
 import type { KeyObserver } from '../../../state/keys/key-observer.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { PrefixIndex } from '../watch/prefix-index.ts';

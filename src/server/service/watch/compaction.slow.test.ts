@@ -10,7 +10,7 @@ import { textOf } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { createPrng, type Prng } from '../../../base/prng.ts';
 import { RELEASE } from '../../../common/releases.ts';
-import { rangeOf } from '../../../state/access/permissions.ts';
+import { rangeOf } from '../../../api/transaction.ts';
 import { decodeCommand, type ExpireCommand } from '../../../state/commands.ts';
 import { scopeOf, scopeOfKey } from '../../../state/format/history-shares.ts';
 import type { RecordView } from '../../../state/format/records.ts';

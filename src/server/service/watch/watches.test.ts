@@ -5,7 +5,7 @@ import { Guard } from '../../../common/guard.ts';
 import { limits } from '../../../common/limits.ts';
 import { RELEASE } from '../../../common/releases.ts';
 import { createPrng } from '../../../base/prng.ts';
-import { rangeOf } from '../../../state/access/permissions.ts';
+import { rangeOf } from '../../../api/transaction.ts';
 import { Client, open, remove, run, set } from '#test/support/state/kv.js';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { TestService } from '#test/support/server/service/service.js';

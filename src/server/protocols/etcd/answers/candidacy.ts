@@ -1,7 +1,6 @@
 import { bytesOf, textOf } from '../../../../base/byte-strings.ts';
 import { KvraftError } from '../../../../common/errors.ts';
-import { rangeOf } from '../../../../state/access/permissions.ts';
-import { prefixEnd, oneKey, type KeyRange } from '../../../../api/transaction.ts';
+import { prefixEnd, oneKey, rangeOf, type KeyRange } from '../../../../api/transaction.ts';
 import type { Answers, Call } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';

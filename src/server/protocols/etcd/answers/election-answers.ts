@@ -1,6 +1,6 @@
 import { textOf } from '../../../../base/byte-strings.ts';
 import type { KvraftError } from '../../../../common/errors.ts';
-import { rangeOf } from '../../../../state/access/permissions.ts';
+import { rangeOf } from '../../../../api/transaction.ts';
 import type { Answers } from '../calls.ts';
 import type { EtcdBackend } from '../etcd-backend.ts';
 import { EtcdError } from '../etcd-error.ts';

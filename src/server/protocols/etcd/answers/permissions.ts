@@ -1,7 +1,7 @@
 /** Converts between kvraft's grants and etcd's permissions: READ, WRITE or both, on a key or a range. */
 import { bytesOf, textOf } from '../../../../base/byte-strings.ts';
 import type { Grants, KeyRange, RangeGrant } from '../../../../api/access-change.ts';
-import { rangeOf } from '../../../../state/access/permissions.ts';
+import { rangeOf } from '../../../../api/transaction.ts';
 import type { ValueOf } from '../wire/message.ts';
 import type { Permission as PermissionMessage } from '../wire/messages/auth.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { limits } from '../../../../common/limits.ts';
-import { rangeOf } from '../../../../state/access/permissions.ts';
+import { rangeOf } from '../../../../api/transaction.ts';
 import type { GuardedStore } from '#test/support/server/service/access/guarded-store.js';
 import { etcdAnswers } from '../etcd-answers.ts';
 import {

@@ -1,5 +1,6 @@
 /** Converts permissions, which are ranges of keys, to the glob patterns of Redis's ACL rules. */
-import { rangeOf, type Permissions } from '../../../../state/access/permissions.ts';
+import type { Permissions } from '../../../../state/access/permissions.ts';
+import { rangeOf } from '../../../../api/transaction.ts';
 
 const escaped = (text: string): string => text.replace(/[*?[\]\\ ]/g, '\\$&');
 

@@ -2,7 +2,7 @@
 import type { KvraftError } from '../../../../common/errors.ts';
 import { limits } from '../../../../common/limits.ts';
 import { channelBytesMaxAt } from '../../../../state/format/key-sizes.ts';
-import { rangeOf } from '../../../../state/access/permissions.ts';
+import { rangeOf } from '../../../../api/transaction.ts';
 import {
   CHANNEL,
   channelKey,

@@ -5,7 +5,7 @@ import { releaseOf, supports } from '../../../../common/releases.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { encodeReply, map, OK, RedisError, set, type Reply } from '../../../../api/redis/reply.ts';
 import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
-import { rangeOf } from '../../../../state/access/permissions.ts';
+import { rangeOf } from '../../../../api/transaction.ts';
 import { option } from '../../../../state/redis/arguments.ts';
 import type { AccessRequest } from '../../../service/kv-service.ts';
 import type { CacheOwner, TrackingOptions } from '../../../service/redis/tracker.ts';
