@@ -3,8 +3,13 @@
  * all read it, so a new operation starts with a row here.
  */
 import { KvraftError } from '../common/errors.ts';
-import { RELEASE, releaseOf, versionFor } from '../common/releases.ts';
-import { decodeAccessChange, encodeAccessChange, type PermissionLevel } from './access-change.ts';
+import { RELEASE, releaseOf, versionFor, type Feature } from '../common/releases.ts';
+import {
+  decodeAccessChange,
+  encodeAccessChange,
+  type AccessChange,
+  type PermissionLevel,
+} from './access-change.ts';
 import {
   boolean,
   clientName,
@@ -356,21 +361,35 @@ export function leavesNothing(op: Op): boolean {
   return fields.some(({ kind, name }) => kind === 'ttl' && values[name] === EXPIRED);
 }
 
-function needOf(op: Op): { readonly name: string; readonly release: number } {
-  if (op.op === 'access' && op.change?.action === 'set-settings')
-    return { name: 'changing this replicated setting', release: releaseOfChanges(op.change.settings) };
-  if (op.op === 'access' && op.change?.action === 'set-alarm')
-    return { name: 'changing an alarm', release: releaseOf('alarms') };
-  if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.backup === true)
-    return { name: 'the backup permission', release: releaseOf('backupPermission') };
-  if (op.op === 'access' && op.change?.action === 'set-role' && op.change.grants.deny !== undefined)
-    return { name: 'denying commands', release: releaseOf('deniedCommands') };
-  if (op.op === 'access' && op.change?.action === 'add-token' && op.change.label !== undefined)
-    return { name: 'labeling a token', release: releaseOf('tokenDetails') };
-  if (op.op === 'access' && op.change?.action === 'set-quota' && op.change.history !== undefined)
-    return { name: 'turning the history off', release: releaseOf('quotasWithoutHistory') };
-  if (op.op === 'access' && op.change?.action === 'set-quota' && op.change.evict !== undefined)
-    return { name: 'eviction', release: releaseOf('eviction') };
+/** Something that needs a release, with its name for messages. */
+interface Need {
+  readonly name: string;
+  readonly release: number;
+}
+
+/** Returns null for a change that every release with access changes knows. */
+export function needOfChange(change: AccessChange): Need | null {
+  const need = (name: string, feature: Feature): Need => ({ name, release: releaseOf(feature) });
+  switch (change.action) {
+    case 'set-settings':
+      return { name: 'changing this replicated setting', release: releaseOfChanges(change.settings) };
+    case 'set-alarm':
+      return need('changing an alarm', 'alarms');
+    case 'set-role':
+      if (change.grants.backup === true) return need('the backup permission', 'backupPermission');
+      return change.grants.deny === undefined ? null : need('denying commands', 'deniedCommands');
+    case 'add-token':
+      return change.label === undefined ? null : need('labeling a token', 'tokenDetails');
+    case 'set-quota':
+      if (change.history !== undefined) return need('turning the history off or on', 'quotasWithoutHistory');
+      return change.evict === undefined ? null : need('eviction', 'eviction');
+    default:
+      return null;
+  }
+}
+
+function needOf(op: Op): Need {
+  if (op.op === 'access') return (op.change && needOfChange(op.change)) ?? rowOf(op);
   return 'clientName' in op
     ? { name: 'storing a client name', release: releaseOf('leaseClientNames') }
     : rowOf(op);

@@ -1,4 +1,5 @@
 import { invalid, KvraftError } from '../common/errors.ts';
+import { releaseOf } from '../common/releases.ts';
 import { hashPassword } from '../common/password-hash.ts';
 import { makeToken } from '../common/token.ts';
 import { parseReply, type AccessPage } from '../api/rpc/rpc-replies.ts';
@@ -12,7 +13,7 @@ import {
   checkedRole,
   checkedTokenId,
   checkedQuota,
-  settingsUnsupported,
+  serversTooOld,
 } from '../api/wire/access-changes.ts';
 import { settingFault, settingNamed, SETTINGS } from '../api/settings.ts';
 import type { SettingInfo, Settings } from './settings.ts';
@@ -273,7 +274,7 @@ export class SettingsManager implements Settings {
       settingSources,
       requestMemoryBytes: safeMax,
     } = await pageFrom(this.#sender, '', options);
-    if (settings === undefined) throw settingsUnsupported();
+    if (settings === undefined) throw serversTooOld('listing the settings', releaseOf('replicatedSettings'));
     return Object.entries(SETTINGS).flatMap(([name, { default: byDefault, unit, description }]) => {
       const value = settings[name];
       if (value === undefined) return [];

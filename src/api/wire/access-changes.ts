@@ -12,8 +12,8 @@ import {
   type QuotaLimits,
 } from '../access-change.ts';
 import { EVICTION_POLICIES, isEvictionPolicy } from '../eviction-policies.ts';
+import { needOfChange } from '../operations.ts';
 import type { OpStatus } from '../replies.ts';
-import { releaseOfChanges, type SettingChanges } from '../settings.ts';
 
 const quoted = (name: unknown): string => JSON.stringify(name);
 
@@ -73,10 +73,10 @@ export function checkedQuota({ keys, bytes, requests, evict, history }: QuotaLim
   return defined({ keys, bytes, requests, evict, history });
 }
 
-export const settingsUnsupported = (changes: SettingChanges = {}): KvraftError =>
+export const serversTooOld = (name: string, release: number): KvraftError =>
   new KvraftError(
     'UNSUPPORTED_VERSION',
-    `changing or listing these settings requires version ${versionFor(releaseOfChanges(changes))} or newer on the servers`,
+    `${name} requires version ${versionFor(release)} or newer on the servers`,
   );
 
 /** Returns the error for a change that the state machine rejected, or null if it succeeded. */
@@ -86,26 +86,17 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
   if (status === 'not-found') return new KvraftError('NOT_FOUND', missingFor(change));
   if (status === 'exists' && change.action === 'set-user')
     return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
-  // An older server does not apply a change that it cannot decode.
-  if (status === 'not-applied' && change.action === 'set-settings')
-    return settingsUnsupported(change.settings);
-  if (status === 'not-applied' && change.action === 'add-token')
-    return new KvraftError(
-      'UNSUPPORTED_VERSION',
-      'labeling a token requires version 0.5.0 or newer on the servers',
-    );
-  if (status === 'not-applied' && change.action === 'set-quota' && change.history !== undefined)
-    return new KvraftError(
-      'UNSUPPORTED_VERSION',
-      'turning the history off or on requires version 0.6.0 or newer on the servers',
-    );
-  if (status === 'not-applied' && change.action === 'set-quota' && change.evict !== undefined)
-    return new KvraftError('UNSUPPORTED_VERSION', 'eviction requires version 0.5.0 or newer on the servers');
-  if (status === 'not-applied')
-    return invalid(
-      'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
-    );
+  if (status === 'not-applied') return notApplied(change);
   return new KvraftError('INTERNAL', `the server rejected the change with status ${status}`);
+}
+
+/** An older server does not apply a change that it cannot decode. For a role, the same status has a more likely reason. */
+function notApplied(change: AccessChange): KvraftError {
+  const need = change.action === 'set-role' ? null : needOfChange(change);
+  if (need !== null) return serversTooOld(need.name, need.release);
+  return invalid(
+    'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
+  );
 }
 
 function missingFor(change: AccessChange): string {
