@@ -26,7 +26,7 @@ function wrappedImports([pattern, allowed]) {
 /** Files that exist to wrap sockets, files and time. */
 const wrappers = {
   imports: [
-    'src/base/{direct-socket,replace-file,retry}.ts',
+    'src/base/{direct-socket,replace-file,retry,sync-directory}.ts',
     'src/common/input/files.ts',
     'src/common/program-version.ts',
     'src/common/{crash-record,memory-files,output-files,own-directories,process-limits,source-file}.ts',

@@ -11,6 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { syncDirectory } from './sync-directory.ts';
 
 export interface FileOwner {
   readonly uid: number;
@@ -43,26 +44,23 @@ export function replaceFiles(files: readonly NewFile[]): void {
       if (lstatSync(path, { throwIfNoEntry: false })?.isFile() === true) rmSync(path);
     throw error;
   }
-  for (const directory of new Set(files.map((file) => dirname(file.path)))) syncDirectory(directory);
+  for (const directory of new Set(files.map((file) => dirname(file.path)))) syncIfPossible(directory);
 }
 
 /** Creates a file durably. Throws `EEXIST` if the name is taken. A failed write leaves no file that would later count as complete. */
 export function createFile(path: string, text: NewFile['text'], mode?: number): void {
   write({ path, text, mode });
-  syncDirectory(dirname(path));
+  syncIfPossible(dirname(path));
 }
 
-/** Windows, some shared file systems and directories without read permission do not allow a sync. */
+/** Some shared file systems, and directories without read permission, do not allow a sync. */
 const CANNOT_SYNC = ['EACCES', 'EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP'];
 
-function syncDirectory(path: string): void {
-  let directory: number | undefined;
+function syncIfPossible(directory: string): void {
   try {
-    fsyncSync((directory = openSync(path, 'r')));
+    syncDirectory(directory);
   } catch (error) {
     if (!CANNOT_SYNC.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-  } finally {
-    if (directory !== undefined) closeSync(directory);
   }
 }
 

@@ -4,6 +4,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { orNull } from '../../base/or-null.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { remainder } from '../../base/remainder.ts';
+import { DIRECTORIES_ARE_SYNCED, syncDirectory } from '../../base/sync-directory.ts';
 import { BLOCK_BYTES } from './format.ts';
 import { freeBytes } from './free-space.ts';
 import type { Done, FileReader, Vfs, VfsFile, VfsDirectory } from './vfs.ts';
@@ -98,22 +99,6 @@ function makeDirectory(path: string): void {
       // The process may be allowed to create directories in the parent but not to read it.
       if (!(error instanceof Error && 'code' in error && error.code === 'EACCES')) throw error;
     }
-  }
-}
-
-/**
- * A directory sync makes new and renamed entries durable. Windows does not support it, and its file system
- * does not need it.
- */
-const DIRECTORIES_ARE_SYNCED = process.platform !== 'win32';
-
-function syncDirectory(path: string): void {
-  if (!DIRECTORIES_ARE_SYNCED) return;
-  const descriptor = fs.openSync(path, 'r');
-  try {
-    fs.fsyncSync(descriptor);
-  } finally {
-    fs.closeSync(descriptor);
   }
 }
 
