@@ -108,19 +108,36 @@ export interface StoreBackend {
 }
 
 /**
- * Error names and numbers of conditions that may be temporary: no space, no write permission, or too many
- * open files. LMDB reports a full disk as EIO when a page write is short.
+ * The faults that may be temporary, with the name that Node.js reports and the number that LMDB does. LMDB reports a full disk as EIO
+ * when a page write is short.
  */
-const TRANSIENT_CODES: ReadonlySet<unknown> = new Set([
-  ...['ENOSPC', 'EDQUOT', 'EFBIG', 'EIO', 'EROFS', 'EACCES', 'EMFILE', 'ENFILE'],
-  ...[28, 122, 27, 5, 30, 13, 24, 23],
-  -30792, // MDB_MAP_FULL
-]);
+const TRANSIENT_FAULTS = [
+  ['ENOSPC', 28, 'the disk is full'],
+  ['EDQUOT', 122, 'disk quota exceeded'],
+  ['EFBIG', 27, 'file too large'],
+  ['EIO', 5, 'I/O error'],
+  ['EROFS', 30, 'read-only file system'],
+  ['EACCES', 13, 'permission denied'],
+  ['EMFILE', 24, 'too many open files'],
+  ['ENFILE', 23, 'too many open files in the system'],
+  ['MDB_MAP_FULL', -30792, 'the state has reached its maximum size'],
+] as const;
+
+const faultOf = (error: unknown): (typeof TRANSIENT_FAULTS)[number] | undefined =>
+  error instanceof Error && 'code' in error
+    ? TRANSIENT_FAULTS.find(([name, number]) => error.code === name || error.code === number)
+    : undefined;
+
+/** Describes a disk error by its code, or that of its cause. Unlike its message, the result never contains a path. */
+export function describeFault(error: unknown): string {
+  if (!(error instanceof Error)) return "an unexpected error, which the server's log describes";
+  const fault = faultOf(error);
+  return fault === undefined ? describeFault(error.cause) : `${fault[0]}: ${fault[2]}`;
+}
 
 /** Converts a disk error to `NO_SPACE` if a later retry may succeed, and to `STORE_DAMAGED` otherwise. */
 export function diskError(error: unknown, what: string): KvraftError {
-  const code: unknown = error instanceof Error && 'code' in error ? error.code : undefined;
-  const isTransient = TRANSIENT_CODES.has(code);
+  const isTransient = faultOf(error) !== undefined;
   return new KvraftError(isTransient ? 'NO_SPACE' : 'STORE_DAMAGED', `${what}: ${messageOf(error)}`, {
     retryable: isTransient,
     cause: error,

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { Clock } from '../../base/clock.ts';
-import { withoutPaths } from '../replica/space/disk-space.ts';
+import { describeFault } from '../store/backend.ts';
 import { createPrng } from '../../base/prng.ts';
 import { remainder } from '../../base/remainder.ts';
 import { nodeVfs } from './node-vfs.ts';
@@ -230,7 +230,7 @@ test('preallocation fails up front if the file would not fit on the disk', async
     nodeVfs.createPreallocated(`${directory}/file`, 2 ** 52, resolve),
   );
   assert.equal((error as NodeJS.ErrnoException).code, 'ENOSPC');
-  assert.ok(!withoutPaths(String(error)).includes(directory), 'clients can be shown the error');
+  assert.equal(describeFault(error), 'ENOSPC: the disk is full', 'clients learn the reason without the path');
   assert.deepEqual(nodeVfs.list(directory), []);
 });
 

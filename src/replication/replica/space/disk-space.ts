@@ -1,15 +1,11 @@
 import type { Logger } from '../../../base/logger.ts';
-import { isDiskFull } from '../../store/backend.ts';
+import { describeFault, isDiskFull } from '../../store/backend.ts';
 import type { Store } from '../../store/store.ts';
 
 export interface DiskSpaceParts {
   readonly store: Store;
   readonly logger: Logger;
 }
-
-/** Removes the paths from a `refusal`, for users who must not learn the layout of the machine. */
-export const withoutPaths = (refusal: string): string =>
-  refusal.replace(/ '.*[\\/].*'| in \S*[\\/].*?(?=: )/g, '');
 
 /**
  * Tracks whether this server's disk accepts writes: the log must have reserved its next segment, and the last
@@ -25,9 +21,15 @@ export class DiskSpace {
     this.#parts = parts;
   }
 
-  /** Why writes are rejected, or empty if they are accepted. */
+  /** Why writes are rejected, or empty if they are accepted. Every client can see this, so only the log gets the error's message. */
   get refusal(): string {
-    return (this.logError ?? this.#parts.store.checkpointError)?.message ?? '';
+    const error = this.#error;
+    if (error === null) return '';
+    return `cannot write the ${error === this.logError ? 'log' : 'state'}: ${describeFault(error)}`;
+  }
+
+  get #error(): Error | null {
+    return this.logError ?? this.#parts.store.checkpointError;
   }
 
   /** Whether the log or a checkpoint has failed for lack of space, as opposed to another fault. */
@@ -38,11 +40,12 @@ export class DiskSpace {
   /** Logs when the server starts rejecting writes, with the first reason, and when it accepts them again. */
   tick(): void {
     const { logger } = this.#parts;
-    const { refusal } = this;
-    const isRefusing = refusal !== '';
+    const error = this.#error;
+    const isRefusing = error !== null;
     if (isRefusing === this.#wasRefusing) return;
     this.#wasRefusing = isRefusing;
-    if (isRefusing) logger.error({}, `rejecting writes, and reads once this server falls behind: ${refusal}`);
+    if (isRefusing)
+      logger.error({}, `rejecting writes, and reads once this server falls behind: ${error.message}`);
     else logger.info({}, 'accepting writes again');
   }
 }

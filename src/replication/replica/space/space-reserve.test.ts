@@ -215,21 +215,6 @@ test('after a large change, garbage is collected until another one of the same l
   assert.deepEqual([...new Set(limits)], [1_000 * MIB, 475 * MIB]);
 });
 
-test('clients learn why a disk rejects writes, but not where its files are', () => {
-  const { reserve, space } = shortServer();
-  for (const [refusal, shown] of [
-    ["ENOSPC: no space left on device, open '/srv/my data/log/7'", 'ENOSPC: no space left on device, open'],
-    ["EROFS: read-only file system, rename 'data/a' -> 'data/b'", 'EROFS: read-only file system, rename'],
-    [
-      'cannot open the state in /srv/my data/state-1: EIO: i/o error',
-      'cannot open the state: EIO: i/o error',
-    ],
-  ] as const) {
-    space.refusal = refusal;
-    assert.equal(reserve.refusal, shown);
-  }
-});
-
 test('a removal can use the last free space for the log, until a write has failed', () => {
   const { reserve, wal, space, tickAt } = shortServer();
   Object.assign(wal, { unusedBytes: 10_000 });

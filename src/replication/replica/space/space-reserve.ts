@@ -7,7 +7,7 @@ import type { SpaceNotice, Transport } from '../../net/transport.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Store } from '../../store/store.ts';
 import type { Wal } from '../../wal/wal-types.ts';
-import { withoutPaths, type DiskSpace } from './disk-space.ts';
+import type { DiskSpace } from './disk-space.ts';
 import { Freeing } from './freeing.ts';
 import {
   assess,
@@ -167,7 +167,7 @@ export class SpaceReserve {
     const { space } = this.#parts;
     const { refusal } = space;
     if (refusal === '' || (this.acceptsOnlyRemovals && space.isFull && this.#hasLogSpace)) return '';
-    return withoutPaths(refusal);
+    return refusal;
   }
 
   /** Why this many bytes of entries are rejected, or empty. A removal that does not fit into the log of a full disk would block all later ones. */

@@ -1,5 +1,4 @@
 /** Leadership, and the servers and monitors that are down or do not follow the leader. */
-import { withoutPaths } from '../../../replication/replica/space/disk-space.ts';
 import { serverOf, type MemberId } from '../../../replication/raft/types.ts';
 import { halfRestored } from '../../../state/backup/restore.ts';
 import { idsOf, listed, perCluster, perServer, secondsText, type Facts, type Rule } from '../facts.ts';
@@ -33,7 +32,7 @@ export const fields: Fields<ReplicationFields> = {
     read: ({ directory, transport }) => idsOf(directory.servers).filter((id) => transport.connected(id)),
     othersSee: all,
   },
-  refusal: { read: (_, current) => current.refusal, othersSee: withoutPaths },
+  refusal: { read: (_, current) => current.refusal, othersSee: all },
   waiting: {
     read: ({ server, machine }, current) =>
       server.waiting || current.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
