@@ -1,5 +1,5 @@
 import type { KvraftError } from '../../common/errors.ts';
-import { NO_MEMBER, type HardState } from '../raft/types.ts';
+import { NO_MEMBER, type Entry, type HardState } from '../raft/types.ts';
 import { damaged } from './damage.ts';
 import { EntryIndex } from './entry-index.ts';
 import {
@@ -34,10 +34,15 @@ export interface FoundSegment {
   lastIndex: number;
 }
 
+/** Selects entries during recovery, so that finding them needs no second pass. `data` is valid only during the call. */
+export type EntryFilter = (entry: Pick<Entry, 'type' | 'data'>) => boolean;
+
 /** The contents of a log directory before any repair. */
 export interface FoundLog {
   readonly recovered: RecoveredLog;
   readonly entries: EntryIndex;
+  /** The indexes of the entries that the `EntryFilter` has selected, in order. Some may be compacted. */
+  readonly selected: readonly number[];
   /** The state after the last record, with the recovered hard state. */
   readonly state: LogState;
   readonly segments: readonly FoundSegment[];
@@ -64,14 +69,14 @@ interface Tail {
  * the log was durable. Anything missing or corrupt before the furthest such position throws `LOG_DAMAGED`.
  * Corruption after that position is a torn tail.
  */
-export function readLog(vfs: Vfs, directory: string): FoundLog {
+export function readLog(vfs: Vfs, directory: string, selects?: EntryFilter): FoundLog {
   const newestSlot = readSlots(vfs, directory);
   const names = vfs.list(directory).filter((name) => sequenceOf(name) !== null);
   if (names.length > 0 && newestSlot === null) {
     throw damaged(`${directory}/${SLOTS_FILE}`, 0, 'the file is missing, but the directory contains a log');
   }
   checkSequence(directory, names);
-  const replay = new Replay(vfs, directory);
+  const replay = new Replay(vfs, directory, selects);
   const scans = names.map((name) => scan(vfs, directory, name, replay));
   const knownDurable = checkDurable(directory, scans, newestSlot);
   scans.forEach((segment, at) => checkSuccession(scans[at - 1], segment));
@@ -95,7 +100,7 @@ function scan(vfs: Vfs, directory: string, name: string, replay: Replay): Scanne
     const bytes = new SegmentBytes(reader);
     const header = readHeader(bytes, path, name);
     const segment = new SegmentScan(bytes, header.id);
-    replay.add(header, path, segment.records());
+    replay.add(header, path, bytes, segment.records());
     const { first, last, end, problem } = segment;
     return { first, last, end, problem, header, path, ...readTail(segment, header.sequence) };
   } finally {
@@ -224,13 +229,16 @@ class Replay {
   /** The index before the first of `#entries`. Entries up to it were in segments that have been removed. */
   #goneIndex = 0;
   #contradiction: KvraftError | null = null;
+  readonly #selects: EntryFilter | undefined;
+  readonly #selected: number[] = [];
 
-  constructor(vfs: Vfs, directory: string) {
+  constructor(vfs: Vfs, directory: string, selects: EntryFilter | undefined) {
+    this.#selects = selects;
     this.#entries = new EntryIndex(vfs);
     this.#directory = directory;
   }
 
-  add(header: SegmentHeader, path: string, records: Iterable<ScannedRecord>): void {
+  add(header: SegmentHeader, path: string, bytes: SegmentBytes, records: Iterable<ScannedRecord>): void {
     const segment = { header, path, lastIndex: 0 };
     this.#segments.push(segment);
     let previousEnd = SEGMENT_HEADER_BYTES;
@@ -240,7 +248,7 @@ class Replay {
         this.#goneIndex = this.#state.lastIndex;
       }
       this.#entries.addGap(record.offset - previousEnd);
-      this.#record(segment, record);
+      this.#record(segment, bytes, record);
       previousEnd = record.end;
     }
   }
@@ -272,10 +280,10 @@ class Replay {
       const started = last !== undefined;
       return { header, path, started, end, lastCrc, tailEnd, lastIndex: this.#segments[at]?.lastIndex ?? 0 };
     });
-    return { recovered, entries: this.#entries, state, segments };
+    return { recovered, entries: this.#entries, selected: this.#selected, state, segments };
   }
 
-  #record(segment: ReplayedSegment, { record, offset, end }: ScannedRecord): void {
+  #record(segment: ReplayedSegment, bytes: SegmentBytes, { record, offset, end }: ScannedRecord): void {
     if (this.#contradiction !== null) return;
     const contradiction = this.#state.contradiction(record);
     if (contradiction !== null) {
@@ -287,10 +295,13 @@ class Replay {
     if (record.type === 'reset') {
       dropEntriesFrom(this.#segments, 1);
       this.#entries.truncateFrom(1);
+      this.#selected.length = 0;
       this.#goneIndex = record.index;
     }
     if (record.type !== 'entry') return;
-    const { index } = record.entry;
+    const { index, type, dataStart, dataEnd } = record.entry;
+    while ((this.#selected.at(-1) ?? 0) >= index) this.#selected.pop();
+    if (this.#selects?.({ type, data: bytes.view(dataStart, dataEnd) }) === true) this.#selected.push(index);
     if (index <= lastIndex) dropEntriesFrom(this.#segments, index);
     segment.lastIndex = index;
     this.#goneIndex = Math.min(this.#goneIndex, index - 1);

@@ -4,11 +4,11 @@ import type { Prng } from '../../base/prng.ts';
 import { DiskWal, SEGMENT_OVERHEAD_BYTES } from './disk-wal.ts';
 import { SEGMENT_HEADER_BYTES, type LogPosition } from './format.ts';
 import { HardStateSlots } from './hard-state-slots.ts';
-import { endOfLog, readLog, type FoundLog, type FoundSegment } from './recovery.ts';
+import { endOfLog, readLog, type EntryFilter, type FoundLog, type FoundSegment } from './recovery.ts';
 import { SPARE_SUFFIX, UNFINISHED_SUFFIX, type Spare } from './segment-reserver.ts';
 import type { OpenSegment } from './segment.ts';
 import type { Vfs } from './vfs.ts';
-import type { RecoveredLog, Wal, WalEvents } from './wal-types.ts';
+import type { Wal, WalEvents } from './wal-types.ts';
 
 export interface WalOptions {
   /** The largest size of a segment. */
@@ -16,6 +16,7 @@ export interface WalOptions {
   /** Generates segment ids. */
   readonly prng: Prng;
   readonly clock: Clock;
+  readonly selects?: EntryFilter;
 }
 
 const SEGMENT_BYTES_MAX = 2 ** 32 - 1;
@@ -31,14 +32,14 @@ export function openWal(
   directory: string,
   options: WalOptions,
   events: WalEvents,
-): { wal: Wal; recovered: RecoveredLog } {
+): Pick<FoundLog, 'recovered' | 'selected'> & { wal: Wal } {
   const { segmentBytes, prng, clock } = options;
   assert(
     segmentBytes > SEGMENT_OVERHEAD_BYTES && segmentBytes <= SEGMENT_BYTES_MAX,
     `segments of ${segmentBytes} bytes hold records and can be addressed`,
   );
   vfs.makeDirectory(directory);
-  const found = readLog(vfs, directory);
+  const found = readLog(vfs, directory, options.selects);
   const spares = tidy(vfs, directory);
   const { current, reserved } = repair(vfs, found);
   // The directory entries that recovery found may not be durable either.
@@ -49,7 +50,7 @@ export function openWal(
   const segments = found.segments
     .filter(({ started }) => started)
     .map(({ header, path, end, lastIndex }) => ({ ...header, path, end, lastIndex }));
-  const { state, entries, recovered } = found;
+  const { state, entries, recovered, selected } = found;
   while (segments.length > 1 && (segments[0]?.lastIndex ?? 0) <= state.baseIndex) {
     // The previous process exited after recording a compaction but before removing the files.
     vfs.remove(segments.shift()?.path ?? '');
@@ -72,7 +73,7 @@ export function openWal(
     entries,
     durable,
   });
-  return { wal, recovered };
+  return { wal, recovered, selected };
 }
 
 /** Removes unfinished files, and returns the spare ones. */

@@ -28,7 +28,14 @@ import { RequestGuard } from '../../state/fatal/request-guard.ts';
 import { Skipper } from '../../state/fatal/skipper.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { openCrashRecord } from './crash-file.ts';
-import { describeSurvivor, lastWriteIn, type Attempt, type RecoveryMode, type Survivor } from './survivor.ts';
+import {
+  backupLocationOf,
+  describeSurvivor,
+  lastWriteIn,
+  type Attempt,
+  type RecoveryMode,
+  type Survivor,
+} from './survivor.ts';
 
 type DataSetup<Machine extends StateMachine> = Omit<ReplicaSetup<Machine>, 'transport'>;
 type Opened<Machine extends StateMachine> = StoppedMember<Machine> &
@@ -62,10 +69,12 @@ export function describeStopped(server: StoppedServer): Survivor {
     (engine === 'raft' ? foundingConf(identity.foundingServers) : NO_CONF);
   const log = { ...initial.hardState, lastIndex, lastTerm, lastStampMs };
   let lastWrite: string | undefined;
-  for (const entry of unappliedEntries(server)) lastWrite = lastWriteIn([entry]) ?? lastWrite;
-  const { backupLocation, ...survivor } = describeSurvivor(server, log, conf, lastWrite);
-  let location = backupLocation;
-  for (const entry of unappliedEntries(server)) location = backupLocationAfter(location, entry);
+  let location = backupLocationOf(server.machine);
+  for (const entry of unappliedEntries(server)) {
+    lastWrite = lastWriteIn([entry]) ?? lastWrite;
+    location = backupLocationAfter(location, entry);
+  }
+  const { backupLocation: _saved, ...survivor } = describeSurvivor(server, log, conf, lastWrite);
   return { ...survivor, ...(location !== undefined && { backupLocation: location }) };
 }
 

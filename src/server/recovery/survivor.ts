@@ -63,6 +63,10 @@ interface SurvivorParts {
 
 type Log = Pick<Core, 'term' | 'lastIndex' | 'lastTerm' | 'lastStampMs' | 'commitIndex'>;
 
+/** The location of the continuous backup, which is empty if it is unknown. Undefined if there is no such backup. */
+export const backupLocationOf = ({ archived, backupReport }: SurvivorParts['machine']): string | undefined =>
+  archived === null ? undefined : (backupReport?.period?.location ?? '');
+
 export function describeSurvivor(
   { identity, verdicts, machine }: SurvivorParts,
   log: Log,
@@ -72,11 +76,12 @@ export function describeSurvivor(
   const { member, clusterId, incarnation: folder, recovery } = identity;
   const { term, lastIndex, lastTerm, lastStampMs, commitIndex } = log;
   const { epochMs, release } = machine;
+  const backupLocation = backupLocationOf(machine);
   const awaitsMonitors = conf.voters.length === 0 && recovery?.term === term;
   return {
     ...{ member, clusterId, lastIndex, lastTerm, commitIndex, conf },
     version: machine.version,
-    ...(machine.archived && { backupLocation: machine.backupReport?.period?.location ?? '' }),
+    ...(backupLocation !== undefined && { backupLocation }),
     ...(verdicts.exclusion && { isExcluded: true }),
     ...(lastWrite !== undefined && { lastWrite }),
     ...(recovery?.isFinished === true && recovery.skips && { skippedIn: recovery.formerClusterId }),

@@ -145,10 +145,14 @@ export function decodeEntry(data: Uint8Array): EntryContent {
 export const proposalsOf = ({ type, data }: Entry): readonly Proposal[] =>
   type === 'normal' && data[0] === KIND_PROPOSALS ? decodeProposals(bufferOf(data)) : [];
 
+/** Whether an entry is marked as a record of the replica. This decodes nothing. */
+export const holdsRecord = ({ type, data }: Pick<Entry, 'type' | 'data'>): boolean =>
+  type === 'normal' && data[0] === KIND_RECORD;
+
 /** The record in an entry, or null if it has another kind of content. */
-export function recordOf({ type, data }: Entry): ReplicaRecord | null {
-  if (type !== 'normal' || data[0] !== KIND_RECORD) return null;
-  const content = decodeEntry(data);
+export function recordOf(entry: Entry): ReplicaRecord | null {
+  if (!holdsRecord(entry)) return null;
+  const content = decodeEntry(entry.data);
   return content.kind === 'record' ? content.record : null;
 }
 

@@ -15,7 +15,7 @@ import { DiskSpace } from '../space/disk-space.ts';
 import { Verdicts } from '../integrity/verdicts.ts';
 import { Identity, type EngineName } from '../members/identity.ts';
 import { assertOptions, type ReplicaOptions } from '../options.ts';
-import { recordOf } from '../log/envelope.ts';
+import { holdsRecord } from '../log/envelope.ts';
 import { StoredLog } from '../log/stored-log.ts';
 import type { ConfiguredAddresses } from '../members/address-book.ts';
 import type { StateMachine } from '../../../common/state-machine.ts';
@@ -84,10 +84,10 @@ export function openDataDirectory<Machine extends StateMachine>(
   const store = setup.openStore(`${directory}/state`);
   setup.onOpened?.(store);
   const space = new DiskSpace({ store, logger });
-  const { wal, recovered } = openWal(
+  const { wal, recovered, selected } = openWal(
     vfs,
     walDirectory,
-    { segmentBytes: setup.segmentBytes, prng, clock },
+    { segmentBytes: setup.segmentBytes, prng, clock, selects: isChange },
     { onFatal, onSpace: (error) => (space.logError = error) },
   );
   setup.onOpened?.(wal);
@@ -101,7 +101,9 @@ export function openDataDirectory<Machine extends StateMachine>(
   const storedLog = new StoredLog(wal, FailureLog.of(logger, clock));
   // The log after the state can be far larger than the memory, so committed entries stay on disk until they are applied.
   const lastStored = Math.max(index, hardState.commitIndex - 1);
-  const changes = changesIn(wal.entries.read(index + 1, lastStored + 1));
+  const changes = selected.flatMap((at) =>
+    at > index && at <= lastStored ? [...wal.entries.read(at, at + 1)] : [],
+  );
   const initial = {
     hardState,
     baseIndex: lastStored,
@@ -121,15 +123,11 @@ export function openDataDirectory<Machine extends StateMachine>(
 /** The entries after the state that change the configuration or hold a record of the replica. */
 export const unappliedChanges = ({ stored, entries }: Required<InitialLog>): Entry[] => [
   ...(stored.changes ?? []),
-  ...changesIn(entries),
+  ...entries.filter(isChange),
 ];
 
-function changesIn(entries: Iterable<Entry>): Entry[] {
-  const changes: Entry[] = [];
-  for (const entry of entries)
-    if (entry.type === 'conf-change' || recordOf(entry) !== null) changes.push(entry);
-  return changes;
-}
+const isChange = (entry: Pick<Entry, 'type' | 'data'>): boolean =>
+  entry.type === 'conf-change' || holdsRecord(entry);
 
 const REMEDY = 'restore it from a backup, or rebuild this server from the others';
 
