@@ -207,7 +207,7 @@ export class Quotas {
     } else {
       if (old === undefined && this.#quotas.size >= limits.quotasMax) return 'too-large';
       const { keys, bytes, requests, evict } = change;
-      // Whoever changes a limit, perhaps with an older client, must not reveal the deleted values by accident.
+      // A change of a limit, perhaps from an older client, must not reveal the deleted values by accident.
       const history = (change.history ?? old?.limits.history) === false ? false : undefined;
       // A policy that covers other keys needs another count.
       const isKept =

@@ -64,7 +64,7 @@ for (const [how, op] of Object.entries(ENDS))
 
     assert.equal(readRedis('plain'), 'old');
     assert.equal(machine.range({ ...ALL, keysOnly: true }, { at }).entries.length, 2);
-    assert.equal(machine.range(ALL, { at, since: at }).entries.length, 2, 'a read that was under way');
+    assert.equal(machine.range(ALL, { at, since: at }).entries.length, 2, 'a read that began earlier');
     checkSaved(redis.opened);
   });
 

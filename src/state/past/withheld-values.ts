@@ -6,7 +6,7 @@ import type { Quotas } from '../keys/quotas.ts';
 
 /**
  * The replaced and deleted values under the quotas that turn the history off. The history records them like any others, because
- * watches and long reads that are under way need them. A request that starts after they are gone must not get them.
+ * open watches and long reads need them. A request that starts after they are gone must not get them.
  */
 export class WithheldValues {
   readonly #quotas: Pick<Quotas, 'withoutHistory'>;
@@ -30,13 +30,15 @@ export class WithheldValues {
 
   /** Throws `COMPACTED` if this version of a key is withheld, or without a version, if any can be. */
   check(key: string, version?: number): void {
-    const prefix = this.#prefixOf(key);
-    if (prefix === undefined || (version !== undefined && !this.has(key, version))) return;
+    if (version === undefined ? this.#prefixOf(key) !== undefined : this.has(key, version))
+      throw new KvraftError('COMPACTED', this.reasonFor(key));
+  }
+
+  /** Says why the earlier values of this key are withheld. */
+  reasonFor(key: string): string {
+    const prefix = this.#prefixOf(key) ?? '';
     const keys = prefix === '' ? 'all keys' : `the prefix ${JSON.stringify(decodeUtf8(prefix))}`;
-    throw new KvraftError(
-      'COMPACTED',
-      `earlier values are not available, because a quota turns the history off for ${keys}`,
-    );
+    return `earlier values are not available, because a quota turns the history off for ${keys}`;
   }
 
   #prefixOf(key: string): string | undefined {

@@ -101,7 +101,15 @@ test('in a cluster, watches get every change, and no protocol returns a deleted 
 
   await assert.rejects(db.get('app/secret/a', { at: version }), TURNED_OFF);
   await assert.rejects(db.history('app/secret/a'), TURNED_OFF);
-  await assert.rejects(db.watch({ fromVersion: from })[Symbol.asyncIterator]().next(), { code: 'COMPACTED' });
+  await assert.rejects(db.watch({ fromVersion: from })[Symbol.asyncIterator]().next(), {
+    code: 'COMPACTED',
+    message: TURNED_OFF,
+  });
+  const stream = await fetch(`http://127.0.0.1:${ports[0]}/v1/changes?from=${from}`);
+  let events = '';
+  for await (const chunk of stream.body!)
+    if (/event: lost\n.*\n/.test((events += Buffer.from(chunk).toString()))) break;
+  assert.match(events, TURNED_OFF);
   const response = await fetch(`http://127.0.0.1:${ports[0]}/v1/history/app/secret/a`);
   assert.match(await response.text(), TURNED_OFF);
   const etcd = new EtcdClient(ports[3]!);
@@ -117,6 +125,7 @@ test('in a cluster, watches get every change, and no protocol returns a deleted 
   const [, ended] = await watching.until(({ length }) => length === 2);
   assert.deepEqual([ended!.canceled, ended!.events], [true, []]);
   assert.ok(ended!.compact_revision > version + 3, 'the client can watch again from there');
+  assert.match(ended!.cancel_reason, /history off for the prefix "app\/secret\/"/);
 
   const undone = await run('undo', '--prefix', 'app/', '--to', String(from));
   assert.match(undone.stderr, /skipped the prefix "app\/secret\/"/);

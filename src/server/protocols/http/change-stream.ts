@@ -3,7 +3,7 @@ import type { Guard } from '../../../common/guard.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { KvService } from '../../service/kv-service.ts';
-import type { Cursor, Page } from '../../service/watch/pages.ts';
+import type { Cursor, Page, NoPage } from '../../service/watch/pages.ts';
 import type { Watch, WatchRequest, WatchSink } from '../../service/watch/watch.ts';
 import { idLine } from './change-events.ts';
 import type { HttpStream, HttpStreamHost } from './http-stream.ts';
@@ -39,7 +39,7 @@ export interface StreamsHost {
   readonly service: KvService;
   /** Calls back after at most this delay, together with other streams. */
   after(delayMs: number, callback: () => void): void;
-  read(cursor: Cursor, query: StreamQuery): EventPage | 'compacted';
+  read(cursor: Cursor, query: StreamQuery): EventPage | NoPage;
 }
 
 type Start = Pick<WatchRequest, 'from' | 'scope' | 'isResumed' | 'since'>;
@@ -110,7 +110,7 @@ export class ChangeStream implements HttpStreamHost, WatchSink<EventPage> {
     this.#watch.close();
   }
 
-  read(cursor: Cursor): EventPage | 'compacted' {
+  read(cursor: Cursor): EventPage | NoPage {
     return this.#host.read(cursor, this.#query);
   }
 

@@ -4,7 +4,7 @@ import { limits } from '../../../common/limits.ts';
 import { rangeOf } from '../../../api/transaction.ts';
 import type { ChangeEvent } from '../../../state/format/change-event.ts';
 import type { KvService } from '../../service/kv-service.ts';
-import { readChanges, type Cursor } from '../../service/watch/pages.ts';
+import { isNoPage, readChanges, type Cursor, type NoPage } from '../../service/watch/pages.ts';
 import { noHistory } from '../../service/watch/watch.ts';
 import { eventText, positionAfter, wholeValues } from './change-events.ts';
 import { ChangeStream, type EventPage, type StreamQuery, type StreamsHost } from './change-stream.ts';
@@ -94,10 +94,10 @@ class HttpChanges implements StreamsHost {
     });
   }
 
-  read(cursor: Cursor, { newest, values, ago }: StreamQuery): EventPage | 'compacted' {
+  read(cursor: Cursor, { newest, values, ago }: StreamQuery): EventPage | NoPage {
     if (newest !== undefined) return this.#summaries.read(cursor, { newest, values, ago });
     const page = readChanges(cursor, PAGE_LIMITS);
-    if (page === 'compacted') return page;
+    if (isNoPage(page)) return page;
     // Cache by the array's identity. Only streams that can read all keys share an array of changes.
     const { changes } = page;
     const texts = this.#texts.get(changes) ?? new Map<ValueStyle | undefined, Buffer>();

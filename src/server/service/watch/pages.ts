@@ -3,6 +3,7 @@
  * applies the read scope.
  */
 import type { KeyRange } from '../../../api/access-change.ts';
+import { KvraftError } from '../../../common/errors.ts';
 import { ANY_KEY, type Change, type ChangeEvent } from '../../../state/format/change-event.ts';
 import { intersectionOf } from '../../../api/transaction.ts';
 import { scopeOf } from '../../../state/format/history-shares.ts';
@@ -32,8 +33,13 @@ export interface Page {
   readonly isOpen?: boolean;
 }
 
-/** Returns `compacted` if the changes at the cursor are no longer kept. */
-export type PageReader<P extends Page> = (cursor: Cursor) => P | 'compacted';
+/** What ends a watch: `compacted` if the changes at the cursor are no longer kept, or the error of `unlessWithheld`. */
+export type NoPage = 'compacted' | KvraftError;
+
+export const isNoPage = (page: Page | NoPage): page is NoPage =>
+  page === 'compacted' || page instanceof KvraftError;
+
+export type PageReader<P extends Page> = (cursor: Cursor) => P | NoPage;
 
 export interface ChangePage extends Page {
   readonly changes: readonly ChangeEvent[];
@@ -58,10 +64,14 @@ function isWithheld({ hub, since }: Cursor, { version, key, record, previous }: 
   );
 }
 
-/** Returns `compacted` in the place of a page that has such a change. */
-export function unlessWithheld<P extends ChangePage>(cursor: Cursor, page: P | 'compacted'): P | 'compacted' {
-  if (page === 'compacted' || cursor.hub.machine.withheld.isEmpty) return page;
-  return page.changes.some((change) => isWithheld(cursor, change)) ? 'compacted' : page;
+/** Replaces a page that has such a change with an error, whose `version` is the first after the withheld values. */
+export function unlessWithheld<P extends ChangePage>(cursor: Cursor, page: P | 'compacted'): P | NoPage {
+  const { withheld } = cursor.hub.machine;
+  if (page === 'compacted' || withheld.isEmpty) return page;
+  const change = page.changes.find((each) => isWithheld(cursor, each));
+  if (change === undefined) return page;
+  const message = `${withheld.reasonFor(change.key)}: read the keys again, and watch from there`;
+  return new KvraftError('COMPACTED', message, { version: cursor.since + 1 });
 }
 
 /** The parts of the watched ranges in which a flush or an announcement has hidden keys. Empty for any other change. */
@@ -72,7 +82,7 @@ export function hiddenRanges({ ranges }: Cursor, change: Change): readonly KeyRa
 }
 
 /** Reads individual changes. A page can end within a transaction, and announced keys are reported as they are removed. */
-export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits): ChangePage | 'compacted' {
+export function readChanges(cursor: Cursor, { changesMax, bytesMax }: PageLimits): ChangePage | NoPage {
   const { hub, ranges, scope } = cursor;
   let { next } = cursor;
   const chunk = hub.changes(next, cursor.withPrevious, cursor.ranges);

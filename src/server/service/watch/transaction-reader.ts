@@ -8,6 +8,7 @@ import {
   unlessWithheld,
   type ChangePage,
   type Cursor,
+  type NoPage,
   type PageLimits,
 } from './pages.ts';
 
@@ -49,7 +50,7 @@ export class TransactionReader {
     this.#options = options;
   }
 
-  read(cursor: Cursor): TransactionPage | 'compacted' {
+  read(cursor: Cursor): TransactionPage | NoPage {
     return unlessWithheld(cursor, this.#read(cursor));
   }
 

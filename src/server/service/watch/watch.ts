@@ -151,6 +151,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
     if (refusal !== null) return this.#fail(refusal);
     const page = this.#sink.read(this);
     if (page === 'compacted') return this.#fail(compacted(this.next));
+    if (page instanceof KvraftError) return this.#fail(page);
     const { next, isEmpty, isOpen = false } = page;
     this.next = next;
     if (isEmpty && (isOpen || next <= this.resumeFrom || this.resumeFrom >= this.hub.progressThreshold))

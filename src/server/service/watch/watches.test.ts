@@ -33,6 +33,7 @@ class Bench {
   readonly service;
   readonly #client;
   read = 0;
+  lastFailure = '';
 
   constructor(...options: Parameters<typeof open>) {
     const { machine } = open(...options);
@@ -82,7 +83,10 @@ class Bench {
           pages.push(page);
           if (!(watch instanceof KvraftError)) watch.resume();
         },
-        fail: ({ code }) => errors.push(code),
+        fail: ({ code, message }) => {
+          errors.push(code);
+          this.lastFailure = message;
+        },
       },
     );
     return watch instanceof KvraftError ? watch : { watch, pages, errors };
@@ -110,6 +114,7 @@ for (const [kind, options] of Object.entries({ plain: {}, 'by transaction': LIKE
     const others = [bench.follow('plain', 1, options), bench.follow('', 4, options)];
     bench.settle();
     assert.deepEqual([late.errors, late.pages], [['COMPACTED'], []]);
+    assert.match(bench.lastFailure, /history off for the prefix "secret\/": read the keys again/);
     for (const follower of [live, resumed]) assert.deepEqual(versionsOf(follower), [1, 2, 3, 4, 5]);
     assert.deepEqual(others.map(versionsOf), [
       [2, 4],

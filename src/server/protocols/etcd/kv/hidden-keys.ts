@@ -5,6 +5,7 @@
 import type { ReadOptions } from '../../../../state/keys/range.ts';
 import { prefixEnd, type KeyRange } from '../../../../api/transaction.ts';
 import type { Scan } from '../../../service/kv-service.ts';
+import { isNoPage, type NoPage } from '../../../service/watch/pages.ts';
 import type { TransactionPage } from '../../../service/watch/transaction-reader.ts';
 import { isHidden, LOAD_PREFIX } from '../../../../api/export/own-keys.ts';
 
@@ -56,11 +57,8 @@ function withoutHidden(scan: Scan, range: KeyRange): VisibleScan {
   };
 }
 
-export function visibleChanges(
-  page: TransactionPage | 'compacted',
-  range: KeyRange,
-): TransactionPage | 'compacted' {
-  if (page === 'compacted' || !hasHidden(range)) return page;
+export function visibleChanges(page: TransactionPage | NoPage, range: KeyRange): TransactionPage | NoPage {
+  if (isNoPage(page) || !hasHidden(range)) return page;
   const changes = page.changes.filter(({ key }) => !isHidden(key));
   return { ...page, changes, isEmpty: changes.length === 0 && page.fragment !== 'last' };
 }

@@ -205,11 +205,14 @@ export class WatchStream implements Receiver<ValueOf<typeof WatchRequest>> {
 
   #failed(id: bigint, range: KeyRange, error: KvraftError): void {
     if (error.code !== 'COMPACTED') return this.#cancel(id, { cancel_reason: reasonOf(error) });
+    // Only the error for a withheld value has a version. etcd gives no reason for a compaction.
+    if (error.version !== undefined)
+      return this.#cancel(id, {
+        compact_revision: revisionOf(error.version),
+        cancel_reason: `kvraft: ${error.message}`,
+      });
     const oldest = this.#backend.service.store.revisions.oldestWatchable(scopeOf([range]));
-    // A watch that has failed within the history has met a withheld value. Its client must not try the same revision again.
-    const { next = 0, since = 0 } = this.#watches.get(id) ?? {};
-    const isWithheld = next > 0 && next >= oldest && next <= since;
-    this.#cancel(id, { compact_revision: revisionOf(isWithheld ? since + 1 : oldest) });
+    this.#cancel(id, { compact_revision: revisionOf(oldest) });
   }
 
   #cancel(id: bigint, response: Response): void {
