@@ -316,7 +316,7 @@ test('stored values do not alias the bytes of the command', () => {
   machine.apply(encoded, 0);
   encoded.fill(0);
   assert.equal(Buffer.from(machine.get('key')?.value ?? []).toString(), 'value');
-  const events = machine.changes(1, 10);
+  const events = machine.past.changes(1, 10);
   assert(events !== 'compacted');
   assert.equal(Buffer.from(events[0]?.record?.value ?? []).toString(), 'value');
 });

@@ -13,7 +13,7 @@ export function versionOf(past: Past, machine: KvStateMachine, stampMs: number):
     return past.beforeDeletion ? machine.revisions.beforeDeletion(past.version) : past.version;
   const version =
     'agoMs' in past
-      ? machine.versionAt(stampMs + machine.downtimeMs - past.agoMs, timeBase.elapsed)
+      ? machine.past.versionAt(stampMs + machine.downtimeMs - past.agoMs, timeBase.elapsed)
       : versionAtClockTime(past.timeMs, machine, stampMs);
   if (version !== null) return version;
   const oldestVersion = machine.oldestVersionIn('main');
@@ -27,7 +27,7 @@ function versionAtClockTime(timeMs: number, machine: KvStateMachine, stampMs: nu
     throw new KvraftError('UNSUPPORTED_VERSION', message);
   }
   const aheadMs = timeMs - stampMs - (machine.epochMs ?? Infinity);
-  if (aheadMs <= AHEAD_MS_MAX) return machine.versionAt(timeMs, timeBase.wall);
+  if (aheadMs <= AHEAD_MS_MAX) return machine.past.versionAt(timeMs, timeBase.wall);
   const message = `that time is ${Math.round(aheadMs / 1_000)} s in the future by the cluster's clock: check its date and time zone`;
   throw invalid(message);
 }

@@ -60,7 +60,7 @@ export class RangeCounts {
   #growth({ start, end }: KeyRange, since: number, through: number): number | null {
     let growth = 0;
     for (let next = since + 1; next <= through;) {
-      const changes = this.#machine.changes(next, through + 1 - next, Infinity, WITHOUT_VALUES);
+      const changes = this.#machine.past.changes(next, through + 1 - next, Infinity, WITHOUT_VALUES);
       if (changes === 'compacted' || changes.length === 0) return null;
       for (const { type, key, previous, isAnnounced = false } of changes) {
         if (type === 'flush' || type === 'announcement') return null;

@@ -183,7 +183,7 @@ export class ReadView {
     this.#admit({ type: 'keys', keys: [key] });
     const { machine, clock, activity } = this.#source;
     const beganMs = clock.monotonicMs();
-    const changes = machine.changesOf(key, before, limit);
+    const changes = machine.past.changesOf(key, before, limit);
     activity.read(this.#principal, 'history', key, beganMs, 1, 0);
     return changes;
   }

@@ -207,7 +207,9 @@ class CompactionRun {
     const wanted =
       keepMs === undefined
         ? machine.version + Number(supports(machine.release, 'fullCompaction'))
-        : whole(machine.versionAt(service.logTimeMs + machine.downtimeMs - keepMs, timeBase.elapsed) ?? 0);
+        : whole(
+            machine.past.versionAt(service.logTimeMs + machine.downtimeMs - keepMs, timeBase.elapsed) ?? 0,
+          );
     const held = Math.min(...responses.map(({ answer }) => answer.heldVersion ?? Infinity));
     if (held >= wanted) return wanted;
     this.#notes.add(

@@ -273,9 +273,9 @@ test('watches from before a restore are notified and find their versions compact
   machine.onChange = () => reported++;
   begin(machine, 200);
   assert.equal(reported, 1);
-  assert.equal(machine.changes(3, 10), 'compacted');
-  assert.equal(machine.changes(FAR, 10), 'compacted');
-  assert.deepEqual(machine.changes(FAR + 1, 10), []);
+  assert.equal(machine.past.changes(3, 10), 'compacted');
+  assert.equal(machine.past.changes(FAR, 10), 'compacted');
+  assert.deepEqual(machine.past.changes(FAR + 1, 10), []);
 });
 
 test('restored release 1 records get a history', () => {
@@ -413,7 +413,7 @@ test('raise-versions continues above the given version, and restarts watches and
   assert.deepEqual(run(machine, { command: 'raise-versions', above: FAR }, 2), { status: 'noted' });
   assert.equal(client.do(3, set('a', '3')).version, FAR + 1);
   assert.deepEqual([machine.get('b')?.version, machine.keyCount], [2, 2]);
-  assert.equal(machine.changes(3, 10), 'compacted');
+  assert.equal(machine.past.changes(3, 10), 'compacted');
   assert.equal(machine.oldestVersion, FAR + 1);
   run(machine, { command: 'raise-versions', above: 5 }, 4);
   assert.equal(machine.version, FAR + 1, 'versions never decrease');

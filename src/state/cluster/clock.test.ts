@@ -66,16 +66,16 @@ test('times and ages name the right version across downtime and steps of the clo
     2 * HOUR_MS + 4_000,
   ];
   assert.deepEqual(
-    times.map((ms) => machine.versionAt(EPOCH_MS + ms, timeBase.wall)),
+    times.map((ms) => machine.past.versionAt(EPOCH_MS + ms, timeBase.wall)),
     [null, null, 1, 1, 2, 2, 3, 3, 4],
   );
   assert.deepEqual(
-    times.map((ms) => machine.versionAt(ms, timeBase.elapsed)),
+    times.map((ms) => machine.past.versionAt(ms, timeBase.elapsed)),
     [null, null, 1, 1, 2, 2, 3, 4, 4],
   );
-  assert.deepEqual([1, 2, 3, 4].map(machine.madeAtMs), [1_000 - HOUR_MS, 2_000 - HOUR_MS, 2_000, 4_000]);
+  assert.deepEqual([1, 2, 3, 4].map(machine.past.madeAtMs), [1_000 - HOUR_MS, 2_000 - HOUR_MS, 2_000, 4_000]);
   assert.deepEqual(
-    machine.changesOf('a', Infinity, 9).map(({ stampMs }) => stampMs),
+    machine.past.changesOf('a', Infinity, 9).map(({ stampMs }) => stampMs),
     [4_000, 1_000 - HOUR_MS],
   );
 });

@@ -146,7 +146,7 @@ test('later writes do not modify the records or results of an earlier batch', ()
     const now = (key: string): string => Buffer.from(machine.get(key)?.value ?? []).toString();
     assert.deepEqual(['a', 'b', 'c', 'd', 'new'].map(now), ['AAAA', 'bbbb', 'cccc', 'dddd', 'nnnn']);
     assert.equal(Buffer.from(pin.get('a')?.value ?? []).toString(), 'aaaa');
-    const events = machine.changes(1, 5);
+    const events = machine.past.changes(1, 5);
     assert(events !== 'compacted');
     assert.deepEqual(
       events.map(({ record }) => Buffer.from(record?.value ?? []).toString()),

@@ -41,7 +41,7 @@ class Store extends Redis {
 test('the history of a cache keeps only its last changes, and that of other keys stays', () => {
   const store = new Store().put('config', 'first').put('config', 'second').quota('redis/', CACHE);
   assert.ok(store.churn('redis/0/page'));
-  const kept = store.machine.changesOf('redis/0/page', Infinity, 1).length;
+  const kept = store.machine.past.changesOf('redis/0/page', Infinity, 1).length;
   const { bytesInUse } = store.machine.space;
   assert.ok(kept > 0 && bytesInUse > 8 * MIB && bytesInUse <= 16 * MIB, String(bytesInUse));
   assert.equal(Buffer.from(store.machine.get('config', { at: 1 })!.value).toString(), 'first');

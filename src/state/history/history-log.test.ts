@@ -36,9 +36,9 @@ for (const [name, remove] of Object.entries(deletions))
       const version = machine.version + 1;
       remove(client);
       run(machine, { command: 'compact', version }, machine.stampMs);
-      const hidden = machine.hiddenBy(version, { start: 'b', end: null, limit: 9, bytesMax: Infinity });
+      const hidden = machine.past.hiddenBy(version, { start: 'b', end: null, limit: 9, bytesMax: Infinity });
       assert(hidden !== 'compacted');
-      const dated = LEASED.map((key) => machine.changesOf(key, Infinity, 1)[0]?.version);
+      const dated = LEASED.map((key) => machine.past.changesOf(key, Infinity, 1)[0]?.version);
       assert.deepEqual(
         { padding, keys: hidden.entries.map(({ key }) => key), dated },
         { padding, keys: LEASED, dated: LEASED.map(() => version) },

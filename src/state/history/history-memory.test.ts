@@ -117,7 +117,7 @@ test('old values that were far apart in the history do not keep the bytes around
   const at = machine.version;
   for (const key of keys)
     client.batch(1, [set(key, 'new'), set('often', key), set('filler', 'x'.repeat(40 * KIB))]);
-  const changes = machine.changesOf('often', Infinity, 100).map(({ record }) => record);
+  const changes = machine.past.changesOf('often', Infinity, 100).map(({ record }) => record);
   const { entries } = machine.range({ start: 'k', end: 'l', limit: 100, bytesMax: Infinity }, { at });
   for (const records of [changes, entries.map(({ record }) => record)]) {
     assert.equal(records.length, keys.length);

@@ -46,7 +46,7 @@ test("a page of a key's history costs the same at any depth", (t) => {
   const machine = hotKey(20_000);
   for (const before of [Infinity, 15_000, 5_000, 101]) {
     const { bytes, keys } = workOf(t, () => {
-      const values = machine
+      const values = machine.past
         .changesOf('hot', before, 100)
         .map(({ record }) => String(Buffer.from(record?.value ?? [])));
       const newest = Math.min(before, 20_001) - 2;
@@ -61,9 +61,9 @@ test("a page of a key's history costs the same at any depth", (t) => {
 
 test('large values are not read far beyond what a reply can hold', (t) => {
   const machine = machineWith(30, () => set('hot', 'x'.repeat(MIB / 2)), 1);
-  const { bytes } = workOf(t, () => assert.equal(machine.changesOf('hot', Infinity, 100).length, 3));
+  const { bytes } = workOf(t, () => assert.equal(machine.past.changesOf('hot', Infinity, 100).length, 3));
   assert(bytes < 3 * MIB, `${bytes} bytes`);
-  assert.equal(machine.changedKeys(2, 100).length, 16);
+  assert.equal(machine.past.changedKeys(2, 100).length, 16);
 });
 
 test('reading the oldest value of a key costs the same however often the key has changed since', (t) => {
@@ -81,7 +81,7 @@ test('replaying the changes of a key reads each of them a constant number of tim
   const machine = hotKey(20_000);
   const { keys } = workOf(t, () => {
     for (let from = 1; from <= machine.version; from += 1_000)
-      assert.equal(machine.changes(from, 1_000, Infinity, { withPrevious: true }).length, 1_000);
+      assert.equal(machine.past.changes(from, 1_000, Infinity, { withPrevious: true }).length, 1_000);
   });
   assert(keys < 2 * machine.version, `${keys} keys`);
 });

@@ -73,9 +73,9 @@ function readAt(machine: KvStateMachine, at: number, reverse: boolean): unknown[
 function changesFrom(machine: KvStateMachine, from: number, limit: number): Change[] {
   const seen: Change[] = [];
   while (from + seen.length <= machine.version) {
-    const events = machine.changes(from + seen.length, limit);
+    const events = machine.past.changes(from + seen.length, limit);
     assert(events !== 'compacted' && events.length > 0);
-    const keys = machine.changedKeys(from + seen.length);
+    const keys = machine.past.changedKeys(from + seen.length);
     if (keys !== 'compacted')
       assert.deepEqual(
         keys.slice(0, events.length),
@@ -102,11 +102,11 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
     assert.deepEqual(record && textual(record), seen.get(key), `${key} at version ${at}`);
     const { stampMs } = moment;
     if (stampMs > 0 && (moments[at + 1]?.stampMs ?? Infinity) > stampMs)
-      assert.equal(machine.versionAt(stampMs), at);
+      assert.equal(machine.past.versionAt(stampMs), at);
   }
   assert.throws(() => machine.get('a', { at: Math.min(oldestVersion, version) - 1 }), { code: 'COMPACTED' });
   assert.throws(() => machine.get('a', { at: version + 1 }), { code: 'INVALID_ARGUMENT' });
-  const events = machine.changes(oldestVersion, Infinity, Infinity, { withPrevious: true });
+  const events = machine.past.changes(oldestVersion, Infinity, Infinity, { withPrevious: true });
   assert(events !== 'compacted');
   assert.equal(events.length, version + 1 - oldestVersion);
   for (const [i, event] of events.entries()) {
@@ -121,9 +121,9 @@ function compare(machine: KvStateMachine, model: NaiveModel): number {
   }
   for (const key of keys) {
     const listed: Change[] = [];
-    for (let page = machine.changesOf(key, Infinity, 3); page.length > 0;) {
+    for (let page = machine.past.changesOf(key, Infinity, 3); page.length > 0;) {
       listed.push(...page);
-      page = machine.changesOf(key, listed.at(-1)?.version ?? 0, 3);
+      page = machine.past.changesOf(key, listed.at(-1)?.version ?? 0, 3);
     }
     const shown = ({ version, type, record, previous }: Change): unknown => [version, type, record, previous];
     const isFlush = ({ version }: Change): boolean => events[version - oldestVersion]?.type === 'flush';
@@ -237,18 +237,18 @@ test('watches can resume from recent changes even after a compaction', () => {
   };
   write(10);
   run(machine, { command: 'compact', version: 10 }, 1);
-  assert.equal(machine.changes(9, 1, Infinity, { withPrevious: true }), 'compacted');
+  assert.equal(machine.past.changes(9, 1, Infinity, { withPrevious: true }), 'compacted');
   const events = changesFrom(machine, 1, 4);
   assert.deepEqual(
     events.map(({ record }) => Number(Buffer.from(record?.value ?? []).toString('latin1'))),
     [0, 1, 2, 3, 4, 5, 6, 7, 8, 9],
   );
-  assert.equal(machine.safeFrom, 1);
+  assert.equal(machine.past.safeFrom, 1);
   write(100);
   run(machine, { command: 'compact', version: 110 }, 1);
-  assert.equal(machine.changes(1, 1), 'compacted');
-  assert.equal(machine.changedKeys(1), 'compacted');
-  assert(machine.safeFrom > 90 && machine.safeFrom < 108, `safe from ${machine.safeFrom}`);
+  assert.equal(machine.past.changes(1, 1), 'compacted');
+  assert.equal(machine.past.changedKeys(1), 'compacted');
+  assert(machine.past.safeFrom > 90 && machine.past.safeFrom < 108, `safe from ${machine.past.safeFrom}`);
   assert.equal(changesFrom(machine, 92, 4).length, 19);
 });
 
@@ -267,7 +267,7 @@ test('watches continue across an upgrade to release 2 and across restarts', () =
   opened = open({}, opened.storage.copy());
   assert.deepEqual(changesFrom(opened.machine, 1, 2), seen);
   run(opened.machine, { command: 'compact', version: 5 }, 1);
-  assert.equal(opened.machine.changes(1, 1), 'compacted');
+  assert.equal(opened.machine.past.changes(1, 1), 'compacted');
   assert.equal(changesFrom(opened.machine, 4, 1).length, 2);
   checkSaved(opened);
 });

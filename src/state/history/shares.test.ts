@@ -13,7 +13,7 @@ const OPTIONS = { changeLogBytesMax: 1_000, separatedBytesMin: 400, valueFileByt
 function changesFrom(machine: KvStateMachine, from: number, scope: HistoryScope): Change[] {
   const all: Change[] = [];
   for (let next = from; next <= machine.version; next = (all.at(-1) as Change).version + 1) {
-    const chunk = machine.changes(next, 7, Infinity, { withPrevious: true, scope });
+    const chunk = machine.past.changes(next, 7, Infinity, { withPrevious: true, scope });
     assert(chunk !== 'compacted');
     all.push(...chunk);
   }
@@ -53,7 +53,7 @@ test('a busy queue compacts only the history of Redis keys, and no reader misses
   };
   for (const { version, nowMs } of writes.filter((_, i) => i % 7 === 0)) {
     assert.equal(textAt('config/0', version), valueAt('config/0', version));
-    const at = machine.versionAt(nowMs) as number;
+    const at = machine.past.versionAt(nowMs) as number;
     assert.equal(textAt('config/1', at), valueAt('config/1', version));
     if (version >= oldestVersion) assert.equal(textAt('redis/0/0', at), valueAt('redis/0/0', version));
     else assert.throws(() => textAt('redis/0/0', at), { code: 'COMPACTED' });
@@ -62,7 +62,7 @@ test('a busy queue compacts only the history of Redis keys, and no reader misses
     () => machine.range({ start: '', end: null, limit: 9, bytesMax: Infinity }, { at: oldestVersion - 1 }),
     { code: 'COMPACTED' },
   );
-  assert.equal(machine.changes(oldestVersion - 1, 1, Infinity, { withPrevious: true }), 'compacted');
+  assert.equal(machine.past.changes(oldestVersion - 1, 1, Infinity, { withPrevious: true }), 'compacted');
   const seen = (from: number, scope: HistoryScope, prefix: string): unknown[] =>
     changesFrom(machine, from, scope)
       .filter(({ key }) => key.startsWith(prefix))

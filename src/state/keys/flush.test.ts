@@ -19,7 +19,7 @@ test('a flush hides all keys at once without touching their records', () => {
   assert.equal(records(storage), 51);
   assert.equal(machine.get('k100'), undefined);
   assert.equal(machine.get('due'), undefined);
-  const events = machine.changes(52, 10);
+  const events = machine.past.changes(52, 10);
   assert(events !== 'compacted');
   assert.deepEqual(events, [{ version: 52, type: 'flush', key: '', record: null }]);
   checkSaved({ machine, storage });

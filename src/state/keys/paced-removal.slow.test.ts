@@ -79,7 +79,7 @@ test('a lease with many keys does not delay the expiry of a lock on another leas
   expire(machine, 50);
   const { version } = machine;
   expire(machine, 70);
-  const events = machine.changes(version + 1, 100);
+  const events = machine.past.changes(version + 1, 100);
   assert(events !== 'compacted');
   assert(events.some(({ type, key }) => type === 'expire' && key === 'lock'));
 });
@@ -129,7 +129,7 @@ const seen = (machine: KvStateMachine): unknown => [
 
 /** Returns the values that a watcher of all changes saw for each key, without distinguishing how a key was removed. */
 function watched(machine: KvStateMachine): Map<string, string[]> {
-  const events = machine.changes(1, Infinity);
+  const events = machine.past.changes(1, Infinity);
   assert(events !== 'compacted');
   const histories = new Map(keys.map((key) => [key, ['gone']]));
   const add = (key: string, what: string): void => void histories.get(key)?.push(what);

@@ -51,7 +51,7 @@ test('an expiring lease removes its own keys and no others', () => {
     ['a', 'b', 'c', 'd'].map((key) => textOf(machine, key)),
     [undefined, undefined, '1', '1'],
   );
-  const events = machine.changes(5, 10);
+  const events = machine.past.changes(5, 10);
   assert(events !== 'compacted');
   assert.deepEqual(
     events.map(({ type, key }) => `${type} ${key}`),

@@ -33,7 +33,7 @@ test('every change to a key produces one event with its version', () => {
     remove('a'),
   ]);
   expire(machine, 5);
-  const events = machine.changes(1, 100);
+  const events = machine.past.changes(1, 100);
   assert(events !== 'compacted');
   const shown = events.map(({ version, type, key, record }) => {
     const value =

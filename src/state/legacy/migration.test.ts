@@ -117,7 +117,7 @@ test('records written by one atomic batch carry the version of its last change',
         return kind === 'set' ? set(key, 'y') : remove(key);
       });
       client.batch(1, made, atomic);
-      const changes = opened.machine.changes(from, Infinity);
+      const changes = opened.machine.past.changes(from, Infinity);
       assert(changes !== 'compacted');
       for (const { key, version, type } of changes) {
         if (type !== 'put') expected.delete(key);

@@ -54,14 +54,14 @@ test('while space is short, even the history of the last change is dropped, but 
   machine.space.report('short', 'short');
   client.do(10, { op: 'flush' });
   maintain(machine, 500);
-  assert.notEqual(machine.changes(machine.version, 1, Infinity, { withPrevious: true }), 'compacted');
+  assert.notEqual(machine.past.changes(machine.version, 1, Infinity, { withPrevious: true }), 'compacted');
   maintain(machine, 2_000);
   machine.space.reclaim(false);
   checkSaved(opened);
   assert(machine.space.bytesInUse < 3 * 1024 * 1024, `${machine.space.bytesInUse} bytes are in use`);
   assert.equal(machine.get('key-0', { at: machine.version }), undefined);
   const { version } = client.do(2_001, set('new', 'value'));
-  assert.deepEqual(machine.changedKeys(version), ['new']);
+  assert.deepEqual(machine.past.changedKeys(version), ['new']);
 });
 
 test('a server that drops its history keeps the state of the others, also across a restart', () => {
@@ -73,8 +73,8 @@ test('a server that drops its history keeps the state of the others, also across
     if (machine === opened.machine) machine.space.shed();
     client.do(2, set('key', 'last'));
   }
-  assert.equal(opened.machine.changes(2, 1, Infinity), 'compacted');
-  assert.notEqual(other.machine.changes(2, 1, Infinity), 'compacted');
+  assert.equal(opened.machine.past.changes(2, 1, Infinity), 'compacted');
+  assert.notEqual(other.machine.past.changes(2, 1, Infinity), 'compacted');
   checkSaved(opened);
   assert.equal(open({}, opened.storage).machine.stateHash(), other.machine.stateHash());
 });

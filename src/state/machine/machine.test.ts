@@ -95,7 +95,7 @@ const observe = (machine: KvStateMachine, stampMs = 0): unknown => ({
     leases: [1, 2, 3, 4].map((lease) => machine.lease(lease)),
     records: ['a', 'b', 'c', 'd', '\xff'].map((key) => machine.get(key)),
   }),
-  changes: [1, machine.version - 3].map((from) => machine.changes(from, 1_000)),
+  changes: [1, machine.version - 3].map((from) => machine.past.changes(from, 1_000)),
 });
 
 test('replicas that save and restart at different points return the same replies and reach the same state', () => {

@@ -7,20 +7,18 @@ import type { Alarms } from '../cluster/alarms.ts';
 import type { ClockReading, Outage, StateMachine } from '../../common/state-machine.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { Archived, BackupSchedule } from '../backup/restore.ts';
-import type { Change } from '../format/change-event.ts';
 import { ChangeFeed, type ChangeListener } from './change-feed.ts';
 import { decodeCommand, encodeCommand, type Command, type ManagingCommand } from '../commands.ts';
 import { describeCommand } from './describe.ts';
 import type { HistoryLimits } from '../history/history.ts';
-import type { ChangesQuery } from '../past/changes.ts';
-import { changesOfKey, type KeyChange } from '../past/key-changes.ts';
 import { lastingPin } from '../past/lasting-pin.ts';
-import { formerLeaseName, OldKeys, versionError } from '../past/old-keys.ts';
+import { formerLeaseName } from '../past/old-keys.ts';
+import { PastReads } from '../past/past-reads.ts';
 import { noteUpgrade } from '../redis/past-collections.ts';
 import type { WithheldValues } from '../past/withheld-values.ts';
 import type { Eviction } from '../eviction/eviction.ts';
 import { Revisions } from '../past/revisions.ts';
-import { type HistoryScope, scopeOf, scopeOfKey } from '../format/history-shares.ts';
+import type { HistoryScope } from '../format/history-shares.ts';
 import type { KeyUses } from '../keys/key-uses.ts';
 import type { FileSpace } from './file-space.ts';
 import type { MemberMemory } from '../cluster/member-memory.ts';
@@ -42,15 +40,8 @@ import { StatePrefetch } from './prefetch.ts';
 import type { KeyPin } from '../keys/pinned-keys.ts';
 import type { QuotaView } from '../keys/quotas.ts';
 import { KEYS_ONLY, type RangePage, type RangeQuery, type ReadOptions } from '../keys/range.ts';
-import type { RecordView, TimeBase } from '../format/records.ts';
-import {
-  decodeRecord,
-  decodeWithHistory,
-  inLogTime,
-  recordVersion,
-  timeBase,
-  valueBytes,
-} from '../format/records.ts';
+import type { RecordView } from '../format/records.ts';
+import { decodeRecord, decodeWithHistory, inLogTime, timeBase, valueBytes } from '../format/records.ts';
 import { recoverState } from './recovery.ts';
 import type { RedisExecutor } from '../redis/executor.ts';
 import type { PubSubView } from '../redis/pubsub.ts';
@@ -113,6 +104,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly pubsub: PubSubView;
   /** Reads keys as encoded records (`keys/records.ts`), without the policy of a server. */
   readonly records: Pick<KeySpace, 'stored' | 'storedIn' | 'visible' | 'visibleIn'>;
+  readonly past: PastReads;
   readonly revisions: Revisions;
   readonly withheld: WithheldValues;
   readonly eviction: Pick<Eviction, 'lastForDisk'>;
@@ -136,6 +128,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     this.alarms = parts.alarms;
     this.redis = parts.redisExecutor;
     this.records = parts.keys;
+    this.past = new PastReads(parts);
     this.revisions = new Revisions(parts.past, this);
     this.withheld = parts.withheld;
     this.eviction = parts.eviction;
@@ -285,15 +278,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.restore.archived;
   }
 
-  /**
-   * Returns the key as of the last applied entry. See `ExpiryIndex` for why reads ignore log time. Throws
-   * `COMPACTED` if `at` is a compacted version.
-   */
+  /** Returns the key as of the last applied entry, or at version `at` (`PastReads`). See `ExpiryIndex` for why reads ignore log time. */
   get(key: string, options: ReadOptions = NOW): RecordView | undefined {
-    const record = this.#keysAt(options, key).visible(key);
+    const { at, withHistory = false, keysOnly } = options;
+    const record = at === undefined ? this.#parts.keys.visible(key) : this.past.record(key, at, options);
     if (record === undefined) return undefined;
-    const { withHistory = false, keysOnly } = options;
-    if (keysOnly !== true && this.#mayWithhold(options)) this.withheld.check(key, recordVersion(record));
     return withHistory ? decodeWithHistory(record, keysOnly) : decodeRecord(record, keysOnly);
   }
 
@@ -309,12 +298,10 @@ export class KvStateMachine implements StateMachine<Reply> {
     return record === undefined ? 0 : valueBytes(record);
   }
 
-  /** Returns a page of keys as of the last applied entry. Throws like `get`. */
+  /** Like `get`, for a page of keys. */
   range(query: RangeQuery, options: Omit<ReadOptions, 'withHistory'> = NOW): RangePage {
-    const page = this.#keysAt(options, query).range(query);
-    if (query.keysOnly !== true && this.#mayWithhold(options))
-      for (const { key, record } of page.entries) this.withheld.check(key, record.version);
-    return page;
+    const { at } = options;
+    return at === undefined ? this.#parts.keys.range(query) : this.past.range(query, at, options);
   }
 
   /** Starts to measure keys by prefix, at log time `nowMs`. */
@@ -339,19 +326,8 @@ export class KvStateMachine implements StateMachine<Reply> {
   }
 
   oldestVersionIn(scope: HistoryScope): number {
-    return this.#parts.history.isOn ? this.#parts.history.oldestVersion(scope) : this.version + 1;
+    return this.past.oldestVersionIn(scope);
   }
-
-  /** Returns the store's version at a time, or null if that time is older than the history. */
-  versionAt(timeMs: number, base: TimeBase = timeBase.log): number | null {
-    return this.#parts.history.isOn ? this.#parts.clock.versionAt(timeMs, base) : null;
-  }
-
-  /** Returns the log time of the change with this version, less the downtime since, or null if it is older than the history. */
-  readonly madeAtMs = (version: number): number | null => {
-    const stampMs = this.#parts.history.madeAtMs(version);
-    return stampMs === null ? null : stampMs - this.#parts.clock.downtimeSinceMs(version);
-  };
 
   /** The total time for which log time has stood still. */
   get downtimeMs(): number {
@@ -477,42 +453,6 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.sessions.recorded(session, number);
   }
 
-  /**
-   * Returns up to `limit` changes from version `from`, or `compacted` if the first is no longer kept. With
-   * `withPrevious`, each includes its previous record and its transaction.
-   */
-  changes(
-    from: number,
-    limit: number,
-    bytesMax = Infinity,
-    {
-      withPrevious = false,
-      omits,
-      scope = 'all',
-    }: Partial<Pick<ChangesQuery, 'withPrevious' | 'scope' | 'omits'>> = {},
-  ): Change[] | 'compacted' {
-    return this.#parts.known.read({ from, limit, bytesMax, withPrevious, omits, scope });
-  }
-
-  /** Returns up to `limit` retained changes of a key before a version, newest first. Throws `COMPACTED` if its history is off. */
-  changesOf(key: string, before: number, limit: number): KeyChange[] {
-    this.withheld.check(key);
-    return this.#parts.history.isOn ? changesOfKey(this.#parts.past, key, before, limit) : [];
-  }
-
-  /** See `KnownChanges`. */
-  hiddenBy(version: number, query: RangeQuery): RangePage | 'compacted' {
-    return this.#parts.known.hiddenBy(version, query);
-  }
-
-  /**
-   * Returns the keys of up to `limit` changes from version `from` (empty for a flush), or `compacted` if the
-   * first is no longer kept.
-   */
-  changedKeys(from: number, limit = Infinity): readonly string[] | 'compacted' {
-    return this.#parts.known.keys(from, limit);
-  }
-
   /** The accounted size of the changes kept in memory. */
   get changeLogBytes(): number {
     return this.#parts.changes.bytes;
@@ -521,11 +461,6 @@ export class KvStateMachine implements StateMachine<Reply> {
   /** See `History.memoryBytes`. */
   get historyMemoryBytes(): number {
     return this.#parts.history.memoryBytes;
-  }
-
-  /** A watcher that has seen the changes up to this version is not about to fall behind compaction. */
-  get safeFrom(): number {
-    return this.#parts.known.safeFrom;
   }
 
   get replayMs(): number {
@@ -659,30 +594,6 @@ export class KvStateMachine implements StateMachine<Reply> {
     if (command.version <= versionMax) this.#parts.known.compact(command.version);
     if (!this.withheld.isEmpty) this.#parts.sessions.forgetOverdueValues(stampMs);
     return { status: 'compacted', version: this.oldestVersionIn('main') };
-  }
-
-  /** Returns the keys at a past version, or the current keys if `at` is undefined. */
-  #keysAt(
-    { at, ignoresCompaction }: ReadOptions,
-    wanted: string | RangeQuery,
-  ): Pick<KeySpace, 'visible' | 'range'> {
-    const { keys, history, past } = this.#parts;
-    if (at === undefined || (at === this.version && !history.isOn)) return keys;
-    const scope = typeof wanted === 'string' ? scopeOfKey(wanted) : scopeOf([wanted]);
-    const isKept =
-      ignoresCompaction === true &&
-      history.isOn &&
-      at + 1 >= history.firstChange(scope) &&
-      at <= this.version;
-    const refusal = isKept
-      ? null
-      : versionError(at, { version: this.version, oldestVersion: this.oldestVersionIn(scope) });
-    if (refusal !== null) throw refusal;
-    return new OldKeys(past, history.after(at));
-  }
-
-  #mayWithhold({ at, since }: ReadOptions): boolean {
-    return at !== undefined && at < (since ?? this.version) && !this.withheld.isEmpty;
   }
 
   /** With authentication enabled, only its owner may use a session. */

@@ -82,7 +82,7 @@ function watched(machine: KvStateMachine): Map<string, string> {
   const seen = new Map<string, string>();
   let next = 1;
   while (next <= machine.version) {
-    const events = machine.changes(next, Infinity);
+    const events = machine.past.changes(next, Infinity);
     assert(events !== 'compacted' && events.length > 0);
     for (const { type, key, record, version } of events) {
       assert.equal(version, next++, 'no change is missing');

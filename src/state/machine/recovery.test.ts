@@ -25,7 +25,7 @@ for (let release = 1; release <= RELEASE; release++) {
     const { machine } = opened;
     const client = new Client(machine, 400);
     assert.equal(machine.get('plain')?.version, version);
-    assert.equal(machine.changes(version + 1, 10), 'compacted');
+    assert.equal(machine.past.changes(version + 1, 10), 'compacted');
     assert.equal(machine.lease(lease), undefined);
     assert.equal(client.batch(400, [set('x', '1')], false, { lock: 'lock', token })[0]?.status, 'fenced');
     assert.ok(client.session > FAR);

@@ -20,7 +20,7 @@ for (const [name, [type, remove]] of Object.entries(deletions))
     redis.nowMs = 5;
     remove(redis);
     const listed = (before: number): unknown[] =>
-      machine
+      machine.past
         .changesOf(KEY, before, 9)
         .map((each) => [each.version, each.type, each.stampMs, each.previous?.version]);
     const expected = [

@@ -59,7 +59,7 @@ for (const [how, op] of Object.entries(ENDS))
     assert.throws(() => machine.get(KEY, { at }), WITHHELD);
     assert.throws(() => machine.get(KEY, { at, ignoresCompaction: true }), WITHHELD);
     assert.throws(() => machine.range(ALL, { at }), WITHHELD);
-    assert.throws(() => machine.changesOf(KEY, Infinity, 10), WITHHELD);
+    assert.throws(() => machine.past.changesOf(KEY, Infinity, 10), WITHHELD);
     assert.throws(() => readRedis('secret:a'), WITHHELD);
 
     assert.equal(readRedis('plain'), 'old');

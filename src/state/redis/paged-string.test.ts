@@ -56,9 +56,9 @@ test('every reader sees the value that a paged string had at its version', () =>
     assert.equal(text(machine.range(ALL, { at }).entries[0]?.record), value);
   }
   for (const [pin, value] of pins) assert.equal(text(pin.get(KEY)), value);
-  const changes = machine.changes(1, 1_000, Infinity, { withPrevious: true });
+  const changes = machine.past.changes(1, 1_000, Infinity, { withPrevious: true });
   assert(changes !== 'compacted');
-  for (const list of [changes, machine.changesOf(KEY, Infinity, 1_000)])
+  for (const list of [changes, machine.past.changesOf(KEY, Infinity, 1_000)])
     for (const { key, version, record, previous } of list) {
       if (key === KEY && values.has(version)) assert.equal(text(record), values.get(version));
       if (key === KEY && values.has(version - 1)) assert.equal(text(previous), values.get(version - 1));

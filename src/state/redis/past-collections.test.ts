@@ -136,6 +136,6 @@ test('a watch passes the pages of a deleted collection without reading them', (t
   redis.call('set', 'b', '');
   assert.match(read(redis, 'lindex a -1', 6), /:9999\./);
   const { mock } = t.mock.method(EntryLog.prototype, 'read');
-  assert.deepEqual(redis.opened.machine.changedKeys(7), ['redis/0/a', 'redis/0/b']);
+  assert.deepEqual(redis.opened.machine.past.changedKeys(7), ['redis/0/a', 'redis/0/b']);
   assert(mock.calls.reduce((sum, { result }) => sum + result!.length, 0) < MIB);
 });

@@ -135,7 +135,7 @@ test('touch changes the TTL, keeps the version, and produces no watch event', ()
   assert.notEqual(machine.stateHash(), before);
   assert.equal(machine.get('a')?.expiresAtMs, 105);
   assert.equal(machine.version, 1);
-  const events = machine.changes(1, 10);
+  const events = machine.past.changes(1, 10);
   assert(events !== 'compacted');
   assert.equal(events.length, 1);
   checkSaved({ machine, storage });

@@ -33,12 +33,12 @@ const step = fc.oneof(
 function contents(machine: KvStateMachine, from: number): string {
   const found: unknown[] = [
     machine.stateHash(),
-    machine.changes(from, Infinity, Infinity, { withPrevious: true }),
+    machine.past.changes(from, Infinity, Infinity, { withPrevious: true }),
   ];
   for (let at = from; at <= machine.version; at++)
     found.push(machine.range({ start: '', end: null, limit: 99, bytesMax: Infinity }, { at }));
   for (const key of keys)
-    found.push(machine.changesOf(key, Infinity, 99).filter(({ version }) => version >= from));
+    found.push(machine.past.changesOf(key, Infinity, 99).filter(({ version }) => version >= from));
   return show(found);
 }
 

@@ -58,8 +58,8 @@ for (const [name, request] of Object.entries(requests))
         redis.settle();
         machine.range({ ...PAGE, keysOnly: true, withFacts: true });
         assert.equal(machine.range({ ...PAGE, keysOnly: true }, { at }).entries.length, KEYS.length);
-        machine.changes(1, Infinity, Infinity, { withPrevious: true, omits: 'all' });
-        machine.changes(at + 1, Infinity, Infinity, { withPrevious: true, omits: 'previous' });
+        machine.past.changes(1, Infinity, Infinity, { withPrevious: true, omits: 'all' });
+        machine.past.changes(at + 1, Infinity, Infinity, { withPrevious: true, omits: 'previous' });
         assert.equal(reads.bytes, 0);
         const values = machine
           .range(PAGE, { at })

@@ -48,7 +48,7 @@ interface StoredRecord extends RecordView {
 export function keyState(machine: KvStateMachine, below: StateStorage, timeMs: number): KeyState {
   const { version, changesCompactedThrough, flushAtMs, lastSession, lastLease } = loadHeader(below);
   const oldest = supports(machine.release, 'historyShares') ? machine.oldestVersion : 0;
-  const changes = machine.changes(Math.max(changesCompactedThrough + 1, oldest), Infinity);
+  const changes = machine.past.changes(Math.max(changesCompactedThrough + 1, oldest), Infinity);
   if (changes === 'compacted') throw new Error('the history lacks changes that the header lists as retained');
   const keys = entriesOf(below, namespaces.record).map(([key]) => key);
   const gone = new Set(keys.filter((key) => machine.get(key) === undefined));

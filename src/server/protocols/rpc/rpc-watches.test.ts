@@ -30,14 +30,17 @@ test(
       write(bench, client, ops);
     }
     const { machine } = bench.replicator;
-    const [changes, changedKeys] = [machine.changes.bind(machine), machine.changedKeys.bind(machine)];
+    const [changes, changedKeys] = [
+      machine.past.changes.bind(machine.past),
+      machine.past.changedKeys.bind(machine.past),
+    ];
     let read = 0;
-    machine.changedKeys = (...query) => {
+    machine.past.changedKeys = (...query) => {
       const keys = changedKeys(...query);
       read += keys.length;
       return keys;
     };
-    machine.changes = (...query) => {
+    machine.past.changes = (...query) => {
       const events = changes(...query);
       read += events.length;
       return events;
@@ -149,7 +152,7 @@ function follow(seed: number): void {
   ];
   for (let step = 0; step < 500; step++) pick(steps)();
   for (let i = 0; i < 500; i++) turn();
-  const changes = bench.replicator.machine.changes(1, Infinity);
+  const changes = bench.replicator.machine.past.changes(1, Infinity);
   assert(changes !== 'compacted');
   for (const { prefix, first, versions } of followers) {
     const expected: number[] = changes
@@ -175,11 +178,11 @@ test('changes to other keys cost a watch nothing', () => {
   write(bench, writer, [set('k')]);
   for (let i = 0; i < 1_000; i++) client.ask({ type: 'watch', prefix: `idle-${i}`, from: 2 });
   const { machine } = bench.replicator;
-  const changes = machine.changes.bind(machine);
-  machine.changes = () => assert.fail('unexpected read of the history');
+  const changes = machine.past.changes.bind(machine.past);
+  machine.past.changes = () => assert.fail('unexpected read of the history');
   bench.replicator.status = () => assert.fail('unexpected status call');
   write(bench, writer, [set('k'), set('idle'), set('idle-')]);
-  machine.changes = changes;
+  machine.past.changes = changes;
   write(bench, writer, [set('idle-7x')]);
   assert.deepEqual(
     client.stream.payloads.map((payload) => pageOf(payload).events.map(({ key }) => key)),
@@ -197,7 +200,7 @@ test('an idle watch gets progress before its position is compacted', largeCase, 
   for (let i = 0; i < 200; i++) {
     write(bench, writer, [set('k', MIB / 4)]);
     bench.clock.advance(100);
-    assert.notEqual(bench.replicator.machine.changes(from, 1), 'compacted');
+    assert.notEqual(bench.replicator.machine.past.changes(from, 1), 'compacted');
     for (const payload of client.stream.payloads.splice(0)) {
       const { next, events } = pageOf(payload);
       assert.deepEqual(events, []);
@@ -234,7 +237,7 @@ test('a watch that is cancelled or disconnected before it runs reads nothing', (
   const [writer, client, gone] = [bench.welcomed(), bench.welcomed(), bench.welcomed()];
   write(bench, writer, [set('k')]);
   const { machine } = bench.replicator;
-  machine.changes = () => assert.fail('unexpected read of the history');
+  machine.past.changes = () => assert.fail('unexpected read of the history');
   const id = client.ask({ type: 'watch', prefix: '', from: 1 });
   client.send(encodeRequest(id, { type: 'cancel' }));
   gone.ask({ type: 'watch', prefix: '', from: 1 });
@@ -297,7 +300,7 @@ test('a value and its previous value that exceed one frame are not sent together
   machine.upgrade(2, 0);
   write(bench, client, [set('k')]);
   const record = { version: 1, flags: 0, expiresAtMs: 0, lease: 0, marks: 0, value: Buffer.alloc(10 * MIB) };
-  machine.changes = () => [{ version: 1, key: 'k', type: 'put', record, previous: record }];
+  machine.past.changes = () => [{ version: 1, key: 'k', type: 'put', record, previous: record }];
   client.ask({ type: 'watch', prefix: '', from: 1, previous: true });
   bench.answer();
   assert.equal(client.takeCode(), 'TOO_LARGE');

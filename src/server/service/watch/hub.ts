@@ -161,7 +161,7 @@ export class WatchHub {
       (from === last.from || last.changes[from - last.from]?.version === from)
     )
       return from === last.from ? last.changes : last.changes.slice(from - last.from);
-    const changes = this.machine.changes(from, CHUNK_CHANGES, bytesMax, {
+    const changes = this.machine.past.changes(from, CHUNK_CHANGES, bytesMax, {
       scope,
       withPrevious: withPrevious !== false,
       omits: withPrevious === 'headers' ? 'previous' : undefined,
@@ -205,8 +205,8 @@ export class WatchHub {
    * changes, or find them compacted.
    */
   get progressThreshold(): number {
-    const { version, safeFrom, hasHistory, oldestVersion } = this.machine;
-    return Math.max(version - CHUNK_CHANGES, safeFrom, hasHistory ? oldestVersion : 0);
+    const { version, past, hasHistory, oldestVersion } = this.machine;
+    return Math.max(version - CHUNK_CHANGES, past.safeFrom, hasHistory ? oldestVersion : 0);
   }
 
   readonly #changed = (): void => {
@@ -235,7 +235,7 @@ export class WatchHub {
   /** Advances a catch-up scan by one chunk. At its end, the remaining watchers run: they are due a progress notification, or an error. */
   #advance(scan: Scan): void {
     if (scan.items.size === 0) return;
-    const keys = this.machine.changedKeys(scan.next, CHUNK_CHANGES);
+    const keys = this.machine.past.changedKeys(scan.next, CHUNK_CHANGES);
     if (keys !== 'compacted') this.#match(scan, keys);
     if (keys !== 'compacted' && scan.next <= this.machine.version) this.#nextRound.add(scan);
     else for (const watcher of scan.items) this.#wake(watcher, scan.next);

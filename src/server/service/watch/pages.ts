@@ -149,11 +149,11 @@ export function readSummaries<T>(
     for (const [i, key] of keys.entries())
       if (key === '' || (key < ANY_KEY && key.startsWith(prefix) && scope.has(key))) indexes.push(i);
     const listed = newestOf(keys, indexes, prefix, newest).flatMap((i) => {
-      const changes = machine.changes(versionOf(i), 1, Infinity, { scope: scopeOf(ranges) });
+      const changes = machine.past.changes(versionOf(i), 1, Infinity, { scope: scopeOf(ranges) });
       return (changes === 'compacted' ? [] : changes)
         .filter(isEvent)
         .filter((change) => !isWithheld(cursor, change))
-        .map((change) => format(change, () => machine.madeAtMs(change.version)));
+        .map((change) => format(change, () => machine.past.madeAtMs(change.version)));
     });
     return indexes.length === 0 ? [] : [{ prefix, changes: indexes.length, newest: listed }];
   });
@@ -167,7 +167,7 @@ function keysFrom(
   from: number,
   ranges: readonly KeyRange[],
 ): { readonly keys: readonly string[]; readonly versionOf: (index: number) => number } | 'compacted' {
-  const keys = hub.machine.changedKeys(from, SUMMARY_CHANGES_MAX);
+  const keys = hub.machine.past.changedKeys(from, SUMMARY_CHANGES_MAX);
   if (keys !== 'compacted') return { keys, versionOf: (index) => from + index };
   const chunk = hub.changes(from, false, ranges);
   if (chunk === 'compacted') return chunk;

@@ -135,7 +135,7 @@ export class TransactionReader {
     const { hub, next: version } = cursor;
     const { changesMax: limit, bytesMax, wantsPrevious } = this.#options;
     const range = this.#unsearched.shift() as KeyRange;
-    const page = hub.machine.hiddenBy(version, {
+    const page = hub.machine.past.hiddenBy(version, {
       ...range,
       limit,
       bytesMax,

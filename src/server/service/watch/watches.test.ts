@@ -41,13 +41,16 @@ class Bench {
     this.machine = machine;
     this.service = new TestService(this.clock, machine);
     this.#client = new Client(machine);
-    const [changes, changedKeys] = [machine.changes.bind(machine), machine.changedKeys.bind(machine)];
+    const [changes, changedKeys] = [
+      machine.past.changes.bind(machine.past),
+      machine.past.changedKeys.bind(machine.past),
+    ];
     const counted = <T extends { readonly length: number }>(found: T): T => {
       this.read += found.length;
       return found;
     };
-    machine.changes = (...query) => counted(changes(...query));
-    machine.changedKeys = (...query) => counted(changedKeys(...query));
+    machine.past.changes = (...query) => counted(changes(...query));
+    machine.past.changedKeys = (...query) => counted(changedKeys(...query));
   }
 
   write(keys: readonly string[], isAtomic = false): void {
@@ -240,7 +243,7 @@ test('watches of any start and distance get each change once, whole transactions
       for (const { watch, from } of followers) assert((watch.progress ?? Infinity) >= from - 1);
     }
     bench.settle();
-    const all = machine.changes(1, Infinity, Infinity, { withPrevious: true });
+    const all = machine.past.changes(1, Infinity, Infinity, { withPrevious: true });
     assert(all !== 'compacted');
     for (const follower of followers) {
       const { prefix, from, byTransaction, pages } = follower;
@@ -271,7 +274,7 @@ test(
       run(bench.machine, { command: 'compact', version }, 1);
       const oldest = bench.machine.revisions.oldestWatchable() || 1;
       assert.equal(oldest, version, 'compaction keeps the start of its transaction');
-      if (bench.machine.changes(1, 1) === 'compacted') dropped++;
+      if (bench.machine.past.changes(1, 1) === 'compacted') dropped++;
       const follower = bench.follow('', oldest, LIKE_ETCD);
       bench.settle();
       const first = oldest - ((oldest - 1) % 7);

@@ -84,7 +84,7 @@ export class Workload {
     const from = machine.oldestVersion;
     const contents = (each: KvStateMachine): string =>
       JSON.stringify(
-        [each.range(ALL), each.changes(from, Infinity, Infinity, { withPrevious: true })],
+        [each.range(ALL), each.past.changes(from, Infinity, Infinity, { withPrevious: true })],
         (name, value: unknown) => (name === 'value' ? undefined : withText(value)),
       );
     assert.equal(contents(machine), contents(expected));

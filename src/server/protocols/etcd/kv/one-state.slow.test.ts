@@ -332,7 +332,7 @@ test('every revision is one state for reads, transactions, watches, pins and bac
     } catch (cause) {
       throw new Error(`seed ${seed} failed`, { cause });
     }
-    const changes = run.bench.opened.machine.changes(1, Infinity);
+    const changes = run.bench.opened.machine.past.changes(1, Infinity);
     if (changes !== 'compacted')
       announcements += changes.filter(({ type }) => type === 'announcement').length;
   }

@@ -1,6 +1,6 @@
 import { History } from '#dist/state/history/history.js';
 import { KeySpace } from '#dist/state/keys/key-space.js';
-import { KvStateMachine } from '#dist/state/machine/machine.js';
+import { PastReads } from '#dist/state/past/past-reads.js';
 import { Scan } from '#dist/server/service/read-view.js';
 import { WatchHub } from '#dist/server/service/watch/hub.js';
 import { patch } from './patch.ts';
@@ -29,8 +29,8 @@ export const watchSabotages: readonly Sabotage[] = [
     seedsMax: 2,
     world,
     apply: () =>
-      patch(KvStateMachine.prototype, 'changes', (changes) => {
-        return function (this: KvStateMachine, from, ...rest) {
+      patch(PastReads.prototype, 'changes', (changes) => {
+        return function (this: PastReads, from, ...rest) {
           return changes.call(this, Math.max(from, this.safeFrom), ...rest);
         };
       }),
