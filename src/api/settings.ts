@@ -3,7 +3,7 @@
  * To add one, add a row here and run `npm run reference`, which updates the manual. Defaults and bounds are replicated behavior.
  */
 import { parseBytes } from '../common/input/parse-bytes.ts';
-import { parseDuration } from '../common/input/parse-duration.ts';
+import { parseDurationOrZero } from '../common/input/parse-duration.ts';
 import { limits } from '../common/limits.ts';
 import { releaseOf } from '../common/releases.ts';
 
@@ -284,7 +284,7 @@ export function parseSetting(name: SettingName, text: string): number | null {
   const { unit, max }: SettingDefinition = SETTINGS[name];
   if (unit === 'bytes') return parseBytes(text);
   if (/^\d+$/.test(text)) return Number(text);
-  if (unit === 'ms' && /[a-z]/i.test(text)) return parseDuration(text);
+  if (unit === 'ms' && /[a-z]/i.test(text)) return parseDurationOrZero(text);
   return max === 1 && /^(true|false)$/.test(text) ? Number(text === 'true') : null;
 }
 

@@ -24,7 +24,11 @@ export const DURATION_RULE =
  * and counts in `unitMs` (seconds by default). Returns whole milliseconds, at least 1, or null if the text is
  * invalid.
  */
-export function parseDuration(text: string, unitMs = SECOND): number | null {
+export const parseDuration = (text: string, unitMs = SECOND): number | null =>
+  parseDurationOrZero(text, unitMs) || null;
+
+/** Like `parseDuration`, for a setting that has its own minimum. Zero often turns something off, so no other duration is rounded to it. */
+export function parseDurationOrZero(text: string, unitMs = SECOND): number | null {
   const words = text.trim().toLowerCase();
   let sumMs = 0;
   let end = 0;
@@ -36,7 +40,8 @@ export function parseDuration(text: string, unitMs = SECOND): number | null {
     end += part.length;
   }
   const milliseconds = Math.round(sumMs);
-  return end === words.length && milliseconds >= 1 && Number.isSafeInteger(milliseconds)
+  const isComplete = end > 0 && end === words.length;
+  return isComplete && (milliseconds > 0 || sumMs === 0) && Number.isSafeInteger(milliseconds)
     ? milliseconds
     : null;
 }

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
 import { KvraftError } from '../../common/errors.ts';
+import { parseSetting } from '../../api/settings.ts';
+import { ConfigFields, Variables } from './fields.ts';
 import type { ConfigInput } from './input.ts';
+import { CONFIG_SETTINGS } from './settings.ts';
 import { serverDirectory, parseConfig, readConfig, type ClusterConfig } from './config.ts';
 
 const server = (id: number, client: number, log: number, rest = ''): string =>
@@ -324,4 +327,25 @@ test('TLS paths are relative to the configuration file, and all three are requir
   );
   const wrong = fault(tls('{"cert": "a", "key": "b", "ca": "c", "clientCertAuth": "yes"}'));
   assert.match(wrong, /tls\.clientCertAuth: expected true or false, got "yes"/);
+});
+
+test('every duration accepts its minimum as text, in the file and in its variable, and nothing below it', () => {
+  const read = (name: string, min: number, text: string): (number | undefined)[] =>
+    [
+      new ConfigFields('c', '', { [name]: text }),
+      new ConfigFields(
+        'c',
+        '',
+        {},
+        new Variables({ [`KVRAFT_${name.replace(/[A-Z]/g, '_$&').toUpperCase()}`]: text }),
+      ),
+    ].map((fields) => fields.milliseconds(name, min, Infinity));
+  for (const [name, { accepts }] of CONFIG_SETTINGS) {
+    if (accepts.kind !== 'milliseconds') continue;
+    const { min } = accepts;
+    for (const text of [`${min}`, `${min}ms`, `${min / 1_000}s`])
+      assert.deepEqual(read(name, min, text), [min, min]);
+    assert.throws(() => read(name, min, min === 0 ? '0.1ms' : '0'), { code: 'INVALID_CONFIG' }, name);
+  }
+  assert.equal(parseSetting('redisIdleMsMax', '0s'), 0);
 });

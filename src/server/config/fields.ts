@@ -4,7 +4,7 @@ import { describe } from '../../common/describe.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { trimPath } from '../../common/input/files.ts';
 import { BYTES_RULE, parseBytes } from '../../common/input/parse-bytes.ts';
-import { parseDuration } from '../../common/input/parse-duration.ts';
+import { parseDurationOrZero } from '../../common/input/parse-duration.ts';
 import { isGarbled, NOT_UTF_8 } from '../../common/input/text.ts';
 import { warningAboutPath, isQuoted, splitList, trimWord } from '../../common/input/words.ts';
 
@@ -175,7 +175,7 @@ export class ConfigFields {
   milliseconds(name: string, min: number, max: number): number | undefined {
     const value = this.#take(name);
     if (value === undefined) return undefined;
-    const duration = typeof value === 'string' ? parseDuration(trimWord(value), 1) : value;
+    const duration = typeof value === 'string' ? parseDurationOrZero(trimWord(value), 1) : value;
     if (Number.isInteger(duration)) return this.#within(name, duration as number, min, max);
     throw this.fault(name, `expected a duration such as 500 (milliseconds) or "30s", got ${describe(value)}`);
   }

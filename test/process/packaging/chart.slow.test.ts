@@ -203,6 +203,7 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
         electionTimeoutMs,
       })),
       ...['52w1d', '52w25h'].map((historyMsMax) => ({ historyMsMax })),
+      ...['0', '0s', '0.1ms'].flatMap((text) => [{ scrubIntervalMs: text }, { requestTimeoutMs: text }]),
     ];
     const accepts = (check: () => unknown): Promise<boolean> =>
       Promise.resolve()

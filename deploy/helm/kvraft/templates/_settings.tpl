@@ -62,7 +62,7 @@ config.{{ $name }}: {{ toJson . }} applies to the same servers as an earlier ent
 {{- $isValid = and $isValid $unitMs }}
 {{- $sum = addf $sum (mulf (regexFind "[0-9.]+" .) $unitMs) }}
 {{- end }}
-{{- if $isValid }}{{ with round $sum 0 }}{{ . }}{{ end }}{{ end }}
+{{- if and $isValid (or (round $sum 0) (not $sum)) }}{{ round $sum 0 }}{{ end }}
 {{- else }}
 {{- .duration }}
 {{- end }}
