@@ -38,7 +38,7 @@ export interface LogSizes {
 /** Only whole segments are dropped, so a short history has short ones: this share of the earlier ones, with a minimum. */
 const SEGMENT_SHARE = 1 / 4;
 const SEGMENT_BYTES_MIN = 4 * 1024 * 1024;
-/** A segment is also sealed once its index has this size, which bounds the index's memory and the time to sort it. */
+/** A segment is also sealed once its index has this size, which bounds the index's memory and the time to write it. */
 const INDEX_BYTES_MAX = 4 * 1024 * 1024;
 
 export type StartState = Pick<Moment, 'version' | 'goneThroughMs' | 'flushedThrough'>;

@@ -8,6 +8,7 @@ import { CheckedFile } from './checked-file.ts';
 import { FileSection, type IndexBytes } from './index-bytes.ts';
 import { KeyIndex } from './key-index.ts';
 import { RemovedKeys } from './removed-keys.ts';
+import { mergePairs, SortedRuns, sortPairs } from './sorted-runs.ts';
 
 const RUN_OF_RELEASE_5 = 16_384;
 
@@ -98,7 +99,7 @@ function sealed(parts: readonly Indexes[], isOneRun: boolean): Indexes {
 test('an index finds its entries while it grows and once it is sealed, also if it is read as the runs of release 5', () => {
   const indexes = indexed(0, 0);
   let count = 0;
-  for (const next of [1, 2, 700, 710, 5_000, 5_600, KEYS.length]) {
+  for (const next of [1, 2, 700, 710, 5_000, 5_600, 17_000, KEYS.length]) {
     compare(indexed(count, next, indexes), next);
     count = next;
   }
@@ -131,5 +132,36 @@ test('a lookup in a sealed index reads about one page at any size, and a few mor
       total += pages.size;
     }
     assert.ok(total / 1_000 < pagesMax, `${total / 1_000} pages for ${count} entries`);
+  }
+});
+
+test('no step sorts more than a batch, however long the list is and whenever it is read', () => {
+  const [count, batchEntries] = [5_000, 600];
+  const prng = createPrng(2);
+  const pairs = Array.from({ length: count }, (_, i) => [i, prng.below(300) * 2 ** 23] as const);
+  const words = new Uint32Array(pairs.flat());
+  const runs = new SortedRuns({
+    batchEntries,
+    sort(start, end) {
+      assert.ok(end - start <= batchEntries, `${end - start} entries at once`);
+      sortPairs(words, start, end);
+    },
+    merge: (middle, end) => mergePairs(words, middle, end),
+  });
+  for (let length = 1; length <= count; length++) {
+    runs.grown(length);
+    if (prng.chance(0.01)) runs.of(length);
+  }
+  runs.end(count);
+  assert.deepEqual(runs.of(count), [[0, count]]);
+  assert.deepEqual([...words], pairs.toSorted((a, b) => a[1] - b[1]).flat());
+});
+
+test('both indexes sort their entries as they arrive, so that sealing has only a batch left', (t) => {
+  const end = t.mock.method(SortedRuns.prototype, 'end');
+  for (const index of [new KeyIndex(), new RemovedKeys()]) {
+    end.mock.resetCalls();
+    for (let i = 0; i < 70_000 && end.mock.callCount() === 0; i++) index.add(`k${i}`, i);
+    assert.equal(end.mock.callCount(), 1);
   }
 });

@@ -1,8 +1,9 @@
 import { halfSipHash, hashKey, hashSecret } from '../../base/key-hash.ts';
 import { GrowingBytes, type IndexBytes } from './index-bytes.ts';
-import { type Run, sealedRuns, SortedRuns, sortPairs } from './sorted-runs.ts';
+import { mergePairs, type Run, sealedRuns, SortedRuns, sortPairs } from './sorted-runs.ts';
 
 const PAIR_BYTES = 8;
+const BATCH_ENTRIES = 32 * 1024;
 const SECRET_DIGITS = 16;
 const HASH_MAX = 2 ** 32 - 1;
 /** After this many estimates, a search is within a few entries of its target, unless some keys have many entries. */
@@ -25,7 +26,14 @@ export class KeyIndex {
   constructor(saved?: SavedKeyIndex) {
     this.#pairs = saved?.pairs ?? this.#added;
     const runs = saved && sealedRuns(this.#count, saved.isOneRun);
-    this.#runs = new SortedRuns((start, end) => sortPairs(this.#added.words, start, end), runs);
+    this.#runs = new SortedRuns(
+      {
+        batchEntries: BATCH_ENTRIES,
+        sort: (start, end) => sortPairs(this.#added.words, start, end),
+        merge: (middle, end) => mergePairs(this.#added.words, middle, end),
+      },
+      runs,
+    );
     if (saved === undefined) return;
     const { secret } = saved;
     const halves = [secret.slice(0, SECRET_DIGITS / 2), secret.slice(SECRET_DIGITS / 2)];
@@ -43,6 +51,7 @@ export class KeyIndex {
     const { words } = this.#added;
     words[at] = offset;
     words[at + 1] = hashKey(key);
+    this.#runs.grown(this.#added.length / PAIR_BYTES);
   }
 
   /** Serializes the index as one run. No entries may be added afterwards. */

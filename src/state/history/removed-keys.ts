@@ -10,6 +10,7 @@ export const REMOVED = new Uint8Array(0);
 const LENGTH_AT = 4;
 const KEY_AT = 6;
 const REFERENCE_BYTES = 4;
+const BATCH_ENTRIES = 8 * 1024;
 /** The number of bytes of a key that one pass of the sort compares. */
 const DIGIT_BYTES = 3;
 
@@ -36,7 +37,14 @@ export class RemovedKeys {
     this.#keys = saved?.keys ?? this.#addedKeys;
     this.#references = saved?.references ?? this.#addedReferences;
     const runs = saved && sealedRuns(this.#count, saved.isOneRun);
-    this.#runs = new SortedRuns((start, end) => this.#sort(start, end), runs);
+    this.#runs = new SortedRuns(
+      {
+        batchEntries: BATCH_ENTRIES,
+        sort: (start, end) => this.#sort(start, end),
+        merge: (middle, end) => mergeKeys(this.#addedKeys.bytes, this.#addedReferences.words, middle, end),
+      },
+      runs,
+    );
   }
 
   get memoryBytes(): number {
@@ -52,6 +60,7 @@ export class RemovedKeys {
     bytes.write(key, start + KEY_AT, 'latin1');
     const at = this.#addedReferences.extend(REFERENCE_BYTES);
     writeUint32(this.#addedReferences.bytes, at, start);
+    this.#runs.grown(this.#addedReferences.length / REFERENCE_BYTES);
   }
 
   /** Serializes the keys as one run. No keys may be added afterwards. */
@@ -149,10 +158,42 @@ function sortKeys(keys: Buffer, pairs: Uint32Array, start: number, end: number, 
   }
 }
 
+/** See `Sorter.merge`. The search for each new key goes back in steps of the average distance between them, and then bisects. */
+function mergeKeys(keys: Buffer, references: Uint32Array, middle: number, end: number): void {
+  const batch = references.slice(middle, end);
+  const step = Math.ceil(middle / batch.length);
+  let from = middle;
+  for (let left = batch.length; left > 0; left--) {
+    const reference = batch[left - 1] as number;
+    let high = from;
+    while (high > 0 && isAbove(keys, references[Math.max(0, high - step)] as number, reference))
+      high = Math.max(0, high - step);
+    for (let low = Math.max(0, high - step) + 1; low < high;) {
+      const at = (low + high) >>> 1;
+      if (isAbove(keys, references[at] as number, reference)) high = at;
+      else low = at + 1;
+    }
+    for (; from > high; from--) references[from + left - 1] = references[from - 1] as number;
+    references[from + left - 1] = reference;
+  }
+}
+
+function isAbove(keys: Buffer, reference: number, other: number): boolean {
+  const length = lengthOf(keys, reference);
+  const otherLength = lengthOf(keys, other);
+  for (let at = KEY_AT, end = KEY_AT + Math.min(length, otherLength); at < end; at++) {
+    const difference = (keys[reference + at] as number) - (keys[other + at] as number);
+    if (difference !== 0) return difference > 0;
+  }
+  return length > otherLength;
+}
+
+const lengthOf = (keys: Buffer, reference: number): number =>
+  (keys[reference + LENGTH_AT] as number) | ((keys[reference + LENGTH_AT + 1] as number) << 8);
+
 /** Three bytes of a key, padded with zeros, and then the number of bytes that it has from `depth` on, up to four. */
 function digitOf(keys: Buffer, reference: number, depth: number): number {
-  const left =
-    (keys[reference + LENGTH_AT] as number) + ((keys[reference + LENGTH_AT + 1] as number) << 8) - depth;
+  const left = lengthOf(keys, reference) - depth;
   const at = reference + KEY_AT + depth;
   let digit = 0;
   for (let i = 0; i < DIGIT_BYTES; i++) digit = (digit | (i < left ? (keys[at + i] as number) : 0)) << 8;

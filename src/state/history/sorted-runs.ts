@@ -20,15 +20,33 @@ export function sealedRuns(length: number, isOneRun: boolean): Run[] {
   return runs;
 }
 
-/** The runs of a list that may grow. New entries are sorted only when the list is read. */
+export interface Sorter {
+  /** The number of new entries that one step sorts and merges. It bounds the pause, and a larger one saves merges. */
+  readonly batchEntries: number;
+  sort(start: number, end: number): void;
+  /** Merges the run from `middle` to `end` into the run before it, which starts at 0. */
+  merge(middle: number, end: number): void;
+}
+
+/**
+ * The runs of a list that may grow. Sorting a whole index would block the event loop, so each batch of new entries is merged into the
+ * first run. The entries after that run are sorted only when the list is read.
+ */
 export class SortedRuns {
   #runs: readonly Run[];
-  readonly #sort: (start: number, end: number) => void;
+  /** The end of the last batch. */
+  #merged = 0;
+  readonly #sorter: Sorter;
 
-  /** `runs` are sorted already. */
-  constructor(sort: (start: number, end: number) => void, runs: readonly Run[] = []) {
-    this.#sort = sort;
+  /** `runs` are sorted already, and such a list must not grow. */
+  constructor(sorter: Sorter, runs: readonly Run[] = []) {
+    this.#sorter = sorter;
     this.#runs = runs;
+  }
+
+  /** Call this after each new entry. */
+  grown(length: number): void {
+    if (length - this.#merged >= this.#sorter.batchEntries) this.end(length);
   }
 
   /** Sorts any new entries, and returns the runs that cover the `length` entries of the list. */
@@ -36,21 +54,36 @@ export class SortedRuns {
     let start = this.#runs.at(-1)?.[1] ?? 0;
     if (start === length) return this.#runs;
     for (const [before] of this.#runs.toReversed()) {
-      if (start - before > MERGED_TIMES * (length - start)) break;
+      if (before < this.#merged || start - before > MERGED_TIMES * (length - start)) break;
       start = before;
     }
-    this.#merge(start, length);
+    this.#sorter.sort(start, length);
+    this.#runs = [...this.#runs.filter(([, end]) => end <= start), [start, length]];
     return this.#runs;
   }
 
-  /** Sorts the whole list into one run. */
+  /** Ends the current batch, which makes the whole list one run. */
   end(length: number): void {
-    if ((this.#runs[0]?.[1] ?? 0) < length) this.#merge(0, length);
+    if (this.#merged === length) return;
+    this.#sorter.sort(this.#merged, length);
+    this.#sorter.merge(this.#merged, length);
+    this.#merged = length;
+    this.#runs = [[0, length]];
   }
+}
 
-  #merge(start: number, length: number): void {
-    this.#sort(start, length);
-    this.#runs = [...this.#runs.filter(([, end]) => end <= start), [start, length]];
+/** See `Sorter.merge` and `sortPairs`. */
+export function mergePairs(words: Uint32Array, middle: number, end: number): void {
+  const batch = words.slice(2 * middle, 2 * end);
+  let from = 2 * middle;
+  for (let left = batch.length; left > 0; left -= 2) {
+    const second = batch[left - 1] as number;
+    for (; from > 0 && (words[from - 1] as number) > second; from -= 2) {
+      words[from + left - 1] = words[from - 1] as number;
+      words[from + left - 2] = words[from - 2] as number;
+    }
+    words[from + left - 1] = second;
+    words[from + left - 2] = batch[left - 2] as number;
   }
 }
 
