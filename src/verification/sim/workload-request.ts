@@ -97,7 +97,7 @@ export class Request {
       if (!outcome.ok) return this.#reply(outcome.error.outcome === 'not-applied' ? 'fail' : 'unknown');
       this.#reply(
         planned.map(({ model, invocation }, i) =>
-          outcome.results[i]?.status === 'no-space'
+          outcome.refusals?.has(i) === true || outcome.results[i]?.status === 'no-space'
             ? 'fail'
             : writeResult(model, invocation, outcome.results[i] as WriteResult),
         ),
