@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { rethrow, unguarded, type Guard, type OnException } from '../../common/guard.ts';
 import { limits } from '../../common/limits.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
-import { Intake } from './intake.ts';
+import { FREED_PART, Intake } from './intake.ts';
 import { PacedWork } from './paced-work.ts';
 
 /** Describes the client of a connection, for display. */
@@ -78,12 +78,6 @@ const shortPart = 1 / 4_096;
 
 /** Building a reply of this size takes long enough to delay other clients. */
 export const longAnswerBytes = 64 * 1_024;
-
-/**
- * Capacity returns only when this fraction of its limit is free. The hysteresis keeps the connections from being
- * notified constantly.
- */
-const freedPart = 1 / 4;
 
 /**
  * Enforces the limits that all client connections of a server share. It only does the accounting: a
@@ -213,7 +207,7 @@ export class Admission {
   /** Removes a closed connection. Its memory stays counted until it is released through `adjust`. */
   leave(connection: AdmittedConnection): void {
     this.#connections.delete(connection);
-    if (this.#connections.size <= this.#connectionsMax * (1 - freedPart)) this.#isFull = false;
+    if (this.#connections.size <= this.#connectionsMax * (1 - FREED_PART)) this.#isFull = false;
   }
 
   /**
@@ -246,7 +240,7 @@ export class Admission {
     const unsentBytesMax = this.inFlightBytesMax * unsentPart;
     if (this.#hasCapacity) {
       this.#hasCapacity = this.#unsentBytes <= unsentBytesMax;
-    } else if (this.#unsentBytes <= unsentBytesMax * (1 - freedPart)) {
+    } else if (this.#unsentBytes <= unsentBytesMax * (1 - FREED_PART)) {
       this.#hasCapacity = true;
       // Defer the notification, because the caller is a connection that may be in the middle of building replies.
       this.#clock.defer(() => {

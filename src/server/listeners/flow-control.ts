@@ -121,12 +121,11 @@ export class FlowControl extends HeldBytes implements IntakeReader {
   #takesInput = true;
   /** The parts of the memory as last reported. `#outputBytes` includes the stream's. */
   #startedBytes = 0;
+  /** The input that the connection can still read against its reservation. */
   #reservedBytes = 0;
   #requestBytes = 0;
   #workingBytes = 0;
   #outputBytes = 0;
-  /** The input that the connection can still read against its reservation. */
-  #creditBytes = 0;
   /** The size of the request that the last input belonged to. It stands in for the size of the next, which is unknown until it is read. */
   #recentBytes = 0;
   /** True while the connection waits for a turn, or has it. */
@@ -171,7 +170,8 @@ export class FlowControl extends HeldBytes implements IntakeReader {
   /** Records the receipt of part of a request. */
   received(bytes: number): void {
     this.#recentBytes = this.#startedBytes + bytes;
-    this.#creditBytes = Math.max(0, this.#creditBytes - bytes);
+    const used = Math.min(this.#reservedBytes, bytes);
+    if (used > 0) this.#report(this.#startedBytes, this.#reservedBytes - used, this.#workingBytes);
     if (this.waitsForClientSinceMs !== null && this.madeProgress(bytes)) this.clientActed();
   }
 
@@ -299,7 +299,7 @@ export class FlowControl extends HeldBytes implements IntakeReader {
     if (!intake.underPressure || withheld > 0) return true;
     const bytes = Math.max(this.#recentBytes, this.#startedBytes + missing) + this.#requestBytes;
     if (this.#workingBytes > 0) return bytes <= intake.smallBytesMax && intake.admits(bytes);
-    return this.#creditBytes > 0 ? !intake.overflows : !this.hasLargeRequest && intake.admits(bytes);
+    return this.#reservedBytes > 0 ? !intake.overflows : !this.hasLargeRequest && intake.admits(bytes);
   }
 
   #updateQueue(wantsInput: boolean): void {
@@ -323,7 +323,7 @@ export class FlowControl extends HeldBytes implements IntakeReader {
   /** With `reserves`, what is missing of the requests is counted in full. Otherwise only what was counted before. */
   #charge(reserves: boolean): void {
     const { started, missing, requests, isBlocked, idle, withheld } = this.memory;
-    const reserved = (this.#creditBytes = reserves ? missing : Math.min(this.#creditBytes, missing));
+    const reserved = reserves ? missing : Math.min(this.#reservedBytes, missing);
     const unsentBytes = this.#outputBytes + withheld;
     this.#report(started, reserved, isBlocked ? 0 : requests);
     this.hold(started + reserved + requests + idle + unsentBytes, unsentBytes);

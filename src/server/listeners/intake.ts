@@ -11,10 +11,10 @@ export interface IntakeReader {
 /** The size of a small request, as a fraction of the limit: 256 KiB by default, and 12 KiB on the smallest server. */
 const SMALL_PART = 1 / 1_024;
 /**
- * Pressure ends only when this fraction of the limit is free, and so does an overflow. The hysteresis keeps sockets from being paused and
- * resumed constantly. The next turn also waits while complete requests take more than this.
+ * Pressure, an overflow and the other limits of `Admission` end only when this fraction of the limit is free. The hysteresis keeps
+ * sockets from being paused and resumed constantly. The next turn also waits while complete requests take more than this.
  */
-const FREED_PART = 1 / 4;
+export const FREED_PART = 1 / 4;
 /** The connections without the turn can exceed the limit by this fraction. */
 const MARGIN_PART = 1 / 2;
 /** Steps of the golden ratio spread evenly over a list of any length. */
