@@ -93,8 +93,9 @@ export class EnvWriter {
    */
   async write(chunks: readonly Uint8Array[], position: Uint8Array | null): Promise<void> {
     const records = sortedRecords(chunks);
-    if (position === null || records.length <= Math.min(TRANSACTION_KEYS, keysWithin(this.#freeBytes)))
-      await this.#transact(withLinks(records), position);
+    const freeBytes = this.#freeBytes;
+    if (position === null || records.length <= Math.min(TRANSACTION_KEYS, keysWithin(freeBytes)))
+      await this.#transact(withLinks(records), position, freeBytes);
     else await this.#writeJournaled(chunks, records, position);
     this.isJournaled = false;
   }
@@ -173,7 +174,11 @@ export class EnvWriter {
       size = Math.min(size, keysWithin(freeBytes));
       const to = Math.min(from + size, records.length);
       const startMs = nodeClock.monotonicMs();
-      await this.#transact(withLinks(records.slice(from, to)), to === records.length ? position : null);
+      await this.#transact(
+        withLinks(records.slice(from, to)),
+        to === records.length ? position : null,
+        freeBytes,
+      );
       const tookMs = nodeClock.monotonicMs() - startMs;
       if (keysWithin(freeBytes) < TRANSACTION_KEYS && this.#freeBytes < freeBytes)
         await pause(READER_PAUSE_MS);
@@ -202,13 +207,17 @@ export class EnvWriter {
   }
 
   /** The entries are sorted by key, so each page is located and written once and the disk is read in one direction. */
-  async #transact(entries: readonly StoredRecord[], position: Uint8Array | null): Promise<void> {
+  async #transact(
+    entries: readonly StoredRecord[],
+    position: Uint8Array | null,
+    freeBytes = this.#freeBytes,
+  ): Promise<void> {
     this.#assertDiskSpace();
     this.#assertUsable();
     const written = position === null ? entries : [...entries, { key: POSITION_KEY, value: position }];
     let lastKey = this.#readLatest((tree) => {
       verifyBeforeWrite(tree, written);
-      this.#assertFits(tree, written);
+      assertFits(tree, written, freeBytes);
       return position === null ? lastKeyOf(tree) : LAST_KEY;
     });
     this.#suspect = true;
@@ -251,14 +260,8 @@ export class EnvWriter {
     if (this.#suspect) this.#env.transactionSync(() => undefined);
   }
 
-  /** Throws if the disk has no space for a transaction. LMDB would print its failure to stderr, between the lines of the log. */
-  #assertFits(tree: EntryTree, records: readonly StoredRecord[]): void {
-    const freeBytes = this.#freeBytes;
-    if (keysWithin(freeBytes) === FULL_DISK_KEYS && growthOf(tree, records) > freeBytes) throw diskFull();
-  }
-
   /**
-   * Throws if the last write hit a full disk despite `#assertFits` and no space has been freed since, because LMDB
+   * Throws if the last write hit a full disk despite `assertFits` and no space has been freed since, because LMDB
    * would only print the same error again. An occasional attempt is let through, since LMDB may have pages to reuse.
    */
   #assertDiskSpace(): void {
@@ -286,6 +289,11 @@ const diskFull = (): Error => Object.assign(new Error('the disk is full'), { cod
 
 const keysWithin = (freeBytes: number): number =>
   Math.max(FULL_DISK_KEYS, Math.floor(freeBytes / FREE_BYTES_PER_KEY));
+
+/** Throws if the disk has no space for a transaction. LMDB would print its failure to stderr, between the lines of the log. */
+function assertFits(tree: EntryTree, records: readonly StoredRecord[], freeBytes: number): void {
+  if (keysWithin(freeBytes) === FULL_DISK_KEYS && growthOf(tree, records) > freeBytes) throw diskFull();
+}
 
 /** Returns the verified last key of a tree, or an empty string if it has none. */
 function lastKeyOf(tree: EntryTree): StateKey {
