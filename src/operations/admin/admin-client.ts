@@ -2,10 +2,11 @@
  * Administers a cluster through two transports. The client ports (`client-ports.ts`) serve a user. The peer ports (`peer-port.ts`)
  * serve a command that has a server's configuration, has the cluster secret instead of a permission, or meets servers before 0.5.0.
  */
+import type { ServerAddress } from '../../client/address.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { namesTlsFault } from '../../common/tls/tls-faults.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
-import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
+import { addressText, isRefusedByMachine, type ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { RequestOf, ResponseOf } from '../../server/admin/admin.ts';
 import { withoutSuperseded } from '../../server/recovery/superseded.ts';
 import { openSecret } from '../../server/security/cluster-secret.ts';
@@ -15,7 +16,7 @@ import type { Described } from './admin-link.ts';
 import type { ClientPorts } from './client-ports.ts';
 import { monitorPort, serverPort, statusesAt, type PeerPort } from './peer-port.ts';
 import type { ClusterRequestName, KeyFiles } from './peer-requests.ts';
-import { attemptAt, completesTls, explainRefusal, refusalIn } from './refusals.ts';
+import { attemptAt, completesTls, connectionError, explainRefusal, refusalIn } from './refusals.ts';
 import { replicatedServers, type MonitorRow, type StatusRow } from './status-rows.ts';
 
 const OUTAGES = ['UNREACHABLE', 'TIMEOUT'];
@@ -205,15 +206,39 @@ async function statusAsUser(peer: PeerPort, { ports, described }: Discovery): Pr
     described.find(({ status }) => status.id === id) ??
     (address && (await ports.describe(address).catch(messageOf)));
   if (typeof response === 'object' && response.status.id === id) return { ...response.status, up: true };
-  if (address === undefined || typeof response !== 'string' || namesTlsFault(response)) return peer.status();
-  const notServing: StatusRow = { id, up: false, reason: NOT_SERVING };
-  // The peer port would refuse a client without a certificate, and report that as a problem.
-  if (outgoingTls(ports.tls)?.expiresAtMs === null && (await completesTls(address))) return notServing;
+  const failure = typeof response === 'string' ? response : '';
+  if (outgoingTls(ports.tls)?.expiresAtMs === null) return absenceWithoutCertificate(peer, address, failure);
+  if (failure === '' || namesTlsFault(failure)) return peer.status();
   const row = await peer.status();
   // A client needs no credentials for the peer port, so a refusal there shows only that the process runs.
   return row.up || row.reason === undefined || (await refusalAt(peer, row.reason)) === null
     ? row
-    : notServing;
+    : { id, up: false, reason: NOT_SERVING };
+}
+
+/**
+ * Finds out why a client port gave no status, without a TLS handshake at the peer port. That port would refuse a client without a
+ * certificate, and report it as a problem.
+ */
+async function absenceWithoutCertificate(
+  { id, address }: PeerPort,
+  clientPort: ServerAddress | undefined,
+  failure: string,
+): Promise<StatusRow> {
+  const absent = (reason: string): StatusRow => ({ id, up: false, reason });
+  if (namesTlsFault(failure)) return absent(failure);
+  const [isSecured, clientError, peerError] = await Promise.all([
+    clientPort !== undefined && completesTls(clientPort),
+    clientPort && connectionError(clientPort),
+    connectionError(address),
+  ]);
+  if (isSecured) return absent(NOT_SERVING);
+  if (peerError !== null)
+    return isRefusedByMachine(peerError) ? { id, up: false } : absent(peerError.message);
+  // A starting server opens its peer port first. The kernel accepts connections at both ports of a frozen one.
+  return absent(
+    clientError === null ? `the server at ${addressText(address)} does not respond` : NOT_SERVING,
+  );
 }
 
 /**

@@ -72,6 +72,15 @@ export async function explainRefusal(error: unknown, attempt: Attempt): Promise<
 export const completesTls = async (address: ServerAddress): Promise<boolean> =>
   (await probeTls(address, false)) === 'secured';
 
+/** Why a port accepts no TCP connection, or null if it does. Nothing is sent. */
+export function connectionError({ host, port }: ServerAddress): Promise<Error | null> {
+  const socket = connect({ host, port, ...hostOptions });
+  const timeout = new Error(`connecting to ${addressText({ host, port })} timed out`);
+  return probe<Error | null>(socket, timeout, (resolve) => {
+    socket.once('connect', () => resolve(null)).once('error', resolve);
+  });
+}
+
 /**
  * Connects with TLS but without a certificate, and returns how far that gets. Nothing is sent, so the server's
  * certificate does not matter. With `awaitsAlert`, it also waits for the alert that follows a TLS 1.3 handshake.
