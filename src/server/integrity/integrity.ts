@@ -309,8 +309,10 @@ export class Integrity {
     if (error === null && replica.damage.error !== null) return;
     // A verdict may have been reached meanwhile, or be only in memory.
     const obstacle = verdictObstacle(verdicts) || found;
-    if (obstacle !== '' && obstacle !== this.#obstacle)
-      logger.error({}, `cannot repair this server yet: ${obstacle}`);
+    if (obstacle !== '' && obstacle !== this.#obstacle) {
+      if (error !== null) logger.error({}, `cannot repair this server yet: ${obstacle}`);
+      else logger.warn({}, `keeping the outdated data, although it left no space to catch up: ${obstacle}`);
+    }
     this.#obstacle = obstacle;
     const latest = replica.damage.error;
     if (obstacle === '') onRepairable(latest && { error: latest, verdicts: verdicts.all });

@@ -37,7 +37,7 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/config/configured-address.ts': [ADVICE],
   'server/config/warnings.ts': [ADVICE, ADVICE],
   'server/host/memory-budget.ts': [ADVICE],
-  'server/integrity/integrity.ts': ['data-damaged', 'states-differ'],
+  'server/integrity/integrity.ts': ['data-damaged', 'catch-up-blocked', 'states-differ'],
   'server/integrity/start-check.ts': [STEP],
   'server/library/open-replica.ts': [ADVICE],
   'server/listeners/threads/thread-link.ts': ['not a failure'],

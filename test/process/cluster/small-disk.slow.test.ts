@@ -76,6 +76,10 @@ test(
         await statusText(cluster),
       ),
     );
+    await until('the log says so too', async () =>
+      cluster.logs.get(2)?.includes('keeping the outdated data'),
+    );
+    assert.doesNotMatch(cluster.logs.get(2) ?? '', /cannot repair/, 'the server has no damage');
     assert.equal((await cluster.status(2))?.keys, DATA_MIB);
     cluster.start(1 - leader);
     await assertCaughtUp(cluster, 2, disk);
