@@ -2,11 +2,15 @@ import { Option, type Command } from 'commander';
 import type { Compaction, CompactRequest } from '../../api/http/usage.ts';
 import { bytesText } from '../../common/input/parse-bytes.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
+import { printNotice } from '../program/errors.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { durationOption, parseCount } from '../program/options.ts';
 import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/client-ports.ts';
 import { confirm } from '../terminal/confirm.ts';
 import { diskTable, missingText } from './disk-table.ts';
+
+const PROGRESS_MS = 5_000;
+const PROGRESS = 'still compacting: the servers take turns, and one whose disk is full first waits for space';
 
 interface CompactOptions extends AdminOptions {
   readonly keep?: number;
@@ -56,7 +60,10 @@ async function compact(options: CompactOptions): Promise<void> {
   if (losesHistory && !yes) await confirm('compact', 'compaction');
   // Without a confirmation, no history may be lost, even if it has grown or the quorum has returned since the plan.
   const isAgreed = losesHistory || yes === true;
-  const done = await link.request('cluster-compact', isAgreed ? request : { version: 0 });
+  const timer = setInterval(() => printNotice(PROGRESS, options), PROGRESS_MS);
+  const done = await link
+    .request('cluster-compact', isAgreed ? request : { version: 0 })
+    .finally(() => clearInterval(timer));
   const result = isAgreed ? done : { ...done, historyError: plan.historyError };
   console.log(json ? JSON.stringify(result) : `\n${resultText(result, plan)}`);
   const isComplete =
