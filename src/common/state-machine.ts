@@ -37,8 +37,8 @@ export type SpaceLevel = (typeof SPACE_LEVELS)[number];
 export interface SpaceUser {
   /** Receives the level of this server's disk, and the best level that a quorum has. */
   report(local: SpaceLevel, cluster: SpaceLevel): void;
-  /** Receives the space that the server uses or could use, in bytes. */
-  fitTo(usableBytes: number): void;
+  /** Receives the space that the server uses or could use, and the part of it that new data can use, in bytes. */
+  fitTo(usableBytes: number, freeBytes: number): void;
   /** True if the state has a cache, whose keys are rewritten far more often than their size suggests. */
   readonly hasCache: boolean;
   /** The changes that the state machine has not passed to its storage yet. */

@@ -20,6 +20,7 @@ import { PeerHandler, type LoopControl } from './peer-handler.ts';
 import { Requests } from './requests/requests.ts';
 import { StateHolds } from './requests/state-holds.ts';
 import { SnapshotTraffic } from './snapshots/snapshot-traffic.ts';
+import { LaggingFollowers } from './space/lagging-followers.ts';
 import { LogCompaction } from './space/log-compaction.ts';
 import { SpaceReserve } from './space/space-reserve.ts';
 import { LongWork } from './stalls/long-work.ts';
@@ -117,7 +118,8 @@ export function assemble<Result, Engine extends ReplicaEngine>(
     logTimeMs: () => logTime.nowMs(),
     onEnd: () => requests.reportStall(),
   });
-  const reserve: SpaceReserve = new SpaceReserve(parts, { engine, release: releaseNow });
+  const followers = new LaggingFollowers({ ...parts, snapshots, compaction });
+  const reserve: SpaceReserve = new SpaceReserve(parts, { engine, followers, release: releaseNow });
   const memoryReports = new MemoryReports(parts, requests);
 
   // The callbacks of the log and the store.

@@ -81,7 +81,7 @@ test('a setting of the files needs release 5, and overrides the configured size 
     {},
     { bytesMax: 64 * MIB, fitsDisk: true, msMax: 1_000 },
   );
-  machine.space.fitTo(8 * MIB);
+  machine.space.fitTo(8 * MIB, MIB);
   assert.equal(machine.historyBytesMax, MIB);
   machine.load();
   assert.equal(machine.historyBytesMax, 32 * MIB);

@@ -13,12 +13,14 @@ const VALUE = 'v'.repeat(990);
 
 class Cache extends Redis {
   readonly machine = this.opened.machine;
+  /** The disk space that the eviction of a key frees. */
+  freedBytesPerKey = 1_000;
   #keys = 0;
 
   constructor(limits: QuotaLimits = { bytes: 1e9, evict: 'volatile-lru' }, release = RELEASE) {
     super({}, release);
     this.client.do(1, { op: 'access', change: { action: 'set-quota', prefix: 'c/', ...limits } });
-    this.machine.space.fitTo(DISK_BYTES);
+    this.machine.space.fitTo(DISK_BYTES, 0);
     this.settle();
     this.fill(100);
   }
@@ -46,6 +48,7 @@ class Cache extends Redis {
     this.runDue();
     for (let second = 0; second < seconds; second++) {
       this.nowMs += 1_000;
+      this.machine.space.fitTo(DISK_BYTES, this.freedBytesPerKey * (this.#keys - this.machine.keyCount));
       this.runDue();
     }
     return this.machine.keyCount;
@@ -71,6 +74,16 @@ test('a shortage that lasts leaves a small cache, and all keys that the policy d
   const cache = new Cache();
   cache.fill(20, 0);
   assert.equal(cache.after('nearly-full', 100), 20 + 10);
+});
+
+test('eviction stops on a nearly full disk on which it frees nothing, and continues once it does', () => {
+  const cache = new Cache();
+  cache.freedBytesPerKey = 0;
+  const kept = cache.after('nearly-full', 100);
+  assert.ok(kept > 66 && kept <= 75, `${kept} keys`);
+  assert.equal(cache.after('nearly-full', 100), kept);
+  cache.freedBytesPerKey = 1_000;
+  assert.equal(cache.after('nearly-full', 100), 10);
 });
 
 test('writes wait for eviction once they are an eighth above the limit', () => {

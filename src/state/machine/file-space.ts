@@ -11,9 +11,11 @@ export class FileSpace implements SpaceUser {
   readonly #history: History;
   readonly #pages: Pick<PageStore, 'unwrittenBytes'>;
   readonly #quotas: Pick<Quotas, 'caches'>;
+  localLevel: SpaceLevel = 'ample';
   /** The best level that a quorum has. The leader acts on it. */
   clusterLevel: SpaceLevel = 'ample';
   usableBytes = Infinity;
+  freeBytes = Infinity;
 
   constructor(
     values: ValueStorage,
@@ -34,6 +36,11 @@ export class FileSpace implements SpaceUser {
 
   get hasCache(): boolean {
     return this.#quotas.caches.length > 0;
+  }
+
+  /** The bytes of the keys that the largest cache can evict. */
+  get cacheBytes(): number {
+    return Math.max(0, ...this.#quotas.caches.map(({ eviction }) => eviction.evictable.bytes));
   }
 
   /** The bytes of current values and of uncompacted history. The rest is freed as new changes arrive. */
@@ -61,12 +68,14 @@ export class FileSpace implements SpaceUser {
   }
 
   report(local: SpaceLevel, cluster: SpaceLevel): void {
+    this.localLevel = local;
     this.clusterLevel = cluster;
     this.#history.conserveSpace(local !== 'ample' || cluster !== 'ample', cluster !== 'ample');
   }
 
-  fitTo(usableBytes: number): void {
+  fitTo(usableBytes: number, freeBytes: number): void {
     this.usableBytes = usableBytes;
+    this.freeBytes = freeBytes;
     this.#history.fitTo(usableBytes);
     this.#values.fitTo(usableBytes);
   }

@@ -127,6 +127,18 @@ test('a transfer that immediately follows a finished or unfinished one is not cu
   }
 });
 
+test('an abandoned snapshot is released in transfer or after it, and is followed by a new one', () => {
+  for (const answer of ['busy', 'taken'] as const) {
+    const leader = new Leader();
+    leader.traffic.sendTo(FOLLOWER);
+    leader.startsWithin(1_000, answer);
+    assert.notEqual(leader.traffic.sentTo(FOLLOWER), undefined);
+    leader.traffic.abandon(FOLLOWER, 'no space');
+    assert.equal(leader.traffic.sentTo(FOLLOWER), undefined);
+    assert.equal(leader.startsWithin(2_000, 'busy'), 1, answer);
+  }
+});
+
 test('a new transfer does not abort a snapshot that the core has accepted', () => {
   const node = {
     id: FOLLOWER,

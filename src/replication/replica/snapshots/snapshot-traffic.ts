@@ -119,6 +119,12 @@ export class SnapshotTraffic {
     return this.#senders.get(member) ?? this.#received.get(member);
   }
 
+  /** Releases the snapshot and the log that are kept for a follower. It gets a new snapshot after the retry delay. */
+  abandon(member: MemberId, reason: string): void {
+    this.#senders.get(member)?.stop(reason);
+    if (this.#received.delete(member)) this.#pause(member);
+  }
+
   sendTo(member: MemberId): void {
     const { node, store, transport, clock, logger, release } = this.#options;
     if (this.#failed.has(member)) return;

@@ -7,6 +7,7 @@ import type { Wal } from '../../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { SnapshotTraffic } from '../snapshots/snapshot-traffic.ts';
+import { READER_RESERVE_SHARE } from './space-levels.ts';
 import type { SpaceReserve } from './space-reserve.ts';
 
 /** The part of a replication core that log compaction uses. */
@@ -38,8 +39,6 @@ const DISK_SHARE = 1 / 8;
 /** Unless a reader needs more, the default log of a cache takes this share of the state's size, and at least these bytes. */
 const CACHE_STATE_SHARE = 1 / 4;
 const CACHE_BYTES_MIN = 16 * 1024 * 1024;
-/** The part of the reserve that the log takes for a reader while space is short. */
-const AFFORDABLE_SHARE = 1 / 8;
 
 /** The compaction threshold is a random share of `logBytesMax`, between this value and 1. */
 const CUT_SHARE_MIN = 0.75;
@@ -78,7 +77,7 @@ export class LogCompaction {
   #cutShare: number;
   /** The cached size of the state on disk and the durable index at which it was read. Only checkpoints change it. */
   #state = { index: -1, bytes: 0 };
-  /** The log up to this index is damaged or fatal to a follower, so it is compacted even if a follower needs it. */
+  /** The log up to this index is damaged, is fatal to a follower or takes too much space, so it is compacted even if a follower needs it. */
   #discardedIndex = 0;
 
   constructor(parts: CompactionParts) {
@@ -201,7 +200,7 @@ export class LogCompaction {
   #affordableBytes(isCatchingUp: boolean): number {
     const { isConserving, reserveBytes } = this.#parts.reserve();
     if (!isConserving) return Infinity;
-    const shareBytes = AFFORDABLE_SHARE * reserveBytes;
+    const shareBytes = READER_RESERVE_SHARE * reserveBytes;
     if (this.#parts.space.refusal !== '') return isCatchingUp ? shareBytes : 0;
     return isCatchingUp ? Infinity : shareBytes;
   }

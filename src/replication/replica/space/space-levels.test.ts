@@ -7,6 +7,7 @@ import {
   changeLimitOfQuorum,
   levelOfQuorum,
   remedyFor,
+  reusableBytesOf,
   type DiskUsage,
 } from './space-levels.ts';
 
@@ -65,6 +66,12 @@ test('free pages never replace the smallest reserve', () => {
     assert.equal(levelAt({ ...disk, freeBytes: 9.9 }, 'nearly-full'), 'nearly-full');
     assert.equal(levelAt({ ...disk, freeBytes: 10 }, 'nearly-full'), 'short');
   }
+});
+
+test('new data can reuse free pages only while the log has space', () => {
+  const reusable = (freeBytes: number): number =>
+    reusableBytesOf({ freeBytes, freePageBytes: 100, reserveBytesMin: 8 } as DiskUsage);
+  assert.deepEqual([-1, 7, 8].map(reusable), [0, 7, 108]);
 });
 
 test('a cluster has the best level that a quorum of its connected servers has', () => {

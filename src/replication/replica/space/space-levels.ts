@@ -18,6 +18,8 @@ const LOG_SEGMENTS_MIN = 2;
 /** Only small values can use free database pages, so these count in part, and this share of the reserve must be free anyway. */
 const FREE_PAGES_WEIGHT = 1 / 2;
 export const RESERVE_FREE_SHARE = 1 / 4;
+/** While space is short, the log takes this share of the reserve for a reader that is not catching up. */
+export const READER_RESERVE_SHARE = 1 / 8;
 /** One entry can change at most this share of the free space. The changes that already wait for a checkpoint can take half of it. */
 const CHANGE_FREE_SHARE = 1 / 3;
 /** Each new limit takes a log entry, so it is set to this share of what is possible, and rises only by this factor or more. */
@@ -59,8 +61,8 @@ const reserveOf = (usableBytes: number): number =>
     RESERVE_BYTES_MAX,
   );
 
-/** Decides how full a disk is. `before` is its previous level. */
-export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
+/** Decides how full a disk is. `before` is its previous level. Writes can use `lentBytes` of the reserve. */
+export function assess(usage: DiskUsage, before: SpaceLevel, lentBytes = 0): Assessment {
   const { freeBytes, logBytes, segmentBytes, stateBytes, freePageBytes, dirtyBytes } = usage;
   const reserveBytes = Math.max(usage.reserveBytesMin, reserveOf(freeBytes + logBytes + stateBytes));
   const pendingBytes =
@@ -70,12 +72,17 @@ export function assess(usage: DiskUsage, before: SpaceLevel): Assessment {
   // The smallest reserve is for large entries, and the log cannot use free pages.
   const freeBytesMin = Math.max(RESERVE_FREE_SHARE * reserveBytes, usage.reserveBytesMin);
   const isNearlyFull =
-    available < Math.max(margin * reserveBytes - FREE_PAGES_WEIGHT * freePageBytes, margin * freeBytesMin);
+    available + lentBytes <
+    Math.max(margin * reserveBytes - FREE_PAGES_WEIGHT * freePageBytes, margin * freeBytesMin);
   const aboveShort = available - SHORT_BELOW * reserveBytes;
   const level = isNearlyFull ? 'nearly-full' : aboveShort < 0 ? 'short' : 'ample';
   // The log grows by a whole segment at a time.
   return { level, reserveBytes, pendingBytes, slackBytes: aboveShort - segmentBytes };
 }
+
+/** The space that new data can use. Free pages count only while the smallest reserve is free beside them, because the log needs that. */
+export const reusableBytesOf = ({ freeBytes, freePageBytes, reserveBytesMin }: DiskUsage): number =>
+  Math.max(0, freeBytes) + (freeBytes >= reserveBytesMin ? freePageBytes : 0);
 
 /** What helps a disk that lacks space: deleting keys, or only more space. */
 export type SpaceRemedy = 'delete' | 'add-space';
@@ -92,15 +99,18 @@ export function remedyFor(usage: DiskUsage, level: SpaceLevel): SpaceRemedy {
   return assess(emptied, level).level === level ? 'add-space' : 'delete';
 }
 
-/** The best level that a quorum of servers has. With fewer servers than that, it is the worst of their levels. */
-export function levelOfQuorum(levels: readonly ServerLevel[], quorum: number): ServerLevel {
-  let missing = Math.min(quorum, levels.length);
-  for (const candidate of SERVER_LEVELS) {
-    for (const level of levels) if (level === candidate) missing--;
-    if (missing <= 0) return candidate;
-  }
-  return 'nearly-full';
-}
+/** The best value that a quorum of servers reaches. With fewer servers than that, it is the worst of their values. */
+const ofQuorum = <T>(
+  values: readonly T[],
+  quorum: number,
+  isBetter: (a: T, b: T) => boolean,
+): T | undefined => values.toSorted((a, b) => (isBetter(a, b) ? -1 : 1))[Math.min(quorum, values.length) - 1];
+
+export const levelOfQuorum = (levels: readonly ServerLevel[], quorum: number): ServerLevel =>
+  ofQuorum(levels, quorum, (a, b) => SERVER_LEVELS.indexOf(a) < SERVER_LEVELS.indexOf(b)) ?? 'ample';
+
+export const changeLimitOfQuorum = (limits: readonly number[], quorum: number): number =>
+  ofQuorum(limits, quorum, (a, b) => a > b) ?? Infinity;
 
 /** How many bytes one entry can change on a disk, or Infinity if it could rewrite the whole state. `before` is the previous result. */
 export function changeLimitOf(usage: DiskUsage, reserveBytes: number, before: number): number {
@@ -111,7 +121,3 @@ export function changeLimitOf(usage: DiskUsage, reserveBytes: number, before: nu
   const wanted = Math.max(bytesMin, Math.round(CHANGE_LIMIT_SHARE * possible));
   return wanted < CHANGE_LIMIT_RISE * before && CHANGE_LIMIT_SHARE * before <= wanted ? before : wanted;
 }
-
-/** The highest limit that a quorum of servers has. With fewer servers than that, it is the lowest of their limits. */
-export const changeLimitOfQuorum = (limits: readonly number[], quorum: number): number =>
-  limits.toSorted((a, b) => (a > b ? -1 : 1))[Math.min(quorum, limits.length) - 1] ?? Infinity;

@@ -5,6 +5,11 @@ import type { SpaceLevel } from '../../../common/state-machine.ts';
 import { SpaceReserve } from './space-reserve.ts';
 
 const MIB = 1024 * 1024;
+const NO_FOLLOWERS = {
+  absent: [] as number[],
+  lentBytes: () => 0,
+  awaitOrAbandon: (_waitedMs: number): boolean => false,
+};
 
 test('ticks stop computing the level of the cluster once every disk has recovered', () => {
   const reported: SpaceLevel[] = [];
@@ -57,7 +62,7 @@ test('a disk that keeps becoming short is logged once, with the space that is al
   };
   const reserve = new SpaceReserve(
     parts as never,
-    { engine: { members: [], voters: { members: [] } }, release: () => 3 } as never,
+    { engine: { members: [], voters: { members: [] } }, followers: NO_FOLLOWERS, release: () => 3 } as never,
   );
   const levels = [8, 0, 8].map((dirtyMib, nowMs) => {
     store.dirtyBytes = dirtyMib * MIB;
@@ -84,12 +89,12 @@ function shortServer(entryBytes = 0, release = RELEASE) {
     ...{
       position: { index: 1 },
       durablePosition: { index: 1 },
-      snapshotCount: 1,
-      pinned: null as object | null,
+      snapshotCount: 0,
       checkpointError: null as Error | null,
     },
     whenDurable: (done: () => void) => done(),
     checkpoint: () => calls.push('checkpoint'),
+    shrink: () => undefined,
   };
   const user = {
     ...{ unsavedBytes: 0, isDefragmenting: true, fitTo: () => undefined, report: () => undefined },
@@ -106,17 +111,18 @@ function shortServer(entryBytes = 0, release = RELEASE) {
     space: { isFull: false, refusal: '' },
     clock: { monotonicMs: () => store.position.index },
     machine: { space: user, limitChanges: (bytesMax: number) => limits.push(bytesMax) },
-    transport: { send: (_: number, notice: object) => notices.push(notice) },
+    transport: { send: (_: number, notice: object) => notices.push(notice), connected: () => true },
     logger: { warn: () => undefined, info: () => undefined },
   };
   const engine = { members: [0, 1], voters: { members: [0], quorum: 1 } };
-  const reserve = new SpaceReserve(parts as never, { engine, release: () => release });
+  const followers = { ...NO_FOLLOWERS };
+  const reserve = new SpaceReserve(parts as never, { engine, followers, release: () => release });
   const tickAt = (freeMib: number): unknown[] => {
     disk.freeBytes = freeMib * MIB;
     reserve.tick(store.position.index++);
     return [reserve.mustWait, ...calls.splice(0)];
   };
-  return { reserve, store, wal, user, notices, limits, space: parts.space, tickAt };
+  return { reserve, store, wal, user, notices, limits, space: parts.space, engine, followers, tickAt };
 }
 
 test('a nearly full server waits for checkpoints and garbage collection, unless its checkpoint does not fit', () => {
@@ -129,8 +135,8 @@ test('a nearly full server waits for checkpoints and garbage collection, unless 
   // The next entry can change 64 MiB.
   assert.deepEqual(tickAt(128), [true, 'urgent']);
   assert.deepEqual(tickAt(127), [true, 'shed', 'urgent']);
-  store.pinned = {};
-  assert.deepEqual(tickAt(128), [true], 'the files of a backup are not rewritten');
+  store.snapshotCount = 1;
+  assert.deepEqual(tickAt(128), [true], 'the files of a backup or a snapshot are not rewritten');
   store.checkpointError = new Error('the disk is full');
   assert.equal(reserve.mustWait, false);
 });
@@ -182,6 +188,34 @@ test('below the reserve, proposals wait for as long as a checkpoint is pending o
   for (const freeMib of [200, 210, 220]) assert.equal(after(1_000, freeMib), 'short, held');
   assert.equal(after(1_000, 221), 'nearly-full');
   assert.equal(after(1, 300), 'nearly-full', 'recovering takes a margin');
+});
+
+test('proposals wait for a follower that holds space on the leader, although a quorum has enough', () => {
+  const { reserve, engine, followers, tickAt } = shortServer();
+  engine.voters = { members: [0, 1, 2], quorum: 2 };
+  const after = (ms: number): string => {
+    for (let ticks = 0; ticks < ms; ticks++) tickAt(200);
+    return `${reserve.level}${reserve.holdsProposals ? ', held' : ''}`;
+  };
+  followers.awaitOrAbandon = (waitedMs) => waitedMs < 3_000;
+  assert.equal(after(2_000), 'short, held');
+  followers.lentBytes = () => 60 * MIB;
+  assert.equal(after(1), 'short', 'the transfer has advanced');
+  followers.lentBytes = () => 0;
+  assert.equal(after(4_000), 'short, held', 'what was given up takes time to be freed');
+  assert.equal(after(1_000), 'nearly-full');
+});
+
+test('proposals wait for a follower that is freeing space if the other one is still catching up', () => {
+  const { reserve, engine, followers, tickAt } = shortServer();
+  engine.voters = { members: [0, 1, 2], quorum: 2 };
+  reserve.onNotice(1, { level: 'nearly-full', isFreeing: true });
+  const holds = [[], [2], [1]].map((absent) => {
+    followers.absent = absent;
+    tickAt(4_000);
+    return reserve.holdsProposals;
+  });
+  assert.deepEqual(holds, [false, true, false]);
 });
 
 test('nothing waits for a disk on which a write has failed', () => {

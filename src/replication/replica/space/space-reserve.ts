@@ -9,6 +9,7 @@ import type { Store } from '../../store/store.ts';
 import type { Wal } from '../../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
 import { Freeing } from './freeing.ts';
+import type { LaggingFollowers } from './lagging-followers.ts';
 import {
   assess,
   changeLimitOf,
@@ -17,9 +18,11 @@ import {
   remedyFor,
   RESERVE_BYTES_MAX,
   RESERVE_FREE_SHARE,
+  reusableBytesOf,
   spaceLevelOf,
   type ServerLevel,
   type Shortage,
+  type SpaceRemedy,
 } from './space-levels.ts';
 import type { MemberView } from '../members/voters.ts';
 
@@ -78,6 +81,7 @@ interface ReserveParts {
 
 interface ReserveHooks {
   readonly engine: MemberView;
+  readonly followers: Pick<LaggingFollowers, 'absent' | 'lentBytes' | 'awaitOrAbandon'>;
   /** Returns the cluster version. */
   readonly release: () => number;
 }
@@ -96,8 +100,6 @@ const isPlenty = ({ level, changeBytesMax }: DiskReport): boolean =>
 
 /** Measures this server's disk, exchanges the result with its peers, and frees what it can while space is short. */
 export class SpaceReserve {
-  /** Null while the space is ample. */
-  shortage: Shortage | null = null;
   /** The space that this server uses or could use, or Infinity if that is unknown. */
   usableBytes = Infinity;
   reserveBytes = RESERVE_BYTES_MAX;
@@ -111,8 +113,13 @@ export class SpaceReserve {
   readonly #hooks: ReserveHooks;
   #level: ServerLevel = 'ample';
   #quorumLevel: ServerLevel = 'ample';
-  /** Null unless the level is `freeing`. */
+  /** True if commits depend on a server that is freeing space. */
+  #awaitsQuorum = false;
+  /** Null while the space is ample. */
+  #remedy: SpaceRemedy | null = null;
+  /** Null unless the level is `freeing`, and no follower holds space. */
   #freeing: Freeing | null = null;
+  #freeingSinceMs = Infinity;
   /** See `SPARE_SHARE`. It is negative below the reserve. */
   #spareBytes = Infinity;
   #freeBytes = Infinity;
@@ -146,9 +153,17 @@ export class SpaceReserve {
     return spaceLevelOf(this.#level);
   }
 
-  /** True if the leader must keep proposals waiting, until a quorum has either freed enough space or is nearly full. */
+  /** Null while the space is ample. */
+  get shortage(): Shortage | null {
+    return this.#remedy === null ? null : { freeBytes: this.#freeBytes, remedy: this.#remedy };
+  }
+
+  /**
+   * True if the leader must keep proposals waiting, until it and a quorum have either freed enough space or are nearly full. Its own
+   * disk counts because it would refuse them once that is full.
+   */
   get holdsProposals(): boolean {
-    return this.#quorumLevel === 'freeing';
+    return this.#awaitsQuorum || this.#level === 'freeing';
   }
 
   /**
@@ -156,9 +171,9 @@ export class SpaceReserve {
    * files, so only those that are known to remove data are proposed.
    */
   get acceptsOnlyRemovals(): boolean {
-    if (this.#quorumLevel !== 'nearly-full' || this.shortage === null) return false;
+    if (this.#quorumLevel !== 'nearly-full' || this.#remedy === null) return false;
     const { space, machine } = this.#parts;
-    const isFull = space.isFull || this.shortage.freeBytes < RESERVE_FREE_SHARE * this.#reserveBytesMin;
+    const isFull = space.isFull || this.#freeBytes < RESERVE_FREE_SHARE * this.#reserveBytesMin;
     return isFull && machine.space !== undefined;
   }
 
@@ -304,7 +319,8 @@ export class SpaceReserve {
       dirtyBytes,
       reserveBytesMin,
     };
-    const { level, reserveBytes, pendingBytes, slackBytes } = assess(usage, this.level);
+    const lentBytes = this.#level === 'ample' ? 0 : this.#hooks.followers.lentBytes(this.reserveBytes);
+    const { level, reserveBytes, pendingBytes, slackBytes } = assess(usage, this.level, lentBytes);
     this.#measureAtMs = nowMs + Math.min(INTERVAL_MS, slackBytes / WRITTEN_BYTES_PER_MS);
     this.reserveBytes = reserveBytes;
     this.#freeBytes = Math.max(0, freeBytes);
@@ -312,14 +328,9 @@ export class SpaceReserve {
     this.#spareBytes = spareBytes < SPARE_BYTES_UNLIMITED ? spareBytes : Infinity;
     this.isConserving = slackBytes < 0;
     wal.conserveSpace(this.isConserving);
-    machine.space?.fitTo(this.usableBytes);
-    this.shortage =
-      level === 'ample'
-        ? null
-        : {
-            freeBytes: Math.max(0, freeBytes),
-            remedy: !space.isFull || this.#hasLogSpace ? remedyFor(usage, level) : 'add-space',
-          };
+    machine.space?.fitTo(this.usableBytes, reusableBytesOf(usage));
+    if (level === 'ample') this.#remedy = null;
+    else this.#remedy = !space.isFull || this.#hasLogSpace ? remedyFor(usage, level) : 'add-space';
     // Large checkpoints need much temporary space.
     const isDue = dirtyBytes > Math.max(DIRTY_RESERVE_SHARE * reserveBytes, DIRTY_SLACK_SHARE * slackBytes);
     if (isDue || this.#replayBytes > Math.max(this.#backlogBytesMin, spareBytes / 2)) store.checkpoint();
@@ -341,6 +352,11 @@ export class SpaceReserve {
   #levelBelowReserve(nowMs: number): ServerLevel {
     const { store, clock, space } = this.#parts;
     if (this.#level === 'nearly-full' || space.refusal !== '') return 'nearly-full';
+    this.#freeingSinceMs = Math.min(this.#freeingSinceMs, nowMs);
+    if (this.#hooks.followers.awaitOrAbandon(nowMs - this.#freeingSinceMs, this.reserveBytes)) {
+      this.#freeing = null;
+      return 'freeing';
+    }
     this.#freeing ??= new Freeing(store, clock);
     const gainBytesMin = GAIN_RESERVE_SHARE * this.reserveBytes;
     return this.#freeing.hasFailed(nowMs, this.#freeBytes, gainBytesMin) ? 'nearly-full' : 'freeing';
@@ -349,7 +365,7 @@ export class SpaceReserve {
   #changeLevel(level: ServerLevel, nowMs: number, pendingBytes: number): void {
     const { logger } = this.#parts;
     const fields = { freeBytes: this.#freeBytes, pendingBytes, reserveBytes: Math.round(this.reserveBytes) };
-    if (level !== 'freeing') this.#freeing = null;
+    if (level !== 'freeing') [this.#freeing, this.#freeingSinceMs] = [null, Infinity];
     if (level === 'nearly-full')
       logger.warn(fields, 'the disk is nearly full: remove data or add disk space');
     else if (this.#level === 'nearly-full') logger.info(fields, 'the disk is no longer nearly full');
@@ -375,14 +391,14 @@ export class SpaceReserve {
 
   #reclaim(): void {
     const { store, machine, space } = this.#parts;
-    const isPinned = store.pinned !== null;
+    const isPinned = store.snapshotCount > 0;
     const state = `${store.position.index} ${space.isFull} ${isPinned}`;
     if (state === this.#reclaimedState) return;
     this.#reclaimedState = state;
     // The history keeps the pages that removals replace, and the leader compacts it more slowly than they can.
     const leftBytes = this.#freeBytes - this.#waitingChangeBytes;
     if (space.isFull || leftBytes < RESERVE_FREE_SHARE * this.reserveBytes) machine.space?.shed();
-    // A backup keeps the files that it reads, so rewriting them would only take more space.
+    // A backup or a snapshot keeps the files that it reads, so rewriting them would only take more space.
     if (!isPinned) machine.space?.reclaim(this.#isUrgent);
     this.#isReclaiming = true;
     store.whenDurable(() => (this.#isReclaiming = false));
@@ -415,12 +431,18 @@ export class SpaceReserve {
     const { node, transport, machine } = this.#parts;
     const { members, quorum } = this.#hooks.engine.voters;
     const own = { level: this.#level, changeBytesMax: this.#changeBytesMax };
-    const reports = members
-      .filter((member) => member === node.id || transport.connected(serverOf(member)))
-      .map((member) => (member === node.id ? own : (this.#peers.get(member) ?? PLENTY)));
+    const connected = members.filter((member) => member === node.id || transport.connected(serverOf(member)));
+    const reports = connected.map((member) =>
+      member === node.id ? own : (this.#peers.get(member) ?? PLENTY),
+    );
     const release = this.#hooks.release();
     const levels = reports.map(({ level }) => level);
     this.#quorumLevel = supports(release, 'spaceReserve') ? levelOfQuorum(levels, quorum) : 'ample';
+    // The space of a follower that is still catching up is of no use for commits. It is left out only here, because every follower is
+    // absent just after an election, which must not cause refusals.
+    const absent = levels.includes('freeing') ? this.#hooks.followers.absent : [];
+    const present = levels.filter((_, at) => !absent.includes(connected[at] as MemberId));
+    this.#awaitsQuorum = this.#quorumLevel === 'freeing' || levelOfQuorum(present, quorum) === 'freeing';
     machine.space?.report(this.level, spaceLevelOf(this.#quorumLevel));
     const limits = reports.map(({ changeBytesMax }) => changeBytesMax);
     if (supports(release, 'changeLimit')) machine.limitChanges?.(changeLimitOfQuorum(limits, quorum));
