@@ -14,7 +14,8 @@ const blockBytes = new Map<string, number>();
 export const freeBytes = (directory: string, space: Space): number =>
   Math.min(freeBlockBytes(directory, space), memoryLeftForFiles(space));
 
-function freeBlockBytes(directory: string, { blocks, bavail, bsize, frsize }: Space): number {
+/** Like `freeBytes`, but ignores the memory limit. */
+export function freeBlockBytes(directory: string, { blocks, bavail, bsize, frsize }: Space): number {
   if (blocks === 0) return Infinity;
   const isUnit = process.platform !== 'linux' || bsize === USUAL_BLOCK_BYTES;
   return bavail === 0 ? 0 : bavail * (frsize ?? (isUnit ? bsize : statBlockBytes(directory)));

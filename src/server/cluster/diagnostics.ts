@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { memoryUsage } from '../../base/memory-usage.ts';
 import { Shared } from '../../base/shared.ts';
-import { freeBytes } from '../../replication/wal/free-space.ts';
+import { freeBlockBytes, freeBytes } from '../../replication/wal/free-space.ts';
 import { askAll } from '../peers/admin-client.ts';
 import { findProblems } from '../problems/problems.ts';
 import type { DiskUse, ServerParts, Usage } from '../status/parts.ts';
@@ -100,14 +100,16 @@ export class Diagnostics {
 
   /** Measures the data disk now, because the last sample may be older than what has filled it. Undefined if its size is unknown. */
   diskUse(): DiskUse | undefined {
-    const { wal, store, dataDirectory } = this.#parts;
+    const { wal, store, machine, dataDirectory } = this.#parts;
     try {
       const space = statfsSync(dataDirectory);
       // The used blocks have the same unit as the available ones.
       space.bavail = space.blocks - space.bfree;
-      const usedBytes = freeBytes(dataDirectory, space);
+      const usedBytes = freeBlockBytes(dataDirectory, space);
       const ownBytes = wal.bytesOnDisk + store.bytesOnDisk + (store.pinned?.bytes ?? 0);
-      return usedBytes === Infinity ? undefined : { ownBytes, otherBytes: Math.max(0, usedBytes - ownBytes) };
+      if (usedBytes === Infinity) return undefined;
+      const { cacheBytes } = machine.space;
+      return { ownBytes, otherBytes: Math.max(0, usedBytes - ownBytes), cacheBytes };
     } catch {
       return undefined;
     }

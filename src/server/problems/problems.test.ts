@@ -362,12 +362,19 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /low on space \(1 GiB free\).*kvraft du.*delete keys/,
     ],
     [
-      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 25, otherBytes: 2 ** 27 } }),
+      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 25, otherBytes: 2 ** 27, cacheBytes: 0 } }),
       /=> add disk space, or delete files outside .* uses 32 MiB of its disk, and other files 128 MiB\); or delete keys/,
     ],
     [
-      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 27, otherBytes: 2 ** 24 } }),
+      cluster({
+        diskSpace: 'short',
+        diskUse: { ownBytes: 2 ** 27, otherBytes: 2 ** 24, cacheBytes: 2 ** 23 },
+      }),
       /=> `kvraft du` shows what uses the space/,
+    ],
+    [
+      cluster({ diskSpace: 'short', diskUse: { ownBytes: 2 ** 27, otherBytes: 0, cacheBytes: 2 ** 26 } }),
+      /=> add disk space(?!.*delete keys).*; or lower the limit of the cache/,
     ],
     [cluster({}, { diskSpace: 'nearly-full' }), /^warning \[1\] .* nearly full =>/],
   ],
@@ -388,6 +395,13 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [
       cluster({ cacheBytesOnDiskMax: 2_048 }),
       /^warning \[\] a cache has evicted .* about 2 KiB of it => add disk space/,
+    ],
+    [
+      cluster(
+        { cacheBytesOnDiskMax: 2_048 },
+        { diskUse: { ownBytes: 2 ** 25, otherBytes: 2 ** 27, cacheBytes: 2_048 } },
+      ),
+      /=> add disk space, or delete files outside .*server 1 uses 32 MiB of its disk, and other files 128 MiB/,
     ],
   ],
   'quota-nearly-used': [

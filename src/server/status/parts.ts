@@ -81,6 +81,8 @@ export interface DiskUse {
   readonly ownBytes: number;
   /** What all other files take on the same file system. */
   readonly otherBytes: number;
+  /** The size of the keys and values that the largest cache can evict. */
+  readonly cacheBytes: number;
 }
 
 export interface Usage {

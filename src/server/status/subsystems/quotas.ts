@@ -4,7 +4,9 @@ import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { bytesText } from '../../../common/input/parse-bytes.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { perCluster } from '../facts.ts';
+import type { ReplicationFields } from '../member-status.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
+import { ADD_SPACE, otherFiles, type SpaceFields } from './space.ts';
 
 export interface QuotaFields {
   /** Absent before version 0.4.0. */
@@ -107,13 +109,13 @@ export const problems = {
     rank: 345,
     meaning:
       'In the last ten minutes, a [cache](quotas.md#caches) has evicted keys because the disks were low on space.',
-    find: perCluster(({ cacheBytesOnDiskMax: bytes }, { command }) =>
+    find: perCluster(({ cacheBytesOnDiskMax: bytes }, { command, running }) =>
       bytes === undefined
         ? null
         : {
             summary: `a cache has evicted keys before its quota was reached, because the disks had space for only about ${bytesText(bytes)} of it`,
-            nextStep: `add disk space, or lower its limit to two thirds of that; ${command('du')} shows the servers' other data, and this warning ends ten minutes after the last such eviction`,
+            nextStep: `${ADD_SPACE}${otherFiles(running)}; or lower its limit to two thirds of that size; ${command('du')} shows the servers' other data, and this warning ends ten minutes after the last such eviction`,
           },
     ),
   },
-} satisfies Problems<QuotaFields>;
+} satisfies Problems<ReplicationFields & QuotaFields & SpaceFields>;

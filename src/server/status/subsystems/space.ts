@@ -21,7 +21,7 @@ export interface SpaceFields {
   readonly diskSpace?: SpaceLevel;
   /** Absent while the space is ample, and before version 0.5.0. */
   readonly spaceRemedy?: SpaceRemedy;
-  /** What takes the space of the data disk. Absent while the space is ample, and before version 0.6.0. */
+  /** What takes the space of the data disk. Absent while the space is ample and there is no cache, and before version 0.6.0. */
   readonly diskUse?: DiskUse;
   /** Present while a backup reads this server's state. */
   readonly pinnedByBackup?: PinnedSpace;
@@ -39,8 +39,8 @@ export const fields: Fields<SpaceFields> = {
   diskSpace: { read: ({ replica }) => replica.reserve.level, othersSee: all },
   spaceRemedy: { read: ({ replica }) => replica.reserve.shortage?.remedy, othersSee: all },
   diskUse: {
-    read: ({ replica, diagnostics }) =>
-      replica.reserve.shortage === null ? undefined : diagnostics.diskUse(),
+    read: ({ replica, machine, diagnostics }) =>
+      replica.reserve.shortage === null && !machine.space.hasCache ? undefined : diagnostics.diskUse(),
     othersSee: all,
   },
   pinnedByBackup: { read: ({ store }) => store.pinned ?? undefined, othersSee: all },
@@ -72,14 +72,14 @@ export const HAS_SPACE_AGAIN = 'its disk has enough space again';
 /** The `repairObstacle` of a lagging server whose snapshot would fit without the data that `--rebuild` has moved aside. */
 export const OLD_COPIES_TAKE_SPACE = 'the files from before its rebuild take the space';
 
-const ADD_SPACE = 'add disk space, or delete files outside the data directory';
+export const ADD_SPACE = 'add disk space, or delete files outside the data directory';
 
 /** A server's own journal, and the files that it is freeing or receiving, count as other files. They take less than this. */
 const OTHER_SHARE_MIN = 1 / 4;
 const OTHER_BYTES_MIN = 4 * 1024 * 1024;
 
 /** Names the other files on the disks of these servers, if they take enough to matter. Otherwise it is empty. */
-function otherFiles(servers: readonly Status[]): string {
+export function otherFiles(servers: readonly (ReplicationFields & SpaceFields)[]): string {
   const notes = servers.flatMap(({ id, diskUse }) => {
     const { ownBytes = 0, otherBytes = 0 } = diskUse ?? {};
     return otherBytes < Math.max(OTHER_SHARE_MIN * ownBytes, OTHER_BYTES_MIN)
@@ -99,6 +99,12 @@ function stepForRefusal(server: Status, { command }: Facts<Status>): string {
   return ADD_SPACE + otherFiles([server]) + (spaceRemedy === 'delete' ? deleteKeys : '');
 }
 
+/** A cache that takes less of a server's files than this is not what fills its disk. */
+const CACHE_SHARE_MIN = 1 / 8;
+
+const isCache = ({ diskUse }: Status): boolean =>
+  diskUse !== undefined && diskUse.cacheBytes > CACHE_SHARE_MIN * diskUse.ownBytes;
+
 /** The step that frees space on at least one of these servers. */
 function stepForSpace(servers: readonly Status[], facts: Facts<Status>): string {
   const { command, leader } = facts;
@@ -111,6 +117,9 @@ function stepForSpace(servers: readonly Status[], facts: Facts<Status>): string 
   if (!remedies.includes('delete'))
     return `${addSpace}; the keys and their history take too little space to matter`;
   const first = servers.some(isPinned) ? 'stop the running backup, or wait until it ends; ' : '';
+  // Deleted keys of a cache would only be written again.
+  if (servers.some(isCache))
+    return `${first}${addSpace}; or lower the limit of the cache: ${command('quota list')} shows it, and ${command('du')} any other data`;
   if (others !== '') return `${first}${addSpace}; or delete keys: ${command('du')} shows them`;
   return `${first}${command('du')} shows what uses the space: delete keys, or add disk space`;
 }
