@@ -122,6 +122,22 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await row(/of 20.*allkeys-lfu/).waitFor();
   });
 
+  test('both ways to turn the history on again warn that deleted values become readable', async () => {
+    const warning = dialog().getByText('This turns the history on again');
+    await button('Edit', row('app/')).click();
+    await dialog().getByLabel('History').selectOption('off');
+    await submit('Save');
+    await row(/allkeys-lfu.*off/).waitFor();
+    await button('Delete', row('app/')).click();
+    await warning.waitFor();
+    await submit('Cancel');
+    await button('Edit', row('app/')).click();
+    await dialog().getByLabel('History').selectOption('on');
+    await warning.waitFor();
+    await submit('Save');
+    await row(/allkeys-lfu, 0 evicted\s*on/).waitFor();
+  });
+
   test('locks, clients and slow requests show the names of their clients', async () => {
     const { cluster } = fixture;
     const servers = `127.0.0.1:${cluster.address(2).ClientPort}`;

@@ -57,7 +57,6 @@ const columns: readonly Column<Quota>[] = [
   }),
   titled({
     title: 'Rate limit',
-    isNumber: true,
     cell: ({ requests }) => (requests === null ? 'none' : `${countText(requests)}/s`),
   }),
   titled({
@@ -71,13 +70,7 @@ const columns: readonly Column<Quota>[] = [
 const actions = actionsColumn<Quota>((quota) => (
   <>
     <Open kind="quiet" label="Edit" opens={<QuotaDialog quota={quota} />} />
-    <Open
-      kind="quiet"
-      icon="delete"
-      label="Delete"
-      text={null}
-      opens={<DeleteDialog prefix={quota.prefix} />}
-    />
+    <Open kind="quiet" icon="delete" label="Delete" text={null} opens={<DeleteDialog quota={quota} />} />
   </>
 ));
 
@@ -244,16 +237,17 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
         </select>
       </label>
       <label class="field">
-        <span class="field-label">Replaced and deleted values</span>
+        <span class="field-label">History</span>
         <select
           class="input"
           value={history ? 'on' : 'off'}
           onChange={({ currentTarget }) => setHistory(currentTarget.value === 'on')}
         >
-          <option value="on">Keep them in the history</option>
-          <option value="off">Let no request read them</option>
+          <option value="on">On: old values can be read</option>
+          <option value="off">Off: old values cannot be read</option>
         </select>
       </label>
+      {history && quota?.history === false && <HistoryReturns />}
       {evict !== '' ? (
         <Notice tone="warn">
           Set a number of keys or a size. Keys beyond it are deleted, including existing ones.
@@ -272,7 +266,14 @@ function QuotaDialog({ quota }: { readonly quota: Quota | null }) {
   );
 }
 
-const DeleteDialog = ({ prefix }: { readonly prefix: string }) => (
+const HistoryReturns = () => (
+  <Notice tone="warn">
+    This turns the history on again, so values that were deleted earlier can be read. To discard them first,
+    run <code>kvraft compact</code>.
+  </Notice>
+);
+
+const DeleteDialog = ({ quota: { prefix, history } }: { readonly quota: Quota }) => (
   <ChangeDialog
     title="Delete this quota?"
     verb="Delete quota"
@@ -283,5 +284,6 @@ const DeleteDialog = ({ prefix }: { readonly prefix: string }) => (
     <p>
       The limits on <Prefix prefix={prefix} /> will no longer apply. No keys are deleted.
     </p>
+    {history === false && <HistoryReturns />}
   </ChangeDialog>
 );
