@@ -4,7 +4,7 @@ import { createPacker } from './packer.ts';
 
 test('the buffer of a large value is not used again, by any packer', () => {
   const [one, other] = [createPacker({ useRecords: false }), createPacker({})];
-  const value = Buffer.alloc(20e6, 7);
+  const value = Buffer.alloc(3e6, 7);
   const large = one.pack([value]);
   const small = other.pack([1, 2]);
   assert.ok(small.buffer.byteLength < 1e6, `a buffer of ${small.buffer.byteLength} bytes is retained`);

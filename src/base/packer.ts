@@ -1,7 +1,8 @@
 import type { Options } from 'msgpackr';
 import { Packr } from 'msgpackr/pack';
 
-const RETAINED_BYTES_MAX = 8 * 2 ** 20;
+/** The buffer grows to four times the size of a value. */
+const VALUE_BYTES_MAX = 2 * 2 ** 20;
 const FRESH_BUFFER_BYTES = 8_192;
 
 export interface Packer {
@@ -18,7 +19,7 @@ export function createPacker(options: Options): Packer {
   return {
     pack(value, encodeOptions) {
       const bytes = packr.pack(value, encodeOptions);
-      if (bytes.length > RETAINED_BYTES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(FRESH_BUFFER_BYTES));
+      if (bytes.length > VALUE_BYTES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(FRESH_BUFFER_BYTES));
       return bytes;
     },
     unpack: (bytes) => packr.unpack(bytes) as unknown,

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { KvraftError } from '../../common/errors.ts';
 import { PROBE_MS_MAX, ReadProbe } from './read-probe.ts';
@@ -40,4 +43,25 @@ test('on a slow disk, a check responds in time with the outcome of the last read
   readMs = 2_000;
   leader.isKnown = false;
   assert.equal(isReady(), false);
+});
+
+test('the last error does not keep alive what created it', async () => {
+  setFlagsFromString('--expose-gc');
+  let creator!: WeakRef<object>;
+  const probe = new ReadProbe({
+    clock: new ManualClock(),
+    service: { leader: { isKnown: false, allowanceMs: 0 } },
+    replicator: {
+      readBarrier(_deadlineMs, done) {
+        const batch = { fail: () => done({ ok: false, error: new KvraftError('TIMEOUT', 'too slow') }) };
+        creator = new WeakRef(batch);
+        batch.fail();
+      },
+    },
+  });
+  probe.check(() => undefined);
+  await nextTurn();
+  runInNewContext('gc')();
+  assert.equal(creator.deref(), undefined);
+  probe.check((error) => assert.equal(error?.code, 'TIMEOUT'));
 });

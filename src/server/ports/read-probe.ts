@@ -40,6 +40,8 @@ export class ReadProbe {
     const timer = allowanceMs > 0 ? clock.setTimer(PROBE_MS_MAX, report) : null;
     replicator.readBarrier(clock.monotonicMs() + PROBE_MS_MAX + allowanceMs, (outcome) => {
       this.#lastError = outcome.ok ? null : outcome.error;
+      // Until its stack is formatted, an error keeps the objects in it alive, such as the requests that failed with it.
+      void this.#lastError?.stack;
       this.#lastMs = clock.monotonicMs();
       timer?.cancel();
       report();
