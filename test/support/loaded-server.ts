@@ -102,7 +102,7 @@ export class LoadedServer {
 
   /**
    * The memory beyond the accounts: of the process, and of its objects and buffers. The latter leaves out the free memory that the
-   * allocator keeps after a load. Releases before 6 export no accounts.
+   * allocator keeps after a load, and mapped files. Releases before 6 export no accounts.
    */
   async unaccounted(): Promise<{ readonly processMib: number; readonly objectsMib: number }> {
     using connection = await http.connect(this.ports, this.login);
@@ -112,7 +112,7 @@ export class LoadedServer {
         (bytes, [, each]) => bytes + Number(each),
         0,
       );
-    const objectBytes = sum('nodejs_heap_size_used_bytes') + sum('nodejs_external_memory_bytes');
+    const objectBytes = sum('nodejs_heap_size_used_bytes') + sum('nodejs_array_buffers_bytes');
     assert(objectBytes > 0, body.slice(0, 300));
     return {
       processMib: Math.round((sum('kvraft_memory_unaccounted_bytes') || anonymousBytesOf(this.#pid)) / MIB),

@@ -42,10 +42,10 @@ const MIX_CLIENTS = byTier(
   [1, 3, 10, 30, 100, 300, 1_000, 1_000, 1_000],
 );
 const VALUE_BYTES = MIB - 100;
-/** Compiled code, garbage, and the small caches without an account. They level off at 28 MiB, however much is written. */
-const GROWTH_MIB_MAX = 36;
-/** A load of large requests leaves more behind: 25 to 42 MiB, which levels off when the load is repeated. */
-const LOADED_GROWTH_MIB_MAX = 56;
+/** Garbage, and the spare buffers without an account. */
+const GROWTH_MIB_MAX = 24;
+/** The code that V8 compiles for all kinds of requests. */
+const CODE_MIB = 16;
 
 /** A server that answers more often than this does not count as idle. */
 const IDLE_MS = 1_000;
@@ -188,7 +188,7 @@ for (const mib of limitsMib(byTier([256], [256], [256, 512])))
         const server = await LoadedServer.start(t, mib);
         const prng = createPrng(mib + keys);
         await server.root.apply([setOp('oldest', '1'), setOp('oldest', '2')]);
-        // The sandbox of scripts reserves a large buffer, of which it touches little.
+        // The sandbox of scripts is loaded on first use.
         const runScript = (): Promise<string> =>
           server.send(blocksOf('EVAL', [['EVAL', 'return 1', '0']]).slice(0, 1));
         await runScript();
@@ -223,7 +223,7 @@ for (const mib of limitsMib(byTier([256], [256], [256, 512])))
         for (const clients of MIX_CLIENTS)
           await server.step(`a mix of ${clients} clients`, () => server.send(mixOf(prng, clients)));
 
-        await assertAccounted('after the load', LOADED_GROWTH_MIB_MAX);
+        await assertAccounted('after the load', GROWTH_MIB_MAX + CODE_MIB);
 
         await server.step('a restart with a full log and history', () => server.restart());
         await server.step('the history of a key', () => readHistory(server));
