@@ -67,13 +67,15 @@ export class HeldBytes {
     return this.#unsentBytes;
   }
 
-  /** Sets the connection's memory use to `bytes`, of which `unsentBytes` are unsent replies. */
-  hold(bytes: number, unsentBytes: number): void {
+  /** Sets the connection's memory use to `bytes`, of which `unsentBytes` are unsent replies. Returns true if that is a change. */
+  hold(bytes: number, unsentBytes: number): boolean {
     const change = bytes - this.#bytes;
     const unsentChange = unsentBytes - this.#unsentBytes;
     this.#bytes = bytes;
     this.#unsentBytes = unsentBytes;
-    if (change !== 0 || unsentChange !== 0) this.admission.adjust(change, unsentChange);
+    if (change === 0 && unsentChange === 0) return false;
+    this.admission.adjust(change, unsentChange);
+    return true;
   }
 
   /**
@@ -326,9 +328,8 @@ export class FlowControl extends HeldBytes implements IntakeReader {
     const reserved = reserves ? missing : Math.min(this.#reservedBytes, missing);
     const unsentBytes = this.#outputBytes + withheld;
     this.#report(started, reserved, isBlocked ? 0 : requests);
-    this.hold(started + reserved + requests + idle + unsentBytes, unsentBytes);
     // The parts can change although their sum does not.
-    this.#intake.settle();
+    if (!this.hold(started + reserved + requests + idle + unsentBytes, unsentBytes)) this.#intake.settle();
   }
 
   #report(started: number, reserved: number, working: number): void {
