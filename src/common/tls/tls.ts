@@ -16,6 +16,7 @@ import { hostsOf } from './certificates.ts';
 import { guardHandshakes, type Handshakes } from './handshakes.ts';
 import { KeyFiles, type Keys, type Validity } from './key-files.ts';
 import { createMixedServer } from './mixed-server.ts';
+import { startOnFirstBytes } from './tls-buffers.ts';
 import { explainFault, silenceFaults, tlsFault } from './tls-faults.ts';
 import type { TlsMode, TlsSettings } from './tls-mode.ts';
 import { unbufferedStream } from './unbuffered-tls.ts';
@@ -91,6 +92,7 @@ export class Tls {
    */
   createServer(options: TlsServerOpts, handshakes: Handshakes, onSocket: (socket: Socket) => void): Server {
     const secure = createServer({ ...options, ...this.#serverOptions(handshakes) });
+    startOnFirstBytes(secure);
     this.#guard(secure, handshakes);
     // After the guard's listener, which releases the slot of the handshake for the connection to take.
     secure.on('secureConnection', onSocket);

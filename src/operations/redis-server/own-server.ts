@@ -34,10 +34,16 @@ function earlierPorts({ singleFile }: Volume): Ports | null {
   }
 }
 
+/** What the Redis configuration says about the clients. A `connectionsMax` of 0 leaves the default. */
+interface Clients {
+  readonly connectionsMax: number;
+  readonly requiresTls: boolean;
+}
+
 function configure(
   volume: Volume,
   [ClientPort, LogPort, HttpPort]: Ports,
-  connectionsMax: number,
+  { connectionsMax, requiresTls }: Clients,
 ): ClusterConfig {
   // Without a host name, Sentinel commands report the address that the client has used.
   const text = configFileText([{ Id: ALONE, ClientPort, LogPort, HttpPort }], {
@@ -47,15 +53,15 @@ function configure(
   });
   // The data follows Redis's `dir`.
   const { KVRAFT_PATH: _, ...environment } = process.env;
-  return writeSingle(volume, text, { environment });
+  return writeSingle(volume, text, { environment, requiresTls });
 }
 
 /** Writes the configuration, so that the volume is recognized before it has data. */
 export async function prepareOwnServer(
   volume: Volume,
-  connectionsMax: number,
+  clients: Clients = { connectionsMax: 0, requiresTls: false },
 ): Promise<(setup: Pick<ServerSetup, 'logger' | 'onFatal' | 'whyClosed'>) => Promise<RunningServer>> {
-  let config = configure(volume, earlierPorts(volume) ?? (await freePorts()), connectionsMax);
+  let config = configure(volume, earlierPorts(volume) ?? (await freePorts()), clients);
   return async (setup) => {
     for (let tries = 1; ; tries++) {
       try {
@@ -70,7 +76,7 @@ export async function prepareOwnServer(
         const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
         if (code !== 'EADDRINUSE' || tries === TRIES_MAX) throw error;
       }
-      config = configure(volume, await freePorts(), connectionsMax);
+      config = configure(volume, await freePorts(), clients);
     }
   };
 }

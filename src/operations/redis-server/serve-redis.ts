@@ -117,7 +117,10 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
     const settings = await redisSettingsOf(translation, users, saveWith(logger), logger);
     // A write-back must not replace files while they are compared or loaded.
     const lock = await lockDirectory(resolve(volume.volume, 'write-back'));
-    const startOwn = await prepareOwnServer(volume, translation.connectionsMax);
+    const startOwn = await prepareOwnServer(volume, {
+      connectionsMax: translation.connectionsMax,
+      requiresTls: settings.port === 0 && settings.tls !== null,
+    });
     const plan = await planLoad(volume, translation, logger);
     volume.unmark('unchanged');
     const server = await startOwn({

@@ -58,7 +58,7 @@ async function openSource(volume: Volume, { locate, incarnation }: Surroundings)
     });
     return { client, isRunning: true, [Symbol.asyncDispose]: () => client.close() };
   }
-  const start = await prepareOwnServer(volume, 0);
+  const start = await prepareOwnServer(volume);
   const server = await start({
     ...(await incarnation()),
     whyClosed: () => 'a write-back is running',

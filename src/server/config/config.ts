@@ -24,7 +24,7 @@ import {
   type ConfigSettings,
   type ExplicitSettings,
 } from './settings.ts';
-import { budgetBesideFiles, type MemoryBudget } from '../host/memory-budget.ts';
+import { budgetBesideFiles, withTls, type MemoryBudget } from '../host/memory-budget.ts';
 import { memoryOfFilesIn } from '../../common/memory-files.ts';
 import { memoryLimitBytes } from '../../common/process-limits.ts';
 
@@ -80,6 +80,8 @@ export const SERVER_ID_MAX = 65_535;
 
 /** Inputs to the configuration other than the file. */
 export interface ConfigContext {
+  /** True if all clients use TLS, although the file does not say so. */
+  readonly requiresTls?: boolean;
   /** The dialect to use if the file sets none. */
   readonly dialect?: TextDialectName | undefined;
   /** Environment variables that override the file. Default: none. */
@@ -122,7 +124,8 @@ export function parseConfig(text: string, file: string, context: ConfigContext =
   const explicit = readSettings(top);
   const path = resolve(dirname(file), explicit.path ?? DEFAULT_PATH);
   const limitBytes = memoryLimitBytes();
-  const memory = budgetBesideFiles(limitBytes, memoryOfFilesIn(path, limitBytes), explicit.memoryBytesMax);
+  const budget = budgetBesideFiles(limitBytes, memoryOfFilesIn(path, limitBytes), explicit.memoryBytesMax);
+  const memory = context.requiresTls === true || explicit.tls?.mode === 'require' ? withTls(budget) : budget;
   const settings = completeSettings(top, explicit, memory);
   const dialect = explicit.dialect ?? context.dialect ?? settings.dialect;
   const bind = settings.bind ?? '';

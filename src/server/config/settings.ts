@@ -10,7 +10,7 @@ import { FILE_SETTINGS, type FileSettingDefinition, type FileSettingName } from 
 import { limits } from '../../common/limits.ts';
 import { VOTE_HOLD_MS } from '../../replication/raft/read-lease.ts';
 import { defaultPrimaryBackupTimings, defaultReplicaOptions } from '../../replication/replica/options.ts';
-import { scaled, type MemoryBudget } from '../host/memory-budget.ts';
+import { connectionsWithin, scaled, type MemoryBudget } from '../host/memory-budget.ts';
 import { textDialectNames } from '../protocols/text/wire/text-dialects.ts';
 import type { ConfigFields } from './fields.ts';
 import type { ConfigInput } from './input.ts';
@@ -167,7 +167,7 @@ export const CLUSTER_SETTINGS = {
 export const RESOURCE_SETTINGS = {
   connectionsMax: inherited(
     1,
-    type.integer(1, 1_000_000, (memory) => memory.connectionsMax),
+    type.integer(1, 1_000_000, connectionsWithin),
     'The client connections of a server. See also [Memory](#memory) and [Open files](#open-files).',
   ),
   clientThreads: machine(2, type.integer(0, 64, 0), 'The number of [client threads](#client-threads).'),

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '../../base/logger.ts';
 import { limits } from '../../common/limits.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
-import { budgetBesideFiles, logMemory, memoryBudget } from './memory-budget.ts';
+import { budgetBesideFiles, connectionsWithin, logMemory, memoryBudget } from './memory-budget.ts';
 
 const MIB = 2 ** 20;
 
@@ -11,8 +11,9 @@ test('no part of the budget shrinks with more memory, and the accounts leave spa
   let before = memoryBudget(256 * MIB, Infinity);
   for (let mib = 256; mib <= 8_192; mib += 32) {
     const budget = memoryBudget(mib * MIB, Infinity);
-    for (const part of ['requestBytes', 'clientBytes', 'connectionsMax'] as const)
+    for (const part of ['requestBytes', 'clientBytes'] as const)
       assert(budget[part] >= before[part], `${part} at ${mib} MiB`);
+    assert(connectionsWithin(budget) >= connectionsWithin(before), `connections at ${mib} MiB`);
     assert(budget.requestBytes + budget.clientBytes <= 0.65 * budget.bytesMax, `${mib} MiB`);
     before = budget;
   }

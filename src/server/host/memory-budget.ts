@@ -20,9 +20,9 @@ const SCALED = { from: 288 * MIB, to: limits.memoryBytesAmple, shareMin: 1 / 20 
 const CLIENT_SHARE = 0.3;
 const LARGE_VALUE_BYTES = 4.5 * limits.valueBytesCeiling;
 /** What an idle connection takes. */
-export const CONNECTION_BYTES = 16 * 1024;
-/** With TLS, Node.js adds the state of OpenSSL and a buffer for one read. */
-export const TLS_CONNECTION_BYTES = 96 * 1024;
+const CONNECTION_BYTES = 16 * 1024;
+/** With TLS, Node.js adds the state of OpenSSL and its buffers: 42 KiB in all when idle, and 90 KiB after large requests and replies. */
+const TLS_CONNECTION_BYTES = 64 * 1024;
 
 export interface MemoryBudget {
   /** The memory that the server's process can use. */
@@ -33,8 +33,8 @@ export interface MemoryBudget {
   readonly requestBytes: number;
   /** The size of the `MemoryAccount` for clients. */
   readonly clientBytes: number;
-  /** The default number of client connections. */
-  readonly connectionsMax: number;
+  /** What a client connection takes. */
+  readonly connectionBytes: number;
   /** The share of their full sizes that the buffers of the log and the store get. */
   readonly share: number;
 }
@@ -43,11 +43,23 @@ export interface MemoryBudget {
 export const scaled = ({ share }: Pick<MemoryBudget, 'share'>, full: number): number =>
   Math.ceil(share * full);
 
+const variableBytesOf = (bytesMax: number): number => Math.max(bytesMax, limits.memoryBytesMin) - FIXED_BYTES;
+
+/** The default number of client connections. */
+export const connectionsWithin = ({ bytesMax, connectionBytes }: MemoryBudget): number =>
+  Math.min(Math.floor(variableBytesOf(bytesMax) / connectionBytes), limits.connectionsMax);
+
+/** The budget of a server whose clients all use TLS. */
+export const withTls = (budget: MemoryBudget): MemoryBudget => ({
+  ...budget,
+  connectionBytes: TLS_CONNECTION_BYTES,
+});
+
 export function memoryBudget(
   bytesMax: number,
   heapBytesMax = getHeapStatistics().heap_size_limit,
 ): MemoryBudget {
-  const variableBytes = Math.max(bytesMax, limits.memoryBytesMin) - FIXED_BYTES;
+  const variableBytes = variableBytesOf(bytesMax);
   const share = Math.min(Math.max((bytesMax - SCALED.from) / (SCALED.to - SCALED.from), SCALED.shareMin), 1);
   const requestBytes = Math.min(
     REQUEST_SHARE * variableBytes - GARBAGE_BYTES,
@@ -60,7 +72,7 @@ export function memoryBudget(
       scaled({ share }, limits.clientBytesMax),
       Math.min(CLIENT_SHARE * variableBytes, LARGE_VALUE_BYTES),
     ),
-    connectionsMax: Math.min(Math.floor(variableBytes / CONNECTION_BYTES), limits.connectionsMax),
+    connectionBytes: CONNECTION_BYTES,
     share,
   };
 }

@@ -36,6 +36,8 @@ export interface ClientPortOptions extends Pick<PortOptions, 'ipv6Only' | 'path'
   readonly host: string | null;
   /** The protocols offered to TLS clients through ALPN. */
   readonly alpn?: readonly string[];
+  /** The size of the writes that the TLS connections of a thread share. Without it, each gets the full size. */
+  readonly tlsWriteBytes?: number | undefined;
   /**
    * Enables HTTP/1.1. The stream of an HTTP client delivers parsed requests, and only its `end` and `destroy`
    * methods apply.

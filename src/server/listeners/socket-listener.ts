@@ -27,6 +27,9 @@ export interface ListenerOptions extends ClientPortOptions {
   readonly screen?: (peer: Peer) => Uint8Array | null;
 }
 
+/** The writes to TLS connections, as a fraction of the memory for requests and replies. Each connection keeps a buffer of that size. */
+const TLS_WRITE_PART = 1 / 8;
+
 /** Creates a port on the client threads if there are any, and on this thread otherwise. Its streams are guarded. */
 export function clientPort({
   threads = null,
@@ -34,8 +37,9 @@ export function clientPort({
   identity,
   ...options
 }: ListenerOptions): ClientPort {
-  const port = threads === null ? new SocketPort({ ...options, tls }) : threads.port(options);
-  const { onException } = options.admission;
+  const { onException, inFlightBytesMax } = options.admission;
+  const portOptions = { ...options, tlsWriteBytes: TLS_WRITE_PART * inFlightBytesMax };
+  const port = threads === null ? new SocketPort({ ...portOptions, tls }) : threads.port(portOptions);
   return {
     get port() {
       return port.port;

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/clock.ts';
 import { withDirectReads } from '../../base/direct-socket.ts';
 import { messageOf, refusedBySystem } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
+import { shareWrites } from '../../common/tls/tls-buffers.ts';
 import { ListeningPort } from '../../base/listening-port.ts';
 import type { Logger } from '../../base/logger.ts';
 import { acceptedConnection } from '../../base/node-clock.ts';
@@ -98,7 +99,10 @@ export class SocketPort implements ClientPort {
     const socket = this.#http1 === null ? withDirectReads(accepted) : accepted;
     // A client that disconnects abruptly is not a server error. `close` follows.
     socket.on('error', () => undefined);
-    if ('encrypted' in socket) refuseRenegotiation(socket as TLSSocket);
+    if ('encrypted' in socket) {
+      refuseRenegotiation(socket as TLSSocket);
+      shareWrites(socket, this.#options.tlsWriteBytes ?? Infinity);
+    }
     if (this.#accept(new SocketStream(socket, this.#options.clock, this.#http1))) acceptedConnection();
   };
 

@@ -3,6 +3,7 @@ import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import { descriptorOf, setTlsReading, withDirectReads, writeDirectly } from '../../base/direct-socket.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
+import { writeBytesOf } from '../../common/tls/tls-buffers.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ClientStream, StreamHandler } from './client-port.ts';
 import type { Http1Server } from './http1/http1-server.ts';
@@ -66,8 +67,9 @@ export class SocketStream implements ClientStream {
   }
 
   write(bytes: Uint8Array): void {
-    const isTaken = this.#waiting.length === 0 && this.#socket.writableLength < CHUNK_BYTES;
-    if (!isTaken || bytes.length > CHUNK_BYTES) {
+    const chunkBytes = this.#chunkBytes;
+    const isTaken = this.#waiting.length === 0 && this.#socket.writableLength < chunkBytes;
+    if (!isTaken || bytes.length > chunkBytes) {
       this.#waiting.push(bytes);
       this.#waitingBytes += bytes.length;
       this.#proceed();
@@ -99,6 +101,10 @@ export class SocketStream implements ClientStream {
 
   destroy(): void {
     this.#socket.destroy();
+  }
+
+  get #chunkBytes(): number {
+    return this.#descriptor >= 0 ? CHUNK_BYTES : writeBytesOf(this.#socket, CHUNK_BYTES);
   }
 
   #resume(): void {
@@ -140,11 +146,12 @@ export class SocketStream implements ClientStream {
 
   /** Passes waiting output to the socket as fast as the network accepts it. */
   #proceed(): void {
-    while (!this.#socket.destroyed && this.#socket.writableLength < CHUNK_BYTES) {
+    const chunkBytes = this.#chunkBytes;
+    while (!this.#socket.destroyed && this.#socket.writableLength < chunkBytes) {
       const next = this.#waiting.shift();
       if (next === undefined) break;
-      const part = next.subarray(0, CHUNK_BYTES);
-      if (part.length < next.length) this.#waiting.unshift(next.subarray(CHUNK_BYTES));
+      const part = next.subarray(0, chunkBytes);
+      if (part.length < next.length) this.#waiting.unshift(next.subarray(chunkBytes));
       this.#waitingBytes -= part.length;
       this.#socket.write(part, this.#sent);
     }

@@ -1,5 +1,6 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { RingQueue } from '../../../base/ring-queue.ts';
+import { writeBytesOf } from '../../../common/tls/tls-buffers.ts';
 import { bodyBytesOf, headOf, Http1Request, type BodyReceiver } from './http1-request.ts';
 
 /**
@@ -15,6 +16,7 @@ const SILENT_MS_MAX = 2_000;
 export class SocketRequest extends Http1Request {
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
+  readonly #chunkBytes: number;
   /** Response chunks not yet passed to Node.js. */
   #waiting: RingQueue<Uint8Array> | null = null;
   #waitingBytes = 0;
@@ -33,6 +35,7 @@ export class SocketRequest extends Http1Request {
     super(headOf(request));
     this.#request = request;
     this.#response = response;
+    this.#chunkBytes = writeBytesOf(request.socket, CHUNK_BYTES);
   }
 
   get unsentBytes(): number {
@@ -66,7 +69,7 @@ export class SocketRequest extends Http1Request {
   answer(status: number, fields: OutgoingHttpHeaders, body: Uint8Array): void {
     if (this.isOver) return;
     this.#response.writeHead(status, fields);
-    if (body.length > CHUNK_BYTES || this.#isBodyComing) {
+    if (body.length > this.#chunkBytes || this.#isBodyComing) {
       this.write(body);
       return this.end();
     }
@@ -83,8 +86,8 @@ export class SocketRequest extends Http1Request {
   write(bytes: Uint8Array): void {
     if (this.isOver || bytes.length === 0) return;
     this.#waiting ??= new RingQueue();
-    for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
-      this.#waiting.push(bytes.subarray(at, at + CHUNK_BYTES));
+    for (let at = 0; at < bytes.length; at += this.#chunkBytes)
+      this.#waiting.push(bytes.subarray(at, at + this.#chunkBytes));
     this.#waitingBytes += bytes.length;
     this.#proceed();
   }
@@ -131,7 +134,7 @@ export class SocketRequest extends Http1Request {
   /** Passes waiting chunks to Node.js as fast as the network accepts them. */
   #proceed(): void {
     const response = this.#response;
-    while (this.#givenBytes < CHUNK_BYTES) {
+    while (this.#givenBytes < this.#chunkBytes) {
       const part = this.#waiting?.shift();
       if (part === undefined) break;
       this.#waitingBytes -= part.length;

@@ -109,14 +109,14 @@ export class ClientThreads {
     isClosed: () => boolean,
   ): Promise<number> {
     const { count, sharing } = this.#options;
-    const { host, alpn, http1 } = options;
+    const { host, alpn, http1, tlsWriteBytes } = options;
     const reusesPort = count > 1 && sharing === 'reuse';
     const port = reusesPort ? await this.#findPort(options) : options.port;
     if (isClosed()) return 0;
     const [first] = this.#threads;
     if (first === undefined)
       throw new KvraftError('INVALID_CONFIG', 'no client thread is running', { retryable: true });
-    const asked = { port, host, reusesPort, ...(alpn && { alpn }), ...(http1 && { http1 }) };
+    const asked = { port, host, reusesPort, tlsWriteBytes, ...(alpn && { alpn }), ...(http1 && { http1 }) };
     this.#ports.set(number, { listen: asked, accept });
     try {
       const found = await first.link.listen(number, asked);

@@ -1,6 +1,5 @@
 /** What the memory of a server holds, and how much of it no account explains (docs/adr/0070-memory-accounts.md). */
 import { anonymousMemoryBytes } from '../../../common/process-limits.ts';
-import { CONNECTION_BYTES, TLS_CONNECTION_BYTES } from '../../host/memory-budget.ts';
 import type { ServerParts } from '../parts.ts';
 import type { Fields, Metrics } from '../subsystem.ts';
 
@@ -13,8 +12,7 @@ const LEASE_BYTES = 256;
  * labels of `kvraft_memory_account_bytes`.
  */
 const ACCOUNTS = {
-  connections: ({ admission, tls }) =>
-    admission.connections * (tls === null ? CONNECTION_BYTES : TLS_CONNECTION_BYTES),
+  connections: ({ admission, config }) => admission.connections * config.memory.connectionBytes,
   clients: ({ service }) => service.memory.bytes,
   proposals: ({ replica }) => replica.requests.measures.proposals.bytes,
   log: ({ replica }) => replica.node.logBytes,
@@ -47,11 +45,15 @@ export const accountedBytes = (parts: ServerParts): number =>
 
 function memoryUse(parts: ServerParts): MemoryUse {
   const anonymousBytes = anonymousMemoryBytes();
+  const accounts = Object.entries(ACCOUNTS).map(([name, read]) => [name, read(parts)] as const);
   return {
     limitBytes: parts.config.memory.bytesMax,
     anonymousBytes,
-    accounts: Object.fromEntries(Object.entries(ACCOUNTS).map(([name, read]) => [name, read(parts)])),
-    unaccountedBytes: Math.max(0, anonymousBytes - accountedBytes(parts)),
+    accounts: Object.fromEntries(accounts),
+    unaccountedBytes: Math.max(
+      0,
+      accounts.reduce((left, [, bytes]) => left - bytes, anonymousBytes),
+    ),
   };
 }
 
