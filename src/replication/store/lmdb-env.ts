@@ -38,7 +38,8 @@ const ENV_OPTIONS = {
   keyEncoder,
   encoding: 'binary',
   compression: false,
-  noMemInit: true,
+  // The unused parts of pages would otherwise get whatever the process has freed, such as deleted values and keys of TLS.
+  noMemInit: false,
   permissionsMode: PRIVATE_FILE,
   // Sync before a write becomes visible. With overlapping sync, a killed process could lose data that was already read.
   overlappingSync: false,

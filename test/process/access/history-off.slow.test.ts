@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { textOf } from '#dist/base/byte-strings.js';
+import { createPrng } from '#dist/base/prng.js';
 import { connect } from '#dist/client/index.js';
 import { kvraft } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -72,6 +73,29 @@ test('redis-server without persistence withholds deleted values, and kvraft comp
     0,
     'with persistence, the history is on',
   );
+});
+
+test('no file gets deleted values back from the memory of a busy server', async (t) => {
+  const service = await RedisService.create(t);
+  await service.start('kvraft', '--save', '', '--appendonly', 'no');
+  const redis = service.client();
+  const prng = createPrng(1);
+  for (let round = 0; round < 3; round++) {
+    for (let batch = 0; batch < 20; batch++) {
+      const pipeline = redis.pipeline();
+      for (let at = 0; at < 100; at++) {
+        const key = `${round}:${batch}:${at}`;
+        pipeline.set(`secret:${key}`, SECRET.repeat(1 + prng.below(at % 10 === 0 ? 3_000 : 30)));
+        pipeline
+          .set(`kept:${key}`, 'v'.repeat(prng.below(at % 10 === 0 ? 9_000 : 90)))
+          .getdel(`secret:${key}`);
+      }
+      await pipeline.exec();
+    }
+    const { code, stderr } = await service.kvraft('compact', '--yes');
+    assert.equal(code, 0, stderr);
+    assert.deepEqual(filesWithSecret(service.directory), [], `round ${round}`);
+  }
 });
 
 test('in a cluster, watches get every change, and no protocol returns a deleted value', async (t) => {
