@@ -173,8 +173,9 @@ async function flood(server: LoadedServer): Promise<void> {
   await server.step('a flood of arguments', () =>
     server.send(repeat(FLOOD_CLIENTS, (at) => manyArguments[at % manyArguments.length]!)),
   );
+  // As JSON, these just fit into the largest body of the smallest server.
   const tiny = blocksOf('millions of arguments', [
-    ['SREM', 'missing'].concat(repeat(5_000_000, (at) => String(at % 100))),
+    ['SREM', 'missing'].concat(repeat(4_000_000, (at) => String(at % 100))),
   ]);
   for (const request of tiny) await server.step(request.name, () => server.send([request]));
 }

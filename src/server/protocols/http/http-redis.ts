@@ -40,6 +40,13 @@ const argument: Shape<string> = {
       : fromJson(text.read(value, path)),
 };
 
+/** The body is in memory twice while it is parsed, as bytes and as text. */
+const bodyBytesMax = ({ settings, service }: RedisStore): number =>
+  Math.min(
+    2 * settings.redisValueBytesMax + 1_024 * 1_024,
+    Math.floor(service.store.settings.redisRequestMemoryBytesMax / 2),
+  );
+
 export const redisRoute = (store: RedisStore): HttpRoute =>
   route({
     name: 'runRedis',
@@ -56,7 +63,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
         ifVersion: optional(version),
       }),
       example: { commands: [['HGETALL', 'user:1']] },
-      bytesMax: () => 2 * store.settings.redisValueBytesMax + 1_024 * 1_024,
+      bytesMax: () => bodyBytesMax(store),
     },
     answers: {
       200: {
