@@ -65,7 +65,10 @@ export class CommandKeys extends KeyNaming {
       ...(at === undefined ? { consistency: 'stale' } : { at }),
     };
     try {
-      for (const typed of this.#typed.splice(0)) {
+      const distinct = new Map(
+        this.#typed.splice(0).map((typed) => [`${typed.isPrefix} ${typed.name}`, typed]),
+      );
+      for (const typed of distinct.values()) {
         const databases = await databasesWith(this.#client, typed, options);
         if (databases.length === 0 || (await existsAsTyped(this.#client, typed, options))) continue;
         const flags = databases.map((database) => `--db ${database}`).join(' or ');

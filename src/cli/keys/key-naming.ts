@@ -47,7 +47,10 @@ export class KeyNaming {
 
   /** Renames the keys in a message. Clients and servers put them in double quotes. */
   inMessage(message: string): string {
-    return message.replaceAll(new RegExp(String.raw`(?<!\\)"${this.base}`, 'g'), '"');
+    if (this.database === undefined) return message;
+    return message
+      .replaceAll(`the prefix "${this.base}"`, `all keys in Redis database ${this.database}`)
+      .replaceAll(new RegExp(String.raw`(?<!\\)"${this.base}`, 'g'), '"');
   }
 
   /** Renames the keys in the message of an error, and returns the error. */
