@@ -183,6 +183,10 @@ const FEATURES = {
   spaceFreeing: 6,
   /** Servers report how much one entry can change on their disks, and the leader limits Redis requests to that. */
   changeLimit: 6,
+  /** The leader announces how far its slowest follower has got, so that the others keep the log for it. */
+  slowestFollower: 6,
+  /** A snapshot announces its size. */
+  snapshotSize: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -187,7 +187,10 @@ const codecs: Codecs = {
   },
   SnapshotChunk: {
     type: 18,
-    fields: (m) => [m.transfer, m.seq, m.term, m.index, m.indexTerm, m.stampMs, m.conf, m.data, m.last],
+    fields: (m) => [
+      ...[m.transfer, m.seq, m.term, m.index, m.indexTerm, m.stampMs, m.conf, m.data, m.last],
+      ...(m.diskBytes === undefined ? [] : [m.diskBytes]),
+    ],
     parse: (f) => ({
       type: 'SnapshotChunk',
       transfer: f.uint(),
@@ -199,6 +202,7 @@ const codecs: Codecs = {
       conf: f.bytes(),
       data: f.bytes(),
       last: f.bool(),
+      ...(f.hasMore && { diskBytes: f.uint() }),
     }),
   },
   SnapshotAck: {
@@ -213,12 +217,13 @@ const codecs: Codecs = {
   },
   LogTime: {
     type: 21,
-    fields: (m) => [m.term, m.logTimeMs, ...(m.isContinuous === undefined ? [] : [m.isContinuous])],
+    fields: (m) => [m.term, m.logTimeMs, m.isContinuous, m.slowestIndex].filter((it) => it !== undefined),
     parse: (f) => ({
       type: 'LogTime',
       term: f.uint(),
       logTimeMs: f.uint(),
       ...(f.hasMore && { isContinuous: f.bool() }),
+      ...(f.hasMore && { slowestIndex: f.uint() }),
     }),
   },
   ClockRequest: {

@@ -45,6 +45,8 @@ export interface SnapshotChunk {
   readonly conf: Uint8Array;
   readonly data: Uint8Array;
   readonly last: boolean;
+  /** In the first chunk, a low estimate of the disk space that the snapshot needs. Since release 6. */
+  readonly diskBytes?: number;
 }
 
 /** Acknowledges that all chunks below `next` are staged. `failed` aborts the transfer. */
@@ -67,6 +69,8 @@ export interface LogTimeNotice {
   readonly logTimeMs: number;
   /** True if the log records all downtime up to this log time. Since release 4. */
   readonly isContinuous?: boolean;
+  /** The last index that all connected followers have. It requires `isContinuous` to be present. Since release 6. */
+  readonly slowestIndex?: number;
 }
 
 /** The leader asks for a member's wall clock. Since release 4. */

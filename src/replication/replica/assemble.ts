@@ -2,6 +2,7 @@
  * Creates the components of a replica and connects them. `replica.ts` drives them. Some constructors draw random numbers,
  * so a change of their order changes what every seed of the simulator does.
  */
+import { supports } from '../../common/releases.ts';
 import type { StateMachine } from '../../common/state-machine.ts';
 import { EntryApplier } from './apply/entry-applier.ts';
 import { isBehind, mustWaitForStore, Unapplied } from './apply/unapplied.ts';
@@ -22,6 +23,7 @@ import { StateHolds } from './requests/state-holds.ts';
 import { SnapshotTraffic } from './snapshots/snapshot-traffic.ts';
 import { LaggingFollowers } from './space/lagging-followers.ts';
 import { LogCompaction } from './space/log-compaction.ts';
+import { SlowestFollower } from './space/slowest-follower.ts';
 import { SpaceReserve } from './space/space-reserve.ts';
 import { LongWork } from './stalls/long-work.ts';
 import { Stalls } from './stalls/stalls.ts';
@@ -75,16 +77,24 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   const leaderContact = new LeaderContact(contact, options);
   const writer = new LogWriter(parts);
   const logTime = new LogTime(clock, node.lastStampMs);
-  const timeBroadcaster = new TimeBroadcaster({ ...parts, logTime, intervalMs: options.electionTimeoutMs });
+  const slowest = new SlowestFollower(parts);
+  const timeBroadcaster = new TimeBroadcaster({
+    ...parts,
+    logTime,
+    intervalMs: options.electionTimeoutMs,
+    slowestIndex: () => (supports(releaseNow(), 'slowestFollower') ? slowest.announce() : null),
+  });
   const traces = new Traces(parts);
   const stalls = new Stalls(parts);
 
   // The path of a request.
+  const voters = (): Engine['voters'] => engine.voters;
   const sliced = new SlicedCommands(store);
   const requests: Requests<Result> = new Requests(parts, {
     ...{ sliced, stalls, logTime, traces, mayPropose, schedule, release: releaseNow },
-    voters: () => engine.voters,
+    voters,
     sizeRefusal: (bytes) => reserve.sizeRefusal(bytes),
+    unwritableVoters: () => fitness.unwritableVoters(voters),
     uncommittedBytesMax: () => reserve.backlogBytesMax,
     onCheckWithoutCommand: loop.onClockCheck,
   });
@@ -108,7 +118,7 @@ export function assemble<Result, Engine extends ReplicaEngine>(
   const release = new ClusterRelease({ ...parts, append });
   const firstTransfer = prng.below(2 ** 21) * 2 ** 32;
   const snapshots = new SnapshotTraffic({ ...parts, release, firstTransfer, onChange: schedule });
-  const compaction = new LogCompaction({ ...parts, snapshots, reserve: () => reserve });
+  const compaction = new LogCompaction({ ...parts, snapshots, slowest, reserve: () => reserve });
   const diskStalledMs = (): number => longWork.diskStalledMs;
   const fitness = new Fitness(parts, { release, damage, diskStalledMs, waitsForStore });
   const health = new Health(parts, fitness);
@@ -143,7 +153,7 @@ export function assemble<Result, Engine extends ReplicaEngine>(
 
   const components = {
     ...{ damage, hashes, leaderContact, writer, logTime, timeBroadcaster, traces, stalls },
-    ...{ sliced, requests, applier, unapplied, holds },
+    ...{ sliced, requests, applier, unapplied, holds, slowest },
     ...{ release, snapshots, compaction, fitness, health, engine, longWork, reserve, memoryReports },
   };
   return { peers: new PeerHandler(parts, { ...loop, ...components }), ...components };

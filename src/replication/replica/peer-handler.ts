@@ -13,6 +13,7 @@ import type { LogTime, TimeBroadcaster } from './time/log-time.ts';
 import type { Core, EngineParts, ReplicaEngine } from './engines/replica-engine.ts';
 import type { Requests } from './requests/requests.ts';
 import type { SnapshotTraffic } from './snapshots/snapshot-traffic.ts';
+import type { SlowestFollower } from './space/slowest-follower.ts';
 import type { SpaceReserve } from './space/space-reserve.ts';
 import type { Stalls } from './stalls/stalls.ts';
 import type { Ticks } from './time/ticks.ts';
@@ -41,6 +42,7 @@ interface PeerLoop<Result> extends LoopControl {
   readonly requests: Requests<Result>;
   readonly snapshots: SnapshotTraffic;
   readonly reserve: SpaceReserve;
+  readonly slowest: SlowestFollower;
   readonly fitness: Fitness;
   readonly logTime: LogTime;
   readonly timeBroadcaster: TimeBroadcaster;
@@ -148,6 +150,7 @@ export class PeerHandler<Result> implements TransportHandler {
         break; // Only the local snapshot receiver may pass this message to the core.
       case 'LogTime':
         loop.logTime.onNotice(message);
+        if (message.slowestIndex !== undefined && loop.slowest.observe(message.slowestIndex)) loop.schedule();
         break;
       case 'ClockRequest':
         loop.requests.clockKeeper.onRequest(from, message);

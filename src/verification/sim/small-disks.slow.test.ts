@@ -120,3 +120,59 @@ for (const through of ['leader', 'follower'])
       stage.finish();
     }
   });
+
+test('a leader refuses requests promptly while a full disk keeps it from committing', () => {
+  const stage = new Stage(1, {
+    servers: 3,
+    diskBytes: 2_000_000,
+    requestTimeoutMs: 60_000,
+    clientTimeoutMs: 60_000,
+    mixesReleases: false,
+  });
+  stage.startAll();
+  const leader = stage.leader();
+  const [full, down] = [stage.server((leader.id + 1) % 3), stage.server((leader.id + 2) % 3)];
+  const set = () =>
+    stage.clients.call('c', leader, { kind: 'set', key: 'k', value: 'v'.repeat(2_000) }, 'versioned');
+  assert.ok(set().ok);
+  // Once this key is due, reads wait for the entry that expires it.
+  stage.clients.mustCall('c', leader, { kind: 'set', key: 'brief', value: '', ttlMs: 1_500 }, 'versioned');
+  down.losePower();
+  full.disk.capacityBytes = 0;
+  let answer = set();
+  while (answer.ok) answer = set();
+  assert.equal(answer.code, 'NO_SPACE');
+  const removal = stage.clients.call('c', leader, { kind: 'delete', key: 'k' }, 'versioned');
+  assert.equal(!removal.ok && removal.code, 'NO_SPACE');
+  const read = stage.clients.call('c', leader, { kind: 'get', key: 'k' }, 'versioned');
+  assert.equal(!read.ok && read.code, 'NO_SPACE');
+  full.disk.capacityBytes = 2_000_000;
+  stage.run(5_000);
+  assert.ok(set().ok);
+  down.start();
+  stage.finish();
+});
+
+test('a new leader has the log that a connected follower lacks', () => {
+  const stage = new Stage(1, { servers: 3, diskBytes: 2_000_000, mixesReleases: false });
+  stage.startAll();
+  const leader = stage.leader();
+  const [next, slow] = [stage.server((leader.id + 1) % 3), stage.server((leader.id + 2) % 3)];
+  let chunks = 0;
+  const release = stage.hold((message, _from, to) => message.type === 'AppendEntries' && to === slow.id);
+  // This is more than the log's limit, and less than a follower's allowance.
+  for (let at = 0; at < 45; at++) {
+    stage.clients.mustCall('c', leader, { kind: 'set', key: 'k', value: 'v'.repeat(2_000) }, 'versioned');
+    stage.run(50);
+  }
+  leader.crash();
+  release('drop');
+  stage.hold((message) => {
+    if (message.type === 'SnapshotChunk') chunks++;
+    return false;
+  });
+  stage.leader([next]);
+  assert.equal(chunks, 0);
+  leader.start();
+  stage.finish();
+});

@@ -3,7 +3,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { DEFECTS, type Defect, type FitnessReport, type Transport } from '../../net/transport.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
-import type { MemberId } from '../../raft/types.ts';
+import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Wal } from '../../wal/wal-types.ts';
 import type { ClusterRelease } from '../members/cluster-release.ts';
 import type { DiskSpace } from '../space/disk-space.ts';
@@ -25,6 +25,9 @@ const MS_PER_PERCENT = 10;
  * therefore reports its pauses for this long, so that it does not get the leadership back for the same reason.
  */
 const REMEMBERED_MS = 3_600_000;
+
+/** A disk that rejects writes can still store removals, so it explains only a stall of this length. */
+const UNWRITABLE_STALL_MS = 2_000;
 
 const delayMsOf = ({ syncMs, pausedPercent }: Pick<FitnessReport, 'syncMs' | 'pausedPercent'>): number =>
   syncMs + MS_PER_PERCENT * pausedPercent;
@@ -160,6 +163,20 @@ export class Fitness {
     if ((this.#recent(member)?.starvedMs ?? 0) < options.diskStallMsMax) return false;
     const progress = node.progress().find((each) => each.member === member);
     return progress !== undefined && progress.state !== 'snapshot' && progress.matchIndex <= node.commitIndex;
+  }
+
+  /** On a leader that commits nothing, the servers whose disks reject writes, if the other voters are no quorum. Otherwise null. */
+  unwritableVoters(
+    voters: () => { readonly members: readonly MemberId[]; readonly quorum: number },
+  ): number[] | null {
+    if (!this.#isStuck || this.commitWait.ms < UNWRITABLE_STALL_MS) return null;
+    const { members, quorum } = voters();
+    const defects = members.map((member) =>
+      member === this.#parts.node.id ? this.#defect : this.#recent(member)?.report.defect,
+    );
+    const unwritable = members.filter((_, at) => defects[at] === 'disk-unwritable');
+    const others = defects.filter((defect) => defect !== undefined).length - unwritable.length;
+    return unwritable.length > 0 && others < quorum ? unwritable.map(serverOf) : null;
   }
 
   /** Records and logs that this server gives up its role. */

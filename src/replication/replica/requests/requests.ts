@@ -71,6 +71,8 @@ interface RequestHooks extends Pick<ClockKeeperHooks, 'voters' | 'onCheckWithout
   readonly mayPropose: () => boolean;
   readonly sizeRefusal: ProposalRouterOptions['sizeRefusal'];
   readonly uncommittedBytesMax: ProposalRouterOptions['uncommittedBytesMax'];
+  /** See `Fitness.unwritableVoters`. */
+  readonly unwritableVoters: () => readonly number[] | null;
   /** Schedules a turn of the replica loop. */
   readonly schedule: () => void;
   /** Returns the cluster version. */
@@ -92,6 +94,8 @@ export class Requests<Result> implements ProposalObserver<Result> {
   readonly #reads: Reads;
   readonly #batches: BatchScheduler;
   readonly #blocked: BlockedFollower;
+  /** The error for all proposals while the disks keep this leader from committing. */
+  #stalled: KvraftError | null = null;
   #stopped = false;
   /** The error with which a running server rejects all requests, or null if it accepts them. */
   #refusal: KvraftError | null = null;
@@ -149,7 +153,7 @@ export class Requests<Result> implements ProposalObserver<Result> {
     beganMs?: number,
     sender?: Sender,
   ): void {
-    const refusal = this.#refuses ?? tooLarge(command) ?? this.#blocked.error;
+    const refusal = this.#refuses ?? tooLarge(command) ?? this.#blocked.error ?? this.#stalled;
     if (refusal !== null) return this.#parts.clock.defer(() => done({ ok: false, error: refusal }));
     this.#router.add(command, deadlineMs, done, beganMs, sender);
     this.#hooks.schedule();
@@ -241,9 +245,13 @@ export class Requests<Result> implements ProposalObserver<Result> {
     this.#reads.expire(timeoutClockMs);
     const { refusal } = this.#router;
     const behind = refusal === '' ? null : behindError(refusal);
-    if (behind !== null) this.#reads.failUnapplied(nowMs - BEHIND_MS_MAX, behind);
+    const unwritable = this.#hooks.unwritableVoters();
+    this.#stalled = unwritable && stalledError(unwritable);
+    const readError = this.#stalled ?? behind;
+    if (readError !== null) this.#reads.failUnapplied(nowMs - BEHIND_MS_MAX, readError);
     this.#blocked.tick(nowMs, behind, this.#router.measures.count > 0);
-    if (this.#blocked.error !== null) this.#router.failAll(this.#blocked.error);
+    const writeError = this.#blocked.error ?? this.#stalled;
+    if (writeError !== null) this.#router.failAll(writeError);
     for (const context of this.#reads.askedBefore(nowMs - electionTimeoutMs, nowMs))
       this.#askReads(nowMs, context);
   }
@@ -336,6 +344,13 @@ export class Requests<Result> implements ProposalObserver<Result> {
 
 export const stoppedError = (): KvraftError =>
   new KvraftError('STOPPED', 'the server is stopping', { retryable: true });
+
+const stalledError = (servers: readonly number[]): KvraftError =>
+  new KvraftError(
+    'NO_SPACE',
+    `the cluster cannot commit, because too many disks are not accepting writes (server ${servers.join(', server ')}): add disk space`,
+    { retryable: true },
+  );
 
 /** An oversized command must not be committed: every server would stop when it applies the first slice. */
 const tooLarge = ({ length }: Uint8Array): KvraftError | null =>

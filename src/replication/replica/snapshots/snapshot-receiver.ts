@@ -1,6 +1,7 @@
 import { assert } from '../../../base/assert.ts';
 import { messageOf } from '../../../common/errors.ts';
 import type { FailureLog } from '../../../common/failure-log.ts';
+import { bytesText } from '../../../common/input/parse-bytes.ts';
 import type { MemberId, SnapshotMeta } from '../../raft/types.ts';
 import type { SnapshotAck, SnapshotChunk } from '../../net/transport.ts';
 import { isDiskFull } from '../../store/backend.ts';
@@ -10,6 +11,8 @@ import { decodeConf, needsOf } from '../members/membership.ts';
 
 /** The number of out-of-order chunks that are buffered. This exceeds the sender's window. */
 const EARLY_CHUNKS_MAX = 16;
+/** The announced size is an estimate, so only this many snapshots in a row are refused because of it. */
+const REFUSALS_MAX = 3;
 
 interface Transfer {
   readonly from: MemberId;
@@ -44,6 +47,8 @@ export class SnapshotReceiver {
   #transfer: Transfer | null = null;
   /** The index of the last snapshot that did not fit. */
   #unfitIndex = 0;
+  /** It is 0 from the start of a transfer until a snapshot is installed, because an aborted one frees its space only gradually. */
+  #refusalsLeft = REFUSALS_MAX;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
@@ -95,6 +100,7 @@ export class SnapshotReceiver {
       'the accepted snapshot is staged',
     );
     this.#transfer = null;
+    this.#refusalsLeft = REFUSALS_MAX;
     return transfer.install;
   }
 
@@ -113,6 +119,7 @@ export class SnapshotReceiver {
         confState: decodeConf(chunk.conf),
       };
       this.#options.release.need(needsOf(chunk.conf));
+      this.#checkSize(chunk);
       const install = this.#options.store.beginInstall(meta);
       this.#transfer = {
         from,
@@ -135,6 +142,19 @@ export class SnapshotReceiver {
       this.#checkSpace(error, chunk.index);
       return false;
     }
+  }
+
+  /** Throws `ENOSPC` if the snapshot cannot fit. */
+  #checkSize({ diskBytes }: SnapshotChunk): void {
+    if (diskBytes === undefined) return;
+    const freeBytes = Math.max(0, this.#options.store.files.freeBytes?.() ?? Infinity);
+    if (diskBytes <= freeBytes || this.#refusalsLeft === 0) {
+      this.#refusalsLeft = 0;
+      return;
+    }
+    this.#refusalsLeft--;
+    const message = `it needs at least ${bytesText(diskBytes)}, and the disk has ${bytesText(freeBytes)} free`;
+    throw Object.assign(new Error(message), { code: 'ENOSPC' });
   }
 
   #written(transfer: Transfer, error: Error | null): void {

@@ -21,6 +21,8 @@ export interface SnapshotSenderOptions {
   readonly snapshot: StoreSnapshot;
   /** The encoded membership configuration at the snapshot's index. */
   readonly conf: Uint8Array;
+  /** See `SnapshotChunk.diskBytes`. */
+  readonly diskBytes?: number | undefined;
   readonly nowMs: number;
   readonly send: (chunk: SnapshotChunk) => void;
   /** Called once when the transfer ends. `error` is null if the follower has staged the whole snapshot. */
@@ -105,7 +107,7 @@ export class SnapshotSender {
   }
 
   #fill(): void {
-    const { transfer, term, conf, snapshot } = this.#options;
+    const { transfer, term, conf, snapshot, diskBytes } = this.#options;
     const { index, term: indexTerm, stampMs } = snapshot.position;
     while (!this.#exhausted && !this.#ended && this.#unacked.length < WINDOW_CHUNKS) {
       let data: Uint8Array | null;
@@ -126,6 +128,7 @@ export class SnapshotSender {
         conf,
         data: data ?? new Uint8Array(0),
         last: data === null,
+        ...(this.#nextSeq === 1 && diskBytes !== undefined && { diskBytes }),
       };
       this.#unacked.push(chunk);
       this.#sentBytes += chunk.data.length;

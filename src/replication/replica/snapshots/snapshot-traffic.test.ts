@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../../base/logger.ts';
 import { FailureLog } from '../../../common/failure-log.ts';
+import { RELEASE } from '../../../common/releases.ts';
 import type { SnapshotChunk, Transport } from '../../net/transport.ts';
 import { ManualClock } from '#test/support/replication/net/transport.js';
 import type { ProgressState } from '../../raft/tracker/progress.ts';
@@ -44,6 +45,9 @@ class Leader {
     this.traffic = new SnapshotTraffic({
       node,
       store: {
+        bytesOnDisk: 1_400,
+        freePageBytes: 300,
+        entryBytesOnDisk: 200,
         openSnapshot: () => {
           const chunks = this.bytes === 0 ? [] : [{ length: this.bytes } as Uint8Array];
           return { position, next: () => chunks.pop() ?? null, close: () => undefined };
@@ -54,7 +58,7 @@ class Leader {
       } as unknown as Transport,
       clock: this.clock,
       logger: this.failures,
-      release: { needs: { release: 1, version: '' }, need: () => undefined },
+      release: { current: RELEASE, needs: { release: 1, version: '' }, need: () => undefined },
       firstTransfer: 1,
       onChange: () => undefined,
     });
@@ -157,7 +161,7 @@ test('a new transfer does not abort a snapshot that the core has accepted', () =
     transport: { send: () => undefined } as unknown as Transport,
     clock: new ManualClock(),
     logger: silentLogger,
-    release: { needs: { release: 1, version: '' }, need: () => undefined },
+    release: { current: RELEASE, needs: { release: 1, version: '' }, need: () => undefined },
     firstTransfer: 1,
     onChange: () => undefined,
   });
@@ -194,7 +198,7 @@ test('a follower that was slow to stage a snapshot gets more time to install it'
 test('a follower answers a repeated chunk while its disk is still writing that chunk', () => {
   const acks: unknown[] = [];
   const receiver = new SnapshotReceiver({
-    store: { beginInstall: () => ({ finish: () => undefined }) } as unknown as Store,
+    store: { files: {}, beginInstall: () => ({ finish: () => undefined }) } as unknown as Store,
     logger: FailureLog.of(silentLogger, new ManualClock()),
     release: { need: () => undefined },
     ack: (_to, { next, failed }) => acks.push({ next, failed }),
@@ -211,4 +215,28 @@ test('a transfer to a follower with a hung disk fails', () => {
   const leader = new Leader();
   leader.traffic.sendTo(FOLLOWER);
   assert.deepEqual([leader.startsWithin(170_000, 'busy'), leader.startsWithin(20_000, 'busy')], [0, 1]);
+});
+
+test('a follower refuses a snapshot that cannot fit before it stages any of it, but not for ever', () => {
+  const leader = new Leader();
+  leader.traffic.sendTo(FOLLOWER);
+  const eventsWith = (freeBytes: number, offers: number): string[] => {
+    const events: string[] = [];
+    const receiver = new SnapshotReceiver({
+      store: {
+        files: { freeBytes: () => freeBytes },
+        beginInstall: () => ({ finish: () => events.push('staged') }),
+      } as unknown as Store,
+      logger: leader.failures,
+      release: { need: () => undefined },
+      ack: () => undefined,
+      onStaged: () => undefined,
+    });
+    receiver.onLackOfSpace = () => void events.push('unfit');
+    for (let transfer = 0; transfer < offers; transfer++)
+      receiver.onChunk(1, { ...leader.chunks[0]!, transfer });
+    return events;
+  };
+  assert.deepEqual(eventsWith(1_000, 1), ['staged']);
+  assert.deepEqual(eventsWith(999, 4), ['unfit', 'unfit', 'unfit', 'staged']);
 });

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import { messageOf } from '../../../common/errors.ts';
 import { FailureLog } from '../../../common/failure-log.ts';
+import { supports } from '../../../common/releases.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { CoreNode } from '../../raft/core-node.ts';
 import { NO_MEMBER, serverOf, type MemberId } from '../../raft/types.ts';
@@ -33,6 +34,10 @@ const LONG_PAUSE_MS_MAX = 5 * 60_000;
  */
 const REPLACED = 'replacing the snapshot in transfer with a newer one';
 
+/** A copy of the state has all of its files, but can fill the pages of the database twice as well. */
+const leastBytesOf = ({ bytesOnDisk, freePageBytes, entryBytesOnDisk }: Store): number =>
+  Math.max(0, Math.floor(bytesOnDisk - freePageBytes - entryBytesOnDisk / 2));
+
 /** The part of a replication core that snapshot transfers use. */
 export type SnapshotNode = Pick<
   CoreNode,
@@ -54,7 +59,7 @@ export interface SnapshotTrafficOptions {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly release: Pick<ClusterRelease, 'needs' | 'need'>;
+  readonly release: Pick<ClusterRelease, 'current' | 'needs' | 'need'>;
   /** A random first transfer id, so that chunks from before a restart match no transfer. */
   readonly firstTransfer: number;
   /** Called after the core was given input, to schedule a turn. */
@@ -154,6 +159,7 @@ export class SnapshotTraffic {
       term: node.term,
       snapshot,
       conf: encodeConf(node.confStateAt(index), release.needs),
+      diskBytes: supports(release.current, 'snapshotSize') ? leastBytesOf(store) : undefined,
       nowMs: startMs,
       send: (chunk) => transport.send(member, chunk),
       onEnd: (error, sentBytes) => {

@@ -12,6 +12,7 @@ function leaderWith(follower: {
   sentBytes?: number;
 }) {
   const released: unknown[] = [];
+  const reasons: string[] = [];
   const link = { isConnected: true };
   const { sentBytes } = follower;
   const followers = new LaggingFollowers({
@@ -21,7 +22,7 @@ function leaderWith(follower: {
     transport: { connected: () => link.isConnected },
     snapshots: {
       sentTo: () => (sentBytes === undefined ? undefined : { index: 400, bytes: sentBytes }),
-      abandon: () => released.push('snapshot'),
+      abandon: (_member: number, reason: string) => released.push('snapshot') && reasons.push(reason),
     },
     compaction: { discardThrough: (index: number) => released.push(index) },
   } as never);
@@ -29,7 +30,7 @@ function leaderWith(follower: {
     followers.awaitOrAbandon(waitedMs, RESERVE_BYTES),
     ...released.splice(0),
   ];
-  return { followers, link, after };
+  return { followers, link, after, reasons };
 }
 
 test('a leader waits for a follower that needs a snapshot or much log, and then gives that space up', () => {
@@ -52,9 +53,10 @@ test('a leader neither waits nor compacts for a follower that holds little or no
 });
 
 test('the snapshot of a follower that has disconnected is given up at once', () => {
-  const { link, after } = leaderWith({ matchIndex: 0, sentBytes: 0 });
+  const { link, after, reasons } = leaderWith({ matchIndex: 0, sentBytes: 0 });
   link.isConnected = false;
   assert.deepEqual(after(0), [true, 'snapshot']);
+  assert.deepEqual(reasons, ['the follower has disconnected']);
 });
 
 test('only a follower that responds and is sent entries takes part in commits', () => {

@@ -59,8 +59,12 @@ export class LaggingFollowers {
     const { store, transport, snapshots, compaction } = this.#parts;
     const members = this.#members(READER_RESERVE_SHARE * reserveBytes);
     for (const member of members) {
-      if (waitedMs < WAIT_MS_MAX && transport.connected(serverOf(member))) continue;
-      snapshots.abandon(member, "the leader's disk has no space for the writes that arrive meanwhile");
+      if (!transport.connected(serverOf(member))) snapshots.abandon(member, 'the follower has disconnected');
+      else if (waitedMs >= WAIT_MS_MAX)
+        snapshots.abandon(
+          member,
+          "the leader's disk is below its reserve, and writes cannot wait any longer",
+        );
     }
     if (waitedMs < WAIT_MS_MAX) return members.length > 0;
     if (members.length > 0) compaction.discardThrough(store.durablePosition.index);

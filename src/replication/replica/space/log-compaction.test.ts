@@ -21,6 +21,8 @@ function serverWith(change: {
   usableBytes?: number;
   refusal?: string;
   archived?: number;
+  slowest?: number;
+  spareBytes?: number;
   follower?: { matchIndex: number; recentActive: boolean };
   snapshot?: { index: number; bytes: number };
 }) {
@@ -65,8 +67,10 @@ function serverWith(change: {
     reserve: () => ({
       isConserving: change.wantedCut !== undefined,
       usableBytes: change.usableBytes ?? Infinity,
+      spareBytes: change.spareBytes ?? Infinity,
       reserveBytes: 400,
     }),
+    slowest: { keptAfter: () => change.slowest ?? Infinity },
     snapshots: { sentTo: () => change.snapshot },
     machine: {
       space: { hasCache: change.hasCache },
@@ -215,4 +219,10 @@ test('a log that conserves disk space is compacted as soon as the state allows',
 
 test('trimming compacts the log up to the durable state', () => {
   assert.deepEqual(stepsOf({ last: 100, durable: 90 }, 'trim'), [90]);
+});
+
+test('a server that could become the leader keeps the log for the slowest follower, but not in its reserve', () => {
+  assert.deepEqual(stepsOf({ last: 1_000, slowest: 500 }), [500]);
+  const cutAt = (disk: object) => stepsOf({ last: 550, wantedCut: 520, slowest: 500, ...disk })[0];
+  assert.deepEqual([{}, { spareBytes: 0 }, { refusal: 'ENOSPC' }].map(cutAt), [500, 520, 520]);
 });

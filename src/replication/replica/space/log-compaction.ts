@@ -7,6 +7,7 @@ import type { Wal } from '../../wal/wal-types.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { ReplicaOptions } from '../options.ts';
 import type { SnapshotTraffic } from '../snapshots/snapshot-traffic.ts';
+import type { SlowestFollower } from './slowest-follower.ts';
 import { READER_RESERVE_SHARE } from './space-levels.ts';
 import type { SpaceReserve } from './space-reserve.ts';
 
@@ -19,8 +20,9 @@ interface CompactionParts {
   readonly machine: Pick<StateMachine, 'replayMs' | 'archived' | 'logBytesMax' | 'space'>;
   readonly wal: Wal;
   readonly snapshots: Pick<SnapshotTraffic, 'sentTo'>;
+  readonly slowest: Pick<SlowestFollower, 'keptAfter'>;
   readonly space: Pick<DiskSpace, 'refusal'>;
-  readonly reserve: () => Pick<SpaceReserve, 'isConserving' | 'usableBytes' | 'reserveBytes'>;
+  readonly reserve: () => Pick<SpaceReserve, 'isConserving' | 'spareBytes' | 'usableBytes' | 'reserveBytes'>;
   readonly prng: Prng;
   readonly options: ReplicaOptions;
 }
@@ -115,7 +117,7 @@ export class LogCompaction {
     this.#compact(this.#discardedIndex);
     const { wantedCut } = wal;
     if (wantedCut !== null) {
-      const cut = Math.min(wantedCut, this.#neededAfter());
+      const cut = Math.min(wantedCut, this.#neededAfter(), this.#keptForHandover());
       // Under steady writes, the cut can stay ahead of every checkpoint, so the durable part does not wait for the rest.
       this.#compact(Math.min(cut, store.durablePosition.index));
       this.#compact(cut);
@@ -159,7 +161,7 @@ export class LogCompaction {
     if (this.logBytes <= cutAboveBytes) return;
     if (bytesAfterCheckpoint > cutAboveBytes) store.checkpoint();
     const wanted = wal.entries.indexBefore(Math.min(KEPT_SHARE * bytesMax, cutAboveBytes / 2));
-    const index = Math.min(wanted, durableIndex, this.#neededAfter());
+    const index = Math.min(wanted, durableIndex, this.#neededAfter(), this.#keptForHandover());
     if (index < node.firstIndex) return;
     this.#compact(index);
     this.#cutShare = drawCutShare(prng);
@@ -191,6 +193,15 @@ export class LogCompaction {
       );
     }
     return lowest;
+  }
+
+  /** The index after which this server needs the log if it becomes the leader, or Infinity. */
+  #keptForHandover(): number {
+    const { slowest, space, reserve } = this.#parts;
+    const { spareBytes, reserveBytes } = reserve();
+    if (spareBytes <= 0 || space.refusal !== '') return Infinity;
+    const marginBytes = Math.min(READER_RESERVE_SHARE * reserveBytes, this.#usualBytesMax / 4);
+    return slowest.keptAfter(marginBytes, Math.min(2 * this.bytesMax, spareBytes));
   }
 
   /**

@@ -41,7 +41,7 @@ const URGENT_SHARE = 1 / 2;
 /** A checkpoint starts early once its changes exceed these shares of the reserve and of the slack. */
 const DIRTY_RESERVE_SHARE = 1 / 8;
 const DIRTY_SLACK_SHARE = 1 / 4;
-/** The changes and the entries that wait for a checkpoint can each take this share of the space above the reserve. */
+/** The changes and the entries that wait for a checkpoint, and the log kept for a handover, can each take this share of the space above the reserve. */
 const SPARE_SHARE = 1 / 4;
 /** The limits of memory apply long before changes take this much. */
 const SPARE_BYTES_UNLIMITED = 1024 * MIB;
@@ -151,6 +151,11 @@ export class SpaceReserve {
 
   get level(): SpaceLevel {
     return spaceLevelOf(this.#level);
+  }
+
+  /** See `SPARE_SHARE`. */
+  get spareBytes(): number {
+    return this.#spareBytes;
   }
 
   /** Null while the space is ample. */

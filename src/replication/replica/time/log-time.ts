@@ -81,6 +81,8 @@ interface TimeBroadcasterOptions {
   readonly logTime: LogTime;
   /** The interval between broadcasts. */
   readonly intervalMs: number;
+  /** See `LogTimeNotice.slowestIndex`. Returns null if the cluster version does not have it. */
+  readonly slowestIndex: () => number | null;
 }
 
 /** On the leader, periodically sends the log time to the other members. */
@@ -118,8 +120,11 @@ export class TimeBroadcaster {
     const { node, transport, logTime } = this.#options;
     if (node.role !== 'leader' || member === node.id) return;
     const notice = { type: 'LogTime', term: node.term, logTimeMs: logTime.nowMs() } as const;
+    const { isContinuous } = logTime;
+    const slowestIndex = this.#options.slowestIndex();
+    if (slowestIndex !== null) transport.send(member, { ...notice, isContinuous, slowestIndex });
     // Only a cluster at release 4 has continuous time, so older servers never get the field.
-    transport.send(member, logTime.isContinuous ? { ...notice, isContinuous: true } : notice);
+    else transport.send(member, isContinuous ? { ...notice, isContinuous } : notice);
   }
 
   #broadcast(): void {

@@ -139,7 +139,12 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
   }),
   ForwardOverdue: of<Of<'ForwardOverdue'>>('ForwardOverdue', { proposal: uint }),
   Join: of<Of<'Join'>>('Join', {}),
-  LogTime: of<Of<'LogTime'>>('LogTime', { term: uint, logTimeMs: uint, isContinuous: bool }),
+  LogTime: of<Of<'LogTime'>>('LogTime', {
+    term: uint,
+    logTimeMs: uint,
+    isContinuous: bool,
+    slowestIndex: uint,
+  }),
   ClockRequest: of<Of<'ClockRequest'>>('ClockRequest', { term: uint, logTimeMs: uint }),
   ClockResponse: of<Of<'ClockResponse'>>('ClockResponse', { term: uint, logTimeMs: uint, wallMs: uint }),
   DiskSpace: of<Of<'DiskSpace'>>('DiskSpace', {
@@ -166,6 +171,7 @@ const byType: { [T in PeerMessage['type']]: fc.Arbitrary<PeerMessage> } = {
     conf: bytes,
     data: bytes,
     last: bool,
+    diskBytes: uint,
   }),
   Prepare: prepare,
   PrepareOk: of<Of<'PrepareOk'>>('PrepareOk', {
