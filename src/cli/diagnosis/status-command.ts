@@ -20,7 +20,7 @@ import {
 import { tableOf } from '../terminal/table.ts';
 import { programOf } from '../../operations/admin/upgrade.ts';
 import { waitUntilSettled } from '../../operations/admin/settled.ts';
-import { shellWord } from '../../operations/config/printed-commands.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { adminClientOf } from '../connection/admin.ts';
 
 /** The indexes of the left-aligned text columns. All other columns are numeric. */

@@ -2,7 +2,7 @@ import { clientFiles, type TlsConfig } from '../../server/config/security.ts';
 import { addressText } from '../../client/address.ts';
 import { DEFAULT_PORTS } from '../../server/config/plain-config.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
-import { shellWord } from '../../operations/config/printed-commands.ts';
+import { shellWord } from '../../base/shell-word.ts';
 
 /** A running server and the ports on which it listens. */
 export interface Serving extends Pick<ServerStatus, 'listeners'> {

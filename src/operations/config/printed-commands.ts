@@ -1,9 +1,6 @@
 /** Builds the commands that kvraft suggests, so that they can be pasted into a POSIX shell. */
+import { shellWord } from '../../base/shell-word.ts';
 import { DEFAULT_CONFIG } from './layout.ts';
-
-/** Quotes a word if the shell would otherwise interpret it. */
-export const shellWord = (word: string): string =>
-  /^[\w./:@%+=,-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 
 /** The option, with a leading space, that another command needs to find this configuration file. */
 export const configText = (file: string): string =>

@@ -5,7 +5,7 @@ import { readInventory } from '../../backup/inventory.ts';
 import { isDirectory, openStorage } from '../../backup/storage/location.ts';
 import { isSystemError } from '../../common/errors.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
-import { shellWord } from '../config/printed-commands.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { refused } from '../refused.ts';
 
 export interface BackupOptions {

@@ -8,7 +8,7 @@ import { invalid } from '../../common/errors.ts';
 import { hostsOf } from '../../common/tls/certificates.ts';
 import { parseConfig, readConfig, type ServerConfig } from '../../server/config/config.ts';
 import { plainServers, withSentinel, type PlainServer } from '../../server/config/plain-config.ts';
-import { shellWord } from '../config/printed-commands.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
 import { KEYS_VERSION_FILE } from '../../server/security/key-store.ts';
 import { Authorities } from './authorities.ts';

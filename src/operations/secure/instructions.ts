@@ -4,7 +4,7 @@ import { addressText } from '../../client/address.ts';
 import { REDIS_MASTER_NAME } from '../../server/config/settings.ts';
 import type { NamedServer } from '../../server/config/configured-address.ts';
 import type { Protocol } from '../../server/config/listeners.ts';
-import { shellWord } from '../config/printed-commands.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { authorityDirectory, clientDirectory, serverDirectory, serversText } from './cluster-directory.ts';
 
 /** The command that installs a bundle on a machine. */

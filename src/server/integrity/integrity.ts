@@ -28,7 +28,7 @@ import type { ServerStatus } from '../status/status.ts';
 import { watchForCrashes } from './crash-watch.ts';
 import { discardableSpace, readRepairs, repairLimit, spaceObstacle, type Repair } from './repair-log.ts';
 import {
-  discardObstacle,
+  catchUpObstacle,
   LOG_HAS_ENTRY,
   repairObstacle,
   verdictObstacle,
@@ -80,7 +80,7 @@ export interface IntegrityParts {
 
 interface RebuildPurpose extends Pick<DamagedServer, 'fatalIndex'> {
   /** Set if the server has no damage, and would discard its data to make space. */
-  readonly discards?: { readonly logBytes: number };
+  readonly discards?: { readonly logBytes: number; readonly stateBytes: number };
 }
 
 /** See `repairObstacle`. It asks the configured servers, because a rebuilt server knows no others. */
@@ -100,13 +100,18 @@ export async function findObstacle(
     (discards ? '' : repairLimit(directory));
   if (obstacle !== '') return obstacle;
   const reports = await reportsOfServing(others);
+  const responding =
+    discards && !reports.some(({ isLeader }) => isLeader) ? await reportsOf(others) : reports;
+  const own = { serverId, address, identity, fatalIndex };
   try {
-    return (
-      repairObstacle({ serverId, address, identity, fatalIndex }, reports) ||
-      (discards
-        ? discardObstacle(discardableSpace(directory, discards.logBytes), reports)
-        : spaceObstacle(directory))
-    );
+    return discards
+      ? catchUpObstacle(
+          own,
+          discardableSpace(directory, discards.logBytes, discards.stateBytes),
+          responding,
+          reports,
+        )
+      : repairObstacle(own, reports) || spaceObstacle(directory);
   } catch (error) {
     return `its disk space is unknown: ${messageOf(error)}`;
   }
@@ -290,12 +295,14 @@ export class Integrity {
 
   async #tryRepair(): Promise<void> {
     const { logger, onRepairable } = this.#setup;
-    const { identity, verdicts, replica } = this.#parts;
+    const { identity, verdicts, replica, store } = this.#parts;
     const { error, fatalRequest } = replica.damage;
     const index = fatalRequest === null ? undefined : entryIndexOf(fatalRequest.position);
     const found = await findObstacle(this.#setup, identity, {
       fatalIndex: index,
-      ...(error === null && { discards: { logBytes: replica.status().logBytes } }),
+      ...(error === null && {
+        discards: { logBytes: replica.status().logBytes, stateBytes: store.bytesOnDisk },
+      }),
     });
     if (found === LOG_HAS_ENTRY)
       await Promise.allSettled(
@@ -311,7 +318,11 @@ export class Integrity {
     const obstacle = verdictObstacle(verdicts) || found;
     if (obstacle !== '' && obstacle !== this.#obstacle) {
       if (error !== null) logger.error({}, `cannot repair this server yet: ${obstacle}`);
-      else logger.warn({}, `keeping the outdated data, although it left no space to catch up: ${obstacle}`);
+      else
+        logger.warn(
+          {},
+          `${store.position.index === 0 ? 'there is' : 'keeping the outdated data, although it left'} no space to catch up: ${obstacle}`,
+        );
     }
     this.#obstacle = obstacle;
     const latest = replica.damage.error;

@@ -40,4 +40,9 @@ test("a discard frees the state, damaged copies and the log's entries, but not t
   }
   const { discardedBytes, keptBytes } = discardableSpace(directory, 300);
   assert.deepEqual([discardedBytes, keptBytes], [321, 4_000]);
+  assert.equal(
+    discardableSpace(directory, 300, 0).discardedBytes,
+    320,
+    'a snapshot in transfer is no outdated data',
+  );
 });

@@ -58,13 +58,20 @@ export function spaceObstacle(directory: string): string {
 
 /**
  * The free space of a server's disk, and what `discardWithCopies` would add to it. Of the log, only the `logBytes` of its entries
- * count, because a new log allocates files too. They can take most of a disk on which checkpoints fail.
+ * count, because a new log allocates files too. They can take most of a disk on which checkpoints fail. What the
+ * state's directory holds beyond `stateBytes` is a snapshot in transfer, whose space is available for that snapshot.
  */
-export function discardableSpace(directory: string, logBytes: number): DiscardableSpace {
+export function discardableSpace(
+  directory: string,
+  logBytes: number,
+  stateBytes = Infinity,
+): DiscardableSpace {
   const copies = replacedIn(directory);
+  const storedBytes = bytesIn([join(directory, 'state')]);
+  const stagedBytes = Math.max(0, storedBytes - stateBytes);
   return {
-    freeBytes: freeIn(directory),
-    discardedBytes: bytesIn([join(directory, 'state'), ...copies.filter(isDamagedCopy)]) + logBytes,
+    freeBytes: freeIn(directory) + stagedBytes,
+    discardedBytes: storedBytes - stagedBytes + bytesIn(copies.filter(isDamagedCopy)) + logBytes,
     keptBytes: bytesIn(copies.filter((copy) => !isDamagedCopy(copy))),
   };
 }

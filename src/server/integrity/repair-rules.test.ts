@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { memberId } from '../../replication/raft/types.ts';
-import { discardObstacle, repairObstacle } from './repair-rules.ts';
+import { catchUpObstacle, discardObstacle, repairObstacle } from './repair-rules.ts';
 import type { IntegrityReport } from './report.ts';
 
 type Fields = Partial<IntegrityReport>;
@@ -83,4 +83,22 @@ test('a lagging server discards its data only if the snapshot then fits', () => 
   assert.match(obstacle(40, 50, 10), /files from before its rebuild/);
   assert.match(obstacle(100, 0.1, 96), /files from before its rebuild/);
   assert.match(obstacle(40, 50, 3), /even one copy of the data needs 7 MiB more/);
+});
+
+test('a lagging server names its lack of space even if the leader misses a read barrier, and then discards nothing', () => {
+  const MIB = 1024 * 1024;
+  const all = reports({ stateBytes: 96 * MIB }, {});
+  const obstacle = (free: number, responding: IntegrityReport[], serving: IntegrityReport[]): string =>
+    catchUpObstacle(
+      own,
+      { freeBytes: free * MIB, discardedBytes: 60 * MIB, keptBytes: 0 },
+      responding,
+      serving,
+    );
+  for (const serving of [[], all.slice(0, 1), all])
+    assert.match(obstacle(4, all, serving), /needs 36 MiB more/);
+  assert.match(obstacle(40, all, []), /has not confirmed in time/);
+  assert.match(obstacle(40, all, all.slice(0, 1)), /has found 1/);
+  assert.match(obstacle(40, [], []), /no undamaged server/);
+  assert.equal(obstacle(40, all, all), '');
 });

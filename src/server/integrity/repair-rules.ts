@@ -86,6 +86,22 @@ export function discardObstacle(
   return keptBytes > 0 ? OLD_COPIES_TAKE_SPACE : 'it has no data to discard, and needs more disk space';
 }
 
+/**
+ * Why a lagging server must keep its data for now, or an empty string. `responding` are the reports of all other servers, and `serving`
+ * those that have also passed a read barrier, which a busy server can miss. Only these can allow a discard, but any can rule it out.
+ */
+export function catchUpObstacle(
+  own: DamagedServer,
+  space: DiscardableSpace,
+  responding: readonly IntegrityReport[],
+  serving: readonly IntegrityReport[],
+): string {
+  const leads = ({ isLeader }: IntegrityReport): boolean => isLeader;
+  if (serving.some(leads)) return discardObstacle(space, serving) || repairObstacle(own, serving);
+  if (!responding.some(leads)) return repairObstacle(own, serving);
+  return discardObstacle(space, responding) || 'the leader has not confirmed in time that it has a quorum';
+}
+
 /** A rebuild would bring a removed server back, or displace the server's newer incarnation. */
 function isCurrentMember({ serverId, address, identity }: DamagedServer, leader: IntegrityReport): boolean {
   const incarnations = leader.members.filter((member) => serverOf(member) === serverId);

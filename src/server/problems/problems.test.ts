@@ -329,7 +329,27 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     ],
     [
       cluster({}, integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'it needs 2 other voters' })),
-      /^warning \[1\] .* keeps its outdated data: it needs 2 other voters => start the servers .* or add disk space/,
+      /^warning \[1\] .* keeps its outdated data: it needs 2 other voters => fix the problems of the other servers, or add disk space/,
+    ],
+    [
+      cluster(
+        {},
+        integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'it needs 2 other voters' }),
+        'down',
+      ),
+      /it needs 2 other voters => start the servers .* or add disk space/,
+      'server-down',
+    ],
+    [
+      cluster(
+        {},
+        {
+          lastApplied: 0,
+          ...integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'needs 9 MiB more disk space' }),
+        },
+      ),
+      /to catch up: needs 9 MiB/,
+      'server-lagging',
     ],
     [
       cluster({}, integrity({ lacksSpaceToCatchUp: true, repairObstacle: 'needs 9 MiB more disk space' })),
@@ -393,6 +413,15 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'cache-limited-by-disk': [
     [
+      cluster({
+        cacheBytesOnDiskMax: 3 * 2 ** 20,
+        diskLimitedCaches: [
+          { prefix: 'redis/0/my cache:', limits: { bytes: 2 ** 30, keys: 7, evict: 'volatile-lru' } },
+        ],
+      }),
+      /`kvraft quota set 'my cache:' --bytes 2MiB --db 0 --keys 7 --evict volatile-lru`/,
+    ],
+    [
       cluster({ cacheBytesOnDiskMax: 2_048 }),
       /^warning \[\] a cache has evicted .* about 2 KiB of it => add disk space/,
     ],
@@ -411,7 +440,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     ],
     [
       cluster({ nearlyUsedQuotas: [{ prefix: '', unit: 'bytes', used: 2_048, limit: 2_048 }] }),
-      /for all keys is used up: 2 KiB of 2 KiB/,
+      /for all keys is used up: 2 KiB of 2 KiB.*add --evict/,
     ],
     [
       cluster({ nearlyUsedQuotas: [{ prefix: 'redis/2/sess:', unit: 'keys', used: 9, limit: 9 }] }),
@@ -675,4 +704,14 @@ test('a failing task is not reported if another problem explains it', () => {
   assert.deepEqual(codesOf(failing('snapshot-send'), 'down', {}), ['server-down']);
   assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: '' }, {}), ['server-without-data']);
   assert.deepEqual(codesOf(failing('peer-handshake'), { clusterId: 'd' }, {}), ['different-clusters']);
+});
+
+test('deleting keys is not advised while the cluster cannot commit a removal', () => {
+  const deletable = { ...full, spaceRemedy: 'delete' } as const;
+  const stuck = { ...full, spaceRemedy: 'add-space' } as const;
+  const advises = (...changes: Change[]): boolean =>
+    findProblems(cluster(...changes)).some((problem) => textOf(problem).includes('if you can do neither'));
+  assert.equal(advises(deletable, deletable, stuck), true);
+  assert.equal(advises(stuck, deletable, deletable), false);
+  assert.equal(advises(deletable, stuck, integrity({ lacksSpaceToCatchUp: true })), false);
 });

@@ -27,7 +27,8 @@ export class Eviction {
   /** By the prefix of their quota. They differ between servers. */
   readonly #sweeps = new Map<string, Sweep>();
   /** The last eviction that only the disk limit required, for diagnosis. A restart forgets it. */
-  lastForDisk: { readonly limitBytes: number; readonly stampMs: number } | null = null;
+  lastForDisk: { readonly prefix: string; readonly limitBytes: number; readonly stampMs: number } | null =
+    null;
 
   constructor(parts: EvictionParts) {
     this.#parts = parts;
@@ -70,7 +71,7 @@ export class Eviction {
       );
       if (quota === undefined) continue;
       if (!isPositive(excessOf(quota, SLACK)))
-        this.lastForDisk = { limitBytes: quotas.diskLimitOf(quota), stampMs };
+        this.lastForDisk = { prefix: quota.prefix, limitBytes: quotas.diskLimitOf(quota), stampMs };
       keys.evict(key, record);
       quotas.evicted(quota);
     }

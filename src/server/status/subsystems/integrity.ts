@@ -85,9 +85,10 @@ const OBSTACLE_STEPS: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
+export const START_OTHERS = 'start the servers that are down, and fix the problems of the others';
+
 export const stepForObstacle = (obstacle: string): string =>
-  OBSTACLE_STEPS.find(([part]) => part.test(obstacle))?.[1] ??
-  'start the servers that are down, and fix the problems of the others';
+  OBSTACLE_STEPS.find(([part]) => part.test(obstacle))?.[1] ?? START_OTHERS;
 
 function stepForExcluded({ id, integrity }: Status, rebuild: string): string {
   if (integrity?.verdict === 'cloned') return stepForClone(`server ${id}`);

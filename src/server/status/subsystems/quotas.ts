@@ -1,6 +1,8 @@
 /** Storage quotas. A user sees only those that `kvraft quota list` shows to the same user. */
+import type { QuotaLimits } from '../../../api/access-change.ts';
 import { redisKeyOf } from '../../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 import { bytesText } from '../../../common/input/parse-bytes.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { perCluster } from '../facts.ts';
@@ -13,6 +15,13 @@ export interface QuotaFields {
   readonly nearlyUsedQuotas?: readonly NearlyUsedQuota[];
   /** The size to which a lack of disk space has recently limited caches. Absent if it has not, and before version 0.6.0. */
   readonly cacheBytesOnDiskMax?: number;
+  /** The quota of the cache that was last limited in that way. */
+  readonly diskLimitedCaches?: readonly Cache[];
+}
+
+interface Cache {
+  readonly prefix: string;
+  readonly limits: QuotaLimits;
 }
 
 /** A limit of a storage quota that is more than 90% used by keys that it cannot evict. The prefix has one character per byte. */
@@ -21,6 +30,8 @@ interface NearlyUsedQuota {
   readonly unit: 'keys' | 'bytes';
   readonly used: number;
   readonly limit: number;
+  /** Present if the quota has an eviction policy. Absent before version 0.6.0. */
+  readonly evicts?: true;
 }
 
 /** The threshold of the alert in deploy/alerts.yaml. */
@@ -34,9 +45,41 @@ const nearlyUsedQuotas = ({ quotas }: Pick<KvStateMachine, 'quotas'>): NearlyUse
     (['keys', 'bytes'] as const).flatMap((unit) => {
       const limit = limits[unit] ?? Infinity;
       const kept = used[unit] - (eviction?.evictable[unit] ?? 0);
-      return kept > QUOTA_SHARE_MAX * limit ? { prefix, unit, used: kept, limit } : [];
+      return kept > QUOTA_SHARE_MAX * limit
+        ? { prefix, unit, used: kept, limit, ...(eviction && { evicts: true as const }) }
+        : [];
     }),
   );
+
+/** The share of the size that the disks had space for, which is advised as the limit of a cache. */
+const ADVISED_SHARE = 2 / 3;
+
+/** The cache that has recently evicted keys for lack of disk space, unless its quota has since been changed to fit. */
+export function diskLimitedCache(
+  { eviction, quotas }: Pick<KvStateMachine, 'eviction' | 'quotas'>,
+  logTimeMs: number,
+): { readonly cache: Cache; readonly limitBytes: number } | undefined {
+  const { lastForDisk: last } = eviction;
+  if (last === null || logTimeMs - last.stampMs >= DISK_LIMIT_SHOWN_MS) return undefined;
+  const { prefix, limitBytes } = last;
+  const limits = quotas.find(prefix)?.limits;
+  if (limits?.evict === undefined || (limits.bytes ?? Infinity) <= limitBytes) return undefined;
+  return { cache: { prefix, limits }, limitBytes };
+}
+
+/** The command that changes only the byte limit of a cache. `quota set` drops the limits that it is not given. */
+function lowerLimit(cache: Cache | undefined, bytes: number): string {
+  const size = `--bytes ${bytesText(Math.floor(bytes)).replace(' ', '')}`;
+  if (cache === undefined) return `quota set <prefix> ${size} --evict <policy>`;
+  const { database, name = cache.prefix } = redisKeyOf(cache.prefix) ?? {};
+  const { keys, requests, evict } = cache.limits;
+  const text = decodeUtf8(name);
+  const word = /^-|[\p{C}`\ufffd]/u.test(text) ? '<prefix>' : shellWord(text);
+  const options = Object.entries({ db: database, keys, requests, evict }).flatMap(([option, value]) =>
+    value === undefined ? [] : `--${option} ${value}`,
+  );
+  return `quota set ${word} ${size} ${options.join(' ')}`;
+}
 
 export const fields: Fields<QuotaFields> = {
   nearlyUsedQuotas: {
@@ -44,11 +87,15 @@ export const fields: Fields<QuotaFields> = {
     othersSee: (quotas, permissions) => quotas.filter(({ prefix }) => permissions.mayReadSome(prefix)),
   },
   cacheBytesOnDiskMax: {
-    read({ machine, service }) {
-      const { limitBytes, stampMs = -Infinity } = machine.eviction.lastForDisk ?? {};
-      return service.logTimeMs - stampMs < DISK_LIMIT_SHOWN_MS ? limitBytes : undefined;
-    },
+    read: ({ machine, service }) => diskLimitedCache(machine, service.logTimeMs)?.limitBytes,
     othersSee: all,
+  },
+  diskLimitedCaches: {
+    read({ machine, service }) {
+      const limited = diskLimitedCache(machine, service.logTimeMs);
+      return limited && [limited.cache];
+    },
+    othersSee: (caches, permissions) => caches.filter(({ prefix }) => permissions.mayReadSome(prefix)),
   },
 };
 
@@ -88,7 +135,7 @@ export const problems = {
     rank: 380,
     meaning: 'Keys that cannot be evicted use more than 90% of a [storage quota](quotas.md).',
     find: (facts) =>
-      (facts.newest?.nearlyUsedQuotas ?? []).map(({ prefix, unit, used, limit }) => {
+      (facts.newest?.nearlyUsedQuotas ?? []).map(({ prefix, unit, used, limit, evicts }) => {
         const { database, name = prefix } = redisKeyOf(prefix) ?? {};
         const keys = name === '' ? 'all keys' : `the prefix ${JSON.stringify(decodeUtf8(name))}`;
         const [scope, db] =
@@ -100,7 +147,7 @@ export const problems = {
         return {
           servers: [],
           summary: `the storage quota for ${scope} is ${used < limit ? 'nearly ' : ''}used up: ${usage}`,
-          nextStep: `${facts.command(`du${db}`)} shows what uses it: delete keys, or raise it with ${facts.command(`quota set${db} <prefix> --${unit} <limit>`)}, repeating its other limits`,
+          nextStep: `${facts.command(`du${db}`)} shows what uses it: delete keys, or raise it with ${facts.command(`quota set${db} <prefix> --${unit} <limit>`)}, repeating its other limits${evicts ? '' : '; for a cache, add --evict, which deletes keys instead of refusing writes'}`,
         };
       }),
   },
@@ -109,12 +156,12 @@ export const problems = {
     rank: 345,
     meaning:
       'In the last ten minutes, a [cache](quotas.md#caches) has evicted keys because the disks were low on space.',
-    find: perCluster(({ cacheBytesOnDiskMax: bytes }, { command, running }) =>
+    find: perCluster(({ cacheBytesOnDiskMax: bytes, diskLimitedCaches }, { command, running }) =>
       bytes === undefined
         ? null
         : {
             summary: `a cache has evicted keys before its quota was reached, because the disks had space for only about ${bytesText(bytes)} of it`,
-            nextStep: `${ADD_SPACE}${otherFiles(running)}; or lower its limit to two thirds of that size; ${command('du')} shows the servers' other data, and this warning ends ten minutes after the last such eviction`,
+            nextStep: `${ADD_SPACE}${otherFiles(running)}; or lower its limit with ${command(lowerLimit(diskLimitedCaches?.[0], ADVISED_SHARE * bytes))}; ${command('du')} shows the servers' other data, and this warning ends ten minutes after the last such eviction`,
           },
     ),
   },

@@ -11,7 +11,7 @@ import type { ReplicationFields } from '../member-status.ts';
 import type { DiskUse } from '../parts.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOutage, type HealthFields } from './health.ts';
-import { stepForObstacle, type IntegrityFields } from './integrity.ts';
+import { START_OTHERS, stepForObstacle, type IntegrityFields } from './integrity.ts';
 import { FREE_INODES, type ResourceFields } from './resources.ts';
 
 export interface SpaceFields {
@@ -89,14 +89,27 @@ export function otherFiles(servers: readonly (ReplicationFields & SpaceFields)[]
   return notes.length === 0 ? '' : ` (${notes.join('; ')})`;
 }
 
-function stepForRefusal(server: Status, { command }: Facts<Status>): string {
+/** Whether the cluster can commit a removal. The leader and a majority must be able to store it. */
+function acceptsRemovals(facts: Facts<Status>): boolean {
+  const { engine, running, leader } = facts;
+  const stores = ({ refusal, spaceRemedy, integrity }: Status): boolean =>
+    (refusal === '' || spaceRemedy === 'delete') && integrity?.lacksSpaceToCatchUp !== true;
+  if (leader === undefined || isOutage(facts) || !stores(leader)) return false;
+  const unable = running.filter((server) => leader.voters.includes(server.id) && !stores(server));
+  return engine !== 'raft' || 2 * unable.length < leader.voters.length;
+}
+
+function stepForRefusal(server: Status, facts: Facts<Status>): string {
+  const { command } = facts;
   const { refusal, lowResources = [], spaceRemedy } = server;
   if (/E[MN]FILE|too many open files/i.test(refusal)) return RAISE_OPEN_FILES;
   if (!/ENOSPC|EDQUOT|disk is full|quota exceeded/i.test(refusal))
     return 'check that its volume is mounted writable and has no I/O errors, and that its user is allowed to write the data directory';
   if (lowResources.some(({ resource }) => resource === 'inodes')) return FREE_INODES;
   const deleteKeys = `; if you can do neither, delete keys, starting with the newest: ${command('du')} shows them`;
-  return ADD_SPACE + otherFiles([server]) + (spaceRemedy === 'delete' ? deleteKeys : '');
+  return (
+    ADD_SPACE + otherFiles([server]) + (spaceRemedy === 'delete' && acceptsRemovals(facts) ? deleteKeys : '')
+  );
 }
 
 /** A cache that takes less of a server's files than this is not what fills its disk. */
@@ -151,7 +164,7 @@ export const problems = {
     severity: 'warning',
     rank: 140,
     meaning: 'A lagging server lacks the disk space to catch up.',
-    find: perServer(({ integrity }) => {
+    find: perServer(({ integrity, lastApplied }, { servers, running }) => {
       if (integrity?.lacksSpaceToCatchUp !== true || integrity.damage !== '') return null;
       const { repairObstacle: obstacle } = integrity;
       const summary = 'lacks the disk space to catch up';
@@ -163,11 +176,13 @@ export const problems = {
           nextStep:
             'delete the replaced-<n> directories in its data directory, or move them to another disk if you still need them',
         };
+      const step = stepForObstacle(obstacle);
+      const areAllUp = step === START_OTHERS && running.length === servers.length;
       return {
-        summary: `${summary}, and keeps its outdated data: ${obstacle}`,
+        summary: `${summary}${lastApplied === 0 ? '' : ', and keeps its outdated data'}: ${obstacle}`,
         nextStep: obstacle.endsWith('more disk space')
           ? `${ADD_SPACE}; also delete any replaced-<n> directories in its data directory`
-          : `${stepForObstacle(obstacle)}, or add disk space`,
+          : `${areAllUp ? 'fix the problems of the other servers' : step}, or add disk space`,
       };
     }),
   },
