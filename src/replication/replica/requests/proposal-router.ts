@@ -182,7 +182,7 @@ export class ProposalRouter<Result> {
     for (let slice = this.#slices.next(); slice !== null; slice = this.#slices.next()) {
       this.#slicedMs = nowMs;
       const data = encodeSlice({ origin: node.id, boot, ...slice });
-      if (!this.#handOver(data, [slice.id], slice.offset)) return;
+      if (!this.#handOver(data, [slice.id], slice.offset) || !this.#canSend(mayPropose)) return;
     }
   }
 
