@@ -49,6 +49,8 @@ export interface SpaceUser {
   readonly isDefragmenting: boolean;
   /** Gives up all that this server can do without, because its disk is full. */
   shed(): void;
+  /** True if `shed` would free history that is not compacted. */
+  readonly hasHistory: boolean;
 }
 
 /** The replicated record of the members' memory. Each method returns null if the record needs no change. */

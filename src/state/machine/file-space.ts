@@ -57,6 +57,10 @@ export class FileSpace implements SpaceUser {
     return this.#values.bytesInUse(main.start, redis.start) - main.retainedBytes - redis.retainedBytes;
   }
 
+  get hasHistory(): boolean {
+    return this.#history.main.uncompacted.bytes + this.#history.redis.uncompacted.bytes > 0;
+  }
+
   get unsavedBytes(): number {
     return this.#pages.unwrittenBytes;
   }

@@ -90,7 +90,7 @@ test('disks that data has filled accept deletes, and then new data, across a pow
 
 for (const through of ['leader', 'follower'])
   test(`a burst of writes through the ${through} waits while the disks can hold its data`, () => {
-    for (let seed = 1; seed <= byTier(1, 3, 20); seed++) {
+    for (let seed = 1; seed <= byTier(3, 12, 30); seed++) {
       const stage = new Stage(seed, {
         servers: 3,
         diskBytes: 1_000_000,

@@ -4,6 +4,7 @@ import type { Logger } from '../../../base/logger.ts';
 import { supports } from '../../../common/releases.ts';
 import type { SpaceLevel, StateMachine } from '../../../common/state-machine.ts';
 import type { SpaceNotice, Transport } from '../../net/transport.ts';
+import type { CoreNode } from '../../raft/core-node.ts';
 import { serverOf, type MemberId } from '../../raft/types.ts';
 import type { Store } from '../../store/store.ts';
 import type { Wal } from '../../wal/wal-types.ts';
@@ -60,7 +61,7 @@ const INTERVAL_MS = 1_000;
 const SHORT_LOG_INTERVAL_MS = 600_000;
 
 interface ReserveParts {
-  readonly node: { readonly id: MemberId };
+  readonly node: Pick<CoreNode, 'id' | 'role'>;
   readonly store: Store;
   readonly wal: Pick<
     Wal,
@@ -120,6 +121,8 @@ export class SpaceReserve {
   /** Null unless the level is `freeing`, and no follower holds space. */
   #freeing: Freeing | null = null;
   #freeingSinceMs = Infinity;
+  /** True once the current attempt to free space has dropped the history. */
+  #hasShed = false;
   /** See `SPARE_SHARE`. It is negative below the reserve. */
   #spareBytes = Infinity;
   #freeBytes = Infinity;
@@ -364,13 +367,27 @@ export class SpaceReserve {
     }
     this.#freeing ??= new Freeing(store, clock);
     const gainBytesMin = GAIN_RESERVE_SHARE * this.reserveBytes;
-    return this.#freeing.hasFailed(nowMs, this.#freeBytes, gainBytesMin) ? 'nearly-full' : 'freeing';
+    if (!this.#freeing.hasFailed(nowMs, this.#freeBytes, gainBytesMin)) return 'freeing';
+    return this.#shedsHistory() ? 'freeing' : 'nearly-full';
+  }
+
+  /**
+   * Drops this server's history before writes fail for it, and returns whether there was any. The leader compacts nothing if a quorum
+   * has space, or if it has dropped its own history.
+   */
+  #shedsHistory(): boolean {
+    const { node, machine } = this.#parts;
+    const affectsWrites = node.role === 'leader' || this.#quorumLevel !== 'ample';
+    if (this.#hasShed || !affectsWrites || machine.space?.hasHistory !== true) return false;
+    machine.space.shed();
+    [this.#freeing, this.#reclaimedState, this.#hasShed] = [null, '', true];
+    return true;
   }
 
   #changeLevel(level: ServerLevel, nowMs: number, pendingBytes: number): void {
     const { logger } = this.#parts;
     const fields = { freeBytes: this.#freeBytes, pendingBytes, reserveBytes: Math.round(this.reserveBytes) };
-    if (level !== 'freeing') [this.#freeing, this.#freeingSinceMs] = [null, Infinity];
+    if (level !== 'freeing') [this.#freeing, this.#freeingSinceMs, this.#hasShed] = [null, Infinity, false];
     if (level === 'nearly-full')
       logger.warn(fields, 'the disk is nearly full: remove data or add disk space');
     else if (this.#level === 'nearly-full') logger.info(fields, 'the disk is no longer nearly full');
