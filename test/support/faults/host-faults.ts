@@ -97,10 +97,18 @@ export const HOST_FAULTS: readonly Fault[] = [
       const pid = cluster.servers.pid(0);
       const limit = (files: number): unknown =>
         execFileSync('prlimit', [`--pid=${pid}`, `--nofile=${files}:`]);
-      const open = new Set(readdirSync(`/proc/${pid}/fd`).map(Number));
-      let firstFree = 0;
-      while (open.has(firstFree)) firstFree++;
-      limit(firstFree - 2);
+      let filesMax = Infinity;
+      // A file that is closed later leaves a free descriptor below the limit.
+      await until('the server notices', async () => {
+        if (cluster.servers.logs.get(0)?.includes('too many open files')) return true;
+        const open = new Set(readdirSync(`/proc/${pid}/fd`).map(Number));
+        let firstFree = 0;
+        while (open.has(firstFree)) firstFree++;
+        // Once it has noticed, the server releases eight spare descriptors, which must stay below the limit.
+        const unused = filesMax - [...open].filter((descriptor) => descriptor < filesMax).length;
+        if (filesMax === Infinity || (unused > 0 && unused < 4)) limit((filesMax = firstFree - 2));
+        return false;
+      });
       return { blamed: [0], follow: () => limit(1_024) };
     },
   },
@@ -159,6 +167,8 @@ export const HOST_FAULTS: readonly Fault[] = [
       const limit = (bytes: number): unknown =>
         cluster.servers.launchers.set(0, ['prlimit', `--as=${bytes}`]);
       limit(42 * GIB);
+      // On a disk that is small for the file, the server would limit its changes, which takes a checkpoint.
+      cluster.disk(0).remount('size=8g');
       await cluster.start();
       // A sparse tail stands in for data. The next checkpoint would remove it.
       await checkpointed(cluster);
