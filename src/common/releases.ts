@@ -187,6 +187,8 @@ const FEATURES = {
   slowestFollower: 6,
   /** A snapshot announces its size. */
   snapshotSize: 6,
+  /** The replicated settings that limit the unread messages of a Redis subscriber. */
+  subscriberLimits: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -4,6 +4,7 @@ import { SETTINGS } from '../../api/settings.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { PORT_MAX } from '../../server/config/listeners.ts';
 import { parseMaxmemory } from '../../server/protocols/redis/commands/maxmemory.ts';
+import { parseOutputLimits } from '../../server/protocols/redis/commands/output-limits.ts';
 import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
 import { normalizeEvents } from '../../state/redis/pubsub.ts';
 import { disabledBy } from './acl.ts';
@@ -99,6 +100,15 @@ const network: readonly Row[] = [
     'timeout',
     'closes idle connections',
     (settings, value) => (settings.idleSecondsMax = integer(value, 0, SETTINGS.redisIdleMsMax.max / 1_000)),
+  ),
+  translated(
+    'client-output-buffer-limit',
+    'the class `pubsub` [limits subscribers](limits.md#slow-subscribers); other clients are paused instead',
+    (settings, _value, { values }) => {
+      const limits = parseOutputLimits(values.join(' '));
+      settings.outputLimits =
+        typeof limits === 'string' ? refuse(limits) : { ...settings.outputLimits, ...limits };
+    },
   ),
   refused('rdma-port', /^0$/, 'kvraft has no RDMA: use port'),
   refused('client-default-resp', /^2$/, 'connections start with RESP2: let clients send HELLO 3'),
@@ -307,7 +317,7 @@ const operation: readonly Row[] = [
     'they tune the internals of Redis',
   ),
   ignored(
-    `client-output-buffer-limit client-query-buffer-limit maxmemory-clients lua-time-limit busy-reply-threshold
+    `client-query-buffer-limit maxmemory-clients lua-time-limit busy-reply-threshold
     tracking-table-max-keys acllog-max-len latency-tracking latency-tracking-info-percentiles slowlog-entry-* commandlog-*`,
     'kvraft has [its own limits](limits.md#redis)',
   ),

@@ -78,6 +78,23 @@ function warnOfDisk({ volume }: Volume, { release }: RunningServer, logger: Logg
   );
 }
 
+function warnOfOutputLimits(
+  { outputLimits }: RedisSettings,
+  { release }: RunningServer,
+  logger: Logger,
+): void {
+  if (outputLimits.limitsOthers === true)
+    logger.warn(
+      {},
+      'ignoring client-output-buffer-limit normal: kvraft pauses a client that does not read its replies, and closes it only if memory is short',
+    );
+  if (outputLimits.subscribers !== undefined && !supports(release, 'subscriberLimits'))
+    logger.warn(
+      {},
+      'ignoring client-output-buffer-limit pubsub until you run kvraft upgrade --finish and restart the server',
+    );
+}
+
 /** Call this when the server has stopped. */
 function recordStop(volume: Volume, { version }: RunningServer, logger: Logger): void {
   try {
@@ -139,6 +156,7 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
       await server.serveRedis(settings);
       if (phase === 'starting') phase = 'serving';
       if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
+      warnOfOutputLimits(settings, server, logger);
       logReady(settings, logger);
     };
     open = () =>

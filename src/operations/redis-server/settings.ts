@@ -26,6 +26,7 @@ export interface Settings {
   disabled: string[];
   connectionsMax: number;
   idleSecondsMax: number;
+  outputLimits: RedisSettings['outputLimits'];
   maxmemory: RedisSettings['maxmemory'];
   events: string;
   slowLog: Record<string, number>;
@@ -56,6 +57,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   disabled: [],
   connectionsMax: 0,
   idleSecondsMax: 0,
+  outputLimits: {},
   maxmemory: {},
   events: '',
   slowLog: {},

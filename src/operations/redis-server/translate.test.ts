@@ -47,6 +47,18 @@ test('the last save decides whether Redis would write snapshots', () => {
   );
 });
 
+test('each client-output-buffer-limit replaces only the limits of its classes', () => {
+  const text = 'client-output-buffer-limit pubsub 256mb 1k 60\nclient-output-buffer-limit normal 1mb 0 0';
+  assert.deepEqual(ofFile(text, '--client-output-buffer-limit', 'replica 1 1 1').outputLimits, {
+    subscribers: {
+      redisSubscriberBytesMax: 2 ** 28,
+      redisSubscriberSoftBytesMax: 1_000,
+      redisSubscriberSoftMsMax: 60_000,
+    },
+    limitsOthers: true,
+  });
+});
+
 test('a file can have a byte order mark and CRLF, and flags override it', () => {
   const text = '\ufeffPORT 1\r\n  # a "comment\r\nrequirepass "a b"\r\nreplicaof other 1\r\n';
   const { port, password } = ofFile(text, '--port', '2', '--replicaof', 'no', 'one');

@@ -6,6 +6,7 @@ import { supports } from '../../common/releases.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
+import { subscriberChanges, type OutputLimits } from '../protocols/redis/commands/output-limits.ts';
 import type { WriteSnapshot } from '../protocols/redis/snapshots.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
 import type { SlowLogSettings } from '../service/kv-service.ts';
@@ -27,6 +28,7 @@ export interface RedisSettings {
   readonly isProtected: boolean;
   /** 0 for no limit. */
   readonly idleSecondsMax: number;
+  readonly outputLimits: OutputLimits;
   readonly maxmemory: Pick<QuotaLimits, 'bytes' | 'evict'>;
   /** True if Redis would keep its data only in memory. The history of its keys is then off. */
   readonly isMemoryOnly: boolean;
@@ -38,7 +40,7 @@ export interface RedisSettings {
 
 /** Does what CONFIG SET would. It writes only what differs, because a server with a full disk must start. */
 export async function applyRedisSettings(
-  { maxmemory: { bytes, evict }, isMemoryOnly, events, slowLog, idleSecondsMax }: RedisSettings,
+  { maxmemory: { bytes, evict }, isMemoryOnly, events, slowLog, idleSecondsMax, outputLimits }: RedisSettings,
   service: Service,
   machine: KvStateMachine,
 ): Promise<void> {
@@ -53,6 +55,9 @@ export async function applyRedisSettings(
   const settings = { redisIdleMsMax: 1_000 * idleSecondsMax };
   if (machine.settings.redisIdleMsMax !== settings.redisIdleMsMax)
     await changeAccess(service, { action: 'set-settings', settings }, deadlineMs);
+  const subscribers = subscriberChanges(machine.settings, outputLimits.subscribers);
+  if (Object.keys(subscribers).length > 0 && supports(machine.release, 'subscriberLimits'))
+    await changeAccess(service, { action: 'set-settings', settings: subscribers }, deadlineMs);
   if (machine.pubsub.events !== events)
     await new Promise<void>((resolve, reject) =>
       service.redis.setEvents(events, deadlineMs, (failure) =>

@@ -443,6 +443,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /for all keys is used up: 2 KiB of 2 KiB.*add --evict/,
     ],
     [
+      cluster({ nearlyUsedQuotas: [{ prefix: 'redis/', unit: 'bytes', used: 9, limit: 9 }] }),
+      /maxmemory, .* is used up.*CONFIG SET.*maxmemory-policy/,
+    ],
+    [
       cluster({ nearlyUsedQuotas: [{ prefix: 'redis/2/sess:', unit: 'keys', used: 9, limit: 9 }] }),
       /prefix "sess:" in Redis database 2 is used up.*`kvraft du --db 2`.*`kvraft quota set --db 2 <prefix>/,
     ],

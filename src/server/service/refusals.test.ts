@@ -24,6 +24,14 @@ test('every refusal is counted, and each limit is logged at most every ten secon
   assert.equal(refusals.counts.has('redisTrackedKeysMax'), false);
 });
 
+test('every dropped subscriber is logged, and its limit is reported', () => {
+  const lines: object[] = [];
+  const logger = { ...silentLogger, warn: (fields: object) => void lines.push(fields) };
+  const refusals = new Refusals({ monotonicMs: () => 0 } as Clock, logger);
+  for (const user of ['ada', 'bob']) refusals.recordDroppedSubscriber('connectionBuffers', caller(user), 1);
+  assert.deepEqual([lines.length, refusals.recent.map(({ limit }) => limit)], [2, ['connectionBuffers']]);
+});
+
 test('a limit is reported until ten minutes after its last refusal', () => {
   let nowMs = 0;
   const refusals = new Refusals({ monotonicMs: () => nowMs } as Clock, silentLogger);

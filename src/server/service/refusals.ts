@@ -9,19 +9,24 @@ import { isKeyOp, type Op } from '../../api/ops.ts';
 import type { OpResult, OpStatus } from '../../api/replies.ts';
 import { SETTINGS, type SettingName } from '../../api/settings.ts';
 import { describeOp, describeRedis } from '../../state/machine/describe.ts';
-import type { Caller } from './activity/executed.ts';
+import { endpoint, type Caller } from './activity/executed.ts';
 import { RefusedClients } from './activity/refused-clients.ts';
 
 /** What an operator can do about a limit, unless that is to raise a replicated setting. */
 const REMEDIES = {
   redisRequestMemoryBytesMax:
     'request less at once, or give the smallest server more memory; an administrator may also have set this limit (kvraft settings list)',
-  connectionBuffers: 'send smaller commands, or give this server more memory',
+  connectionBuffers: 'send smaller commands, let subscribers read faster, or give this server more memory',
+  redisSubscriberBytesMax:
+    'let the subscriber read faster, or raise the hard limit of client-output-buffer-limit pubsub, with CONFIG SET or in redis.conf',
+  redisSubscriberSoftBytesMax:
+    'let the subscriber read faster, or raise the soft limit of client-output-buffer-limit pubsub, with CONFIG SET or in redis.conf',
   valueBytesMax:
     'raise it with kvraft settings set valueBytesMax <value>, up to 16 MiB (before cluster version 5, in the configuration)',
   keyBytesMax:
     'use shorter keys; unless the client uses Redis or etcd, you can raise it with kvraft settings set keyBytesMax <value> (before cluster version 5, in the configuration)',
-  storageQuota: 'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set',
+  storageQuota:
+    'delete keys (kvraft du shows the largest), or raise the quota with kvraft quota set, or maxmemory if that is the limit',
   diskSpace:
     'if writes still fail, delete keys (kvraft du shows the largest), add disk space, or clear any etcd alarm',
   requestChanges: 'change fewer elements or keys with each request, delete whole keys, or add disk space',
@@ -128,11 +133,8 @@ export class Refusals {
   }
 
   record(limit: Limit, sender: Caller, { command, key }: Refused = {}): void {
-    this.clients.add(sender, limit, remedyFor(limit), command, key);
-    const count = (this.#counts.get(limit) ?? 0) + 1;
-    this.#counts.set(limit, count);
+    const count = this.#count(limit, sender, command, key);
     const atMs = this.#clock.monotonicMs();
-    this.#lastRefusedAtMs.set(limit, atMs);
     const last = this.#logged.get(limit);
     if (last !== undefined && atMs - last.atMs < LOG_INTERVAL_MS) return;
     this.#logged.set(limit, { atMs, count });
@@ -140,6 +142,22 @@ export class Refusals {
     this.#logger.warn(
       { limit, command: shown(command), key: shown(key), user, refusals: count - (last?.count ?? 0) },
       `a request was refused because of the limit ${limit}: ${remedyFor(limit)}`,
+    );
+  }
+
+  /** Records a Redis subscriber that was closed because it read too slowly. Each one is logged, because it has lost messages. */
+  recordDroppedSubscriber(limit: Limit, subscriber: Caller, unreadBytes: number): void {
+    const { peer, user, clientName } = subscriber;
+    this.#count(limit, subscriber, 'subscribe');
+    this.#logger.warn(
+      {
+        limit,
+        address: endpoint(peer.address, peer.port),
+        name: clientName || undefined,
+        user: user || undefined,
+        unreadBytes,
+      },
+      `a subscriber with unread messages was disconnected because of the limit ${limit}: ${remedyFor(limit)}`,
     );
   }
 
@@ -155,6 +173,15 @@ export class Refusals {
       const isAboutSize = status === 'too-large' && !isKeyOp(op);
       this.record(isAboutSize ? 'requestSize' : limit, sender, describeOp(op));
     }
+  }
+
+  /** Returns the limit's new count. */
+  #count(limit: Limit, sender: Caller, command?: string, key?: string): number {
+    this.clients.add(sender, limit, remedyFor(limit), command, key);
+    const count = (this.#counts.get(limit) ?? 0) + 1;
+    this.#counts.set(limit, count);
+    this.#lastRefusedAtMs.set(limit, this.#clock.monotonicMs());
+    return count;
   }
 }
 

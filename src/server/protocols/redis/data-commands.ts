@@ -25,7 +25,9 @@ const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 const REPLY_DROPPED = error(
   "ERR the command was executed, but its reply was dropped: unread replies fill this server's memory",
 );
-const OVER_QUOTA = error('OOM command not allowed: it would exceed a storage quota');
+/** Programs and alerts search for this text of Redis. */
+const OVER_MAXMEMORY = error("OOM command not allowed when used memory > 'maxmemory'.");
+const OVER_QUOTA = error("OOM command not allowed: it would exceed a storage quota, or 'maxmemory'");
 
 /**
  * Takes the data commands of one connection to the service, a group at a time: as one write if any of them writes, and otherwise
@@ -150,7 +152,7 @@ export class DataCommands implements Submitter {
         if (step.finish !== null) return this.#driver.end();
         this.#fail(REPLY_DROPPED);
       } else if (result.value !== undefined) this.#finish(step, result.value, result.blocked ?? null);
-      else if (result.status === 'quota-exceeded') this.#fail(OVER_QUOTA);
+      else if (result.status === 'quota-exceeded') this.#failOverQuota(step);
       else this.#fail(error(`ERR the command was not executed: ${result.status}`));
     }
     if (this.#isFollowed)
@@ -237,6 +239,10 @@ export class DataCommands implements Submitter {
     this.endWait();
     if (step.finish === null) this.#pipeline.answer(reply);
     else this.#pipeline.complete(step.finish(asText(reply)));
+  }
+
+  #failOverQuota({ request }: DataRequest): void {
+    this.#fail(this.#client.setup.service.redis.hasOnlyMaxmemory(request) ? OVER_MAXMEMORY : OVER_QUOTA);
   }
 
   #fail(failure: Result): void {

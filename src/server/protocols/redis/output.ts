@@ -1,4 +1,5 @@
 import { ReplyBuffer } from '../../../api/wire/reply-buffer.ts';
+import { limits } from '../../../common/limits.ts';
 import { longAnswerBytes } from '../../listeners/admission.ts';
 import type { ConnectionStream } from '../../listeners/client-connection.ts';
 import type { FlowControl } from '../../listeners/flow-control.ts';
@@ -7,6 +8,9 @@ import type { RedisSetup } from './redis-client.ts';
 /** A native copy is faster than a loop from about this length. */
 const LOOP_CHARS_MAX = 64;
 
+/** What the unread messages of a subscriber can exceed. `connectionBuffers` is the server's memory. */
+export type BacklogLimit = 'redisSubscriberBytesMax' | 'redisSubscriberSoftBytesMax' | 'connectionBuffers';
+
 /** Collects the replies and messages of one connection, and writes them to its stream. */
 export class Output extends ReplyBuffer {
   /** Set by each write to the stream. */
@@ -14,6 +18,8 @@ export class Output extends ReplyBuffer {
   readonly #setup: RedisSetup;
   readonly #stream: ConnectionStream;
   readonly #flow: FlowControl;
+  /** Since when each message has found the soft limit exceeded. */
+  #overSoftLimitSinceMs: number | null = null;
 
   constructor(setup: RedisSetup, stream: ConnectionStream, flow: FlowControl) {
     super();
@@ -27,9 +33,30 @@ export class Output extends ReplyBuffer {
     return this.#stream.unsentBytes;
   }
 
-  /** True if the client has too much output to read for a message of this size. */
-  isBehind(messageBytes: number): boolean {
-    return this.unsentBytes > 0 && !this.#flow.hasCapacity(this.length, messageBytes);
+  /** True if output that can wait should do so, because the client has too much to read. */
+  get isBehind(): boolean {
+    return this.unsentBytes > 0 && !this.#flow.hasCapacity(this.length, 0);
+  }
+
+  /** Returns the limit because of which a subscriber cannot take a message of this size, or null. Call it for each message. */
+  exceededLimit(messageBytes: number): BacklogLimit | null {
+    const { unsentBytes } = this;
+    if (unsentBytes === 0) return (this.#overSoftLimitSinceMs = null);
+    const { service, clock, admission } = this.#setup;
+    const { redisSubscriberBytesMax, redisSubscriberSoftBytesMax, redisSubscriberSoftMsMax } =
+      service.store.settings;
+    const bytes = unsentBytes + this.length;
+    if (bytes >= (redisSubscriberBytesMax || Infinity)) return 'redisSubscriberBytesMax';
+    if (bytes < (redisSubscriberSoftBytesMax || Infinity)) this.#overSoftLimitSinceMs = null;
+    else {
+      const nowMs = clock.monotonicMs();
+      this.#overSoftLimitSinceMs ??= nowMs;
+      if (nowMs - this.#overSoftLimitSinceMs > redisSubscriberSoftMsMax) return 'redisSubscriberSoftBytesMax';
+    }
+    // A raised limit must not take the memory that is reserved for the small replies of other clients.
+    const hasMemory =
+      bytes < limits.redisUnsentBytesMax ? admission.hasCapacityFor(messageBytes) : admission.hasCapacity;
+    return hasMemory ? null : 'connectionBuffers';
   }
 
   add(reply: string | Uint8Array): void {

@@ -77,6 +77,7 @@ export class RedisClient {
   libraryName = '';
   libraryVersion = '';
   hasReadInfo = false;
+  hasUsedSentinel = false;
   resp: RespVersion = 2;
   db = 0;
   /** Set by CLIENT REPLY: the number of commands, including the current one, whose replies are discarded. */

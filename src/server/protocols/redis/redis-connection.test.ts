@@ -245,3 +245,42 @@ test('the timeout closes idle clients on all servers, but none that waits', asyn
   await (await open(0)).expect(['PUBLISH news x', ':1'], ['RPUSH queue x', ':1']);
   assert.match(await blocked.next(), / x$/);
 });
+
+test('a port with data describes its Sentinel only to a client that uses it as one', async (t) => {
+  const redis = await (await redisStage(t)).open();
+  await redis.expect(
+    ['INFO SENTINEL', '$0 '],
+    ['SENTINEL masters', /kvraft/],
+    ['INFO SENTINEL', /master0:name=kvraft,status=ok/],
+    ['INFO everything', /^(?!.*sentinel_masters)/],
+    ['SENTINEL failover kvraft', /use kvraft leader transfer <id>$/],
+  );
+});
+
+test('redis_exporter sees one master with its live replicas, where other clients see only masters', async (t) => {
+  const { open, cluster } = await redisStage(t, 3);
+  const leader = await cluster.leader();
+  const [master, replica] = [await open(leader), await open((leader + 1) % 3)];
+  cluster.crash((leader + 2) % 3);
+  for (const redis of [master, replica])
+    await redis.expect(
+      ['GET a', '$-1'],
+      ['INFO replication', /role:master connected_slaves:0 /],
+      ['CLIENT SETNAME redis_exporter', '+OK'],
+    );
+  await master.expect(['INFO ALL', /role:master connected_slaves:1 /]);
+  await replica.expect(['INFO ALL', /role:slave .*master_link_status:up /]);
+});
+
+test("a write at maxmemory fails with Redis's text, unless another quota can be the cause", async (t) => {
+  const { open, cluster } = await redisStage(t);
+  const redis = await open();
+  const value = 'v'.repeat(200);
+  await (await cluster.client()).quotas.set('redis/0/tenant:', { bytes: 100 });
+  await redis.expect(
+    [`SET tenant:a ${value}`, /^-OOM .* storage quota/],
+    ['CONFIG SET maxmemory 150', '+OK'],
+    [`SET tenant:a ${value}`, /^-OOM .* storage quota/],
+    [`SET a ${value}`, "-OOM command not allowed when used memory > 'maxmemory'."],
+  );
+});

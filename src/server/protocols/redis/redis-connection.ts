@@ -10,7 +10,7 @@ import { describeClient } from './commands/clients.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
 import { DataCommands } from './data-commands.ts';
-import { Output } from './output.ts';
+import { Output, type BacklogLimit } from './output.ts';
 import { Pipeline, type Driver } from './pipeline.ts';
 import { RedisClient, type RedisSetup } from './redis-client.ts';
 import { messageFor } from './sentinel/events.ts';
@@ -49,6 +49,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#flow = new FlowControl(stream, setup, FLOW_LIMITS);
     this.#flow.onOverflow = ({ message }) => {
       this.principal.refused('requestSize', { command: 'pipeline' });
+      setup.service.redis.statistics.disconnections.input++;
       this.#output.add(`-ERR ${message}\r\n`);
       this.end();
     };
@@ -117,7 +118,11 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   shed(sinceMs: number): boolean {
-    return this.#flow.shed(sinceMs);
+    const isListening = this.#isListening;
+    if (!this.#flow.shed(sinceMs)) return false;
+    if (isListening) this.#reportDropped('connectionBuffers');
+    else this.#setup.service.redis.statistics.disconnections.memory++;
+    return true;
   }
 
   // The ListedClient interface.
@@ -141,10 +146,9 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   closeIfIdle(sinceMs: number): void {
     const nowMs = this.#setup.clock.monotonicMs();
     const isWaiting = this.#pipeline.isBusy || this.#pipeline.length > 0 || this.#stream.unsentBytes > 0;
-    const isListening = this.#state.isSubscribed || this.#setup.service.activity.monitors.has(this);
     const { hasSent } = this.#output;
     this.#output.hasSent = false;
-    if (isWaiting || isListening || hasSent || this.#quietSinceMs === null) this.#quietSinceMs = nowMs;
+    if (isWaiting || this.#isListening || hasSent || this.#quietSinceMs === null) this.#quietSinceMs = nowMs;
     else if (this.#quietSinceMs < sinceMs) this.kill();
   }
 
@@ -168,7 +172,15 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   get isBehind(): boolean {
-    return this.#output.isBehind(0);
+    return this.#output.isBehind;
+  }
+
+  closeIfBehind(messageBytes: number): boolean {
+    const limit = this.#output.exceededLimit(messageBytes);
+    if (limit === null) return false;
+    this.#reportDropped(limit);
+    this.kill();
+    return true;
   }
 
   invalidate(names: readonly string[] | null, isRedirected: boolean): void {
@@ -183,8 +195,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
 
   /** A monitor that falls too far behind is closed, like a subscriber. */
   show(lines: readonly string[]): void {
-    if (lines.length === 0 || !this.isOpen) return;
-    if (this.isBehind) return this.kill();
+    if (lines.length === 0 || !this.isOpen || this.closeIfBehind(0)) return;
     this.#output.add(`+${lines.join('\r\n+')}\r\n`);
     this.flush();
   }
@@ -196,8 +207,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     const message = messageFor(this.#state, published);
     if (message === null || !this.isOpen) return;
     const bytes = encodeMessage(this.#state.resp, message, pattern);
-    if (this.#output.isBehind(bytes.length)) this.kill();
-    else if (this.#output.addShared(bytes)) this.flush();
+    if (!this.closeIfBehind(bytes.length) && this.#output.addShared(bytes)) this.flush();
   }
 
   flush(): void {
@@ -230,6 +240,16 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#data.endWait();
     this.flush();
     this.#flow.end();
+  }
+
+  get #isListening(): boolean {
+    return this.#state.isSubscribed || this.#setup.service.activity.monitors.has(this);
+  }
+
+  #reportDropped(limit: BacklogLimit): void {
+    const { redis, gate } = this.#setup.service;
+    redis.statistics.disconnections[limit === 'connectionBuffers' ? 'memory' : 'output']++;
+    gate.refusals.recordDroppedSubscriber(limit, this.principal, this.#flow.unsentBytes);
   }
 
   /** Removes the client from what the server lists, counts and notifies. Its socket can stay half open for longer. */

@@ -1,7 +1,9 @@
+import { databasePrefix, REDIS_PREFIX, type RedisRequest } from '../../../api/redis/request.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { KvraftError } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
 import { countsCommand, cursorsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
+import { namedKeys } from '../../../state/redis/table.ts';
 import type { WriteOp, WriteOutcome } from '../requests.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { AclLog } from './acl-log.ts';
@@ -84,6 +86,21 @@ export class RedisService {
   /** Takes one step in counting the expiring keys of a state from an earlier release. Returns true if none is left. */
   countExpiries(): boolean {
     return this.#machine.redis.countExpiries(COUNTED_KEYS_MAX);
+  }
+
+  /** Whether `maxmemory` is set, and is the only storage limit on the database of a request and on the keys that it names. */
+  hasOnlyMaxmemory(request: RedisRequest): boolean {
+    const { quotas } = this.#machine;
+    const hasOtherLimit = (key: string): boolean =>
+      quotas
+        .matching(key)
+        .some(
+          ({ prefix, limits }) =>
+            limits.keys !== undefined || (limits.bytes !== undefined && prefix !== REDIS_PREFIX),
+        );
+    if (quotas.find(REDIS_PREFIX)?.limits.bytes === undefined) return false;
+    for (const { key } of namedKeys(request)) if (hasOtherLimit(key)) return false;
+    return !hasOtherLimit(databasePrefix(request.database));
   }
 
   /** Sets `notify-keyspace-events` for the cluster. The caller must have authorized the change. */

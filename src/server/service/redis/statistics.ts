@@ -42,6 +42,8 @@ export class RedisStatistics {
   /** `connections` includes those that were not `admitted`. `reads` and `writes` are those of sockets. */
   readonly totals = { connections: 0, admitted: 0, inputBytes: 0, outputBytes: 0, reads: 0, writes: 0 };
   readonly denials = { auth: 0, command: 0, key: 0, channel: 0 };
+  /** The clients that were closed for too much unread output, for too long a pipeline, or because the server lacked memory. */
+  readonly disconnections = { output: 0, input: 0, memory: 0 };
   readonly keys: KeyStatistics;
   /** Per second, between the last two samples. */
   rates = NO_TRAFFIC;
@@ -118,7 +120,7 @@ export class RedisStatistics {
     this.errors.clear();
     this.errorCount = 0;
     this.rates = this.#sampled = NO_TRAFFIC;
-    for (const counters of [this.totals, this.denials, this.keys])
+    for (const counters of [this.totals, this.denials, this.disconnections, this.keys])
       for (const name of Object.keys(counters)) Reflect.set(counters, name, 0);
   }
 }

@@ -12,6 +12,8 @@ export interface CacheOwner {
   readonly isOpen: boolean;
   /** True while the client has too much output to read. */
   readonly isBehind: boolean;
+  /** Closes a subscriber whose limits leave no space for a message of this size, and returns true if it did. */
+  closeIfBehind(messageBytes: number): boolean;
   /** Buffers an invalidation of these keys, or of all keys for null. */
   invalidate(names: readonly string[] | null, isRedirected: boolean): void;
   /** Buffers the notice that the client with this id can no longer receive the connection's invalidations. */
@@ -124,7 +126,7 @@ export class Tracker {
   #send(names: readonly string[] | null): void {
     const { redirect } = this.options;
     if (redirect === null) return this.owner.invalidate(names, false);
-    if (redirect.isOpen && (redirect.isBehind || !redirect.principal.isAuthenticated)) redirect.kill();
+    if (redirect.isOpen && !redirect.closeIfBehind(0) && !redirect.principal.isAuthenticated) redirect.kill();
     if (redirect.isOpen) return redirect.invalidate(names, true);
     this.isRedirectBroken = true;
     this.owner.reportBrokenRedirect(redirect.id);

@@ -1,6 +1,7 @@
 /** Storage quotas. A user sees only those that `kvraft quota list` shows to the same user. */
 import type { QuotaLimits } from '../../../api/access-change.ts';
 import { redisKeyOf } from '../../../api/collections/commands.ts';
+import { REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { shellWord } from '../../../base/shell-word.ts';
 import { bytesText } from '../../../common/input/parse-bytes.ts';
@@ -144,9 +145,16 @@ export const problems = {
             : [`${keys} in Redis database ${database}`, ` --db ${database}`];
         const usage =
           unit === 'keys' ? `${used} of ${limit} keys` : `${bytesText(used)} of ${bytesText(limit)}`;
+        const state = `${used < limit ? 'nearly ' : ''}used up: ${usage}`;
+        if (prefix === REDIS_PREFIX && unit === 'bytes')
+          return {
+            servers: [],
+            summary: `maxmemory, the storage quota for ${scope}, is ${state}`,
+            nextStep: `${facts.command('du')} shows what uses it: delete keys, or raise maxmemory with CONFIG SET, and in redis.conf if the server has one; for a cache, set maxmemory-policy to allkeys-lru, which deletes keys instead of refusing writes`,
+          };
         return {
           servers: [],
-          summary: `the storage quota for ${scope} is ${used < limit ? 'nearly ' : ''}used up: ${usage}`,
+          summary: `the storage quota for ${scope} is ${state}`,
           nextStep: `${facts.command(`du${db}`)} shows what uses it: delete keys, or raise it with ${facts.command(`quota set${db} <prefix> --${unit} <limit>`)}, repeating its other limits${evicts ? '' : '; for a cache, add --evict, which deletes keys instead of refusing writes'}`,
         };
       }),

@@ -4,8 +4,8 @@ import { DATABASES } from '../../../../api/redis/request.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
-import type { RedisClient, ResultOrTask } from '../redis-client.ts';
-import { replicationInfo, sentinelInfo } from '../sentinel/roles.ts';
+import type { RedisClient, ResultOrTask, Task } from '../redis-client.ts';
+import { replicationInfo, seesReplicas, sentinelInfo } from '../sentinel/roles.ts';
 import { verbatim } from '../wire/resp-replies.ts';
 import { maxmemoryInfo } from './maxmemory.ts';
 
@@ -99,7 +99,7 @@ function clientsInfo({ setup: { service, admission } }: RedisClient): Fields {
 
 function statsInfo({ setup }: RedisClient): Fields {
   const { subscriptions, statistics, tracking } = setup.service.redis;
-  const { totals, keys, rates, denials } = statistics;
+  const { totals, keys, rates, denials, disconnections } = statistics;
   return {
     total_connections_received: totals.admitted,
     total_commands_processed: statistics.callCount,
@@ -123,6 +123,9 @@ function statsInfo({ setup }: RedisClient): Fields {
     tracking_total_prefixes: tracking.totals.prefixes,
     total_error_replies: statistics.errorCount,
     ...{ total_reads_processed: totals.reads, total_writes_processed: totals.writes },
+    evicted_clients: disconnections.memory,
+    client_query_buffer_limit_disconnections: disconnections.input,
+    client_output_buffer_limit_disconnections: disconnections.output,
     ...{ acl_access_denied_auth: denials.auth, acl_access_denied_cmd: denials.command },
     ...{ acl_access_denied_key: denials.key, acl_access_denied_channel: denials.channel },
   };
@@ -147,15 +150,14 @@ function keyspaceInfo(view: ReadView): Fields {
 }
 
 function isWanted(
-  { setup: { cluster }, isGuest }: RedisClient,
+  { setup: { cluster }, isGuest, hasUsedSentinel }: RedisClient,
   section: string,
   wanted: ReadonlySet<string>,
 ): boolean {
   if (isGuest && section !== 'server' && section !== 'sentinel') return false;
   if (cluster.mode === 'sentinel' && !/^(server|clients|stats|cpu|sentinel)$/.test(section)) return false;
-  // A monitor would take a port for a mere Sentinel if this section came unasked.
-  if (section === 'sentinel' && cluster.mode !== 'sentinel')
-    return cluster.mode === 'combined' && wanted.has(section);
+  // Programs such as Ray conclude from this section that a port has no data, and would follow it to the master forever.
+  if (section === 'sentinel' && cluster.mode !== 'sentinel') return hasUsedSentinel && wanted.has(section);
   if (wanted.has('default') && section !== 'commandstats' && section !== 'latencystats') return true;
   return [section, 'all', 'everything'].some((name) => wanted.has(name));
 }
@@ -176,5 +178,8 @@ export function info(client: RedisClient, args: readonly string[]): ResultOrTask
     const text = texts.join('\r\n');
     return setup.cluster.mode === 'sentinel' ? text : verbatim(text);
   };
-  return (done) => setup.service.read(principal, 0, (outcome) => done(describe(outcome)), true);
+  const read: Task = (done) => setup.service.read(principal, 0, (outcome) => done(describe(outcome)), true);
+  // A server without a Sentinel port probes the others only on demand.
+  if (setup.cluster.mode !== 'combined' || !seesReplicas(client)) return read;
+  return (done) => setup.monitor.whenProbed(() => principal.guard.run(read, done));
 }

@@ -14,7 +14,7 @@ const reasons = new Map(
   Object.entries({
     'modules are not supported': 'module',
     'functions are not supported: use EVAL': 'function fcall fcall_ro',
-    'kvraft manages replication itself': 'replicaof slaveof replconf sync psync failover',
+    'kvraft manages replication itself': 'replicaof slaveof replconf sync psync',
     'it tests the internals of Redis': 'pfdebug pfselftest',
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
@@ -27,7 +27,7 @@ const reasons = new Map(
     'the servers elect their leader themselves':
       'sentinel|reset sentinel|debug sentinel|simulate-failure sentinel|info-cache ' +
       'sentinel|is-master-down-by-addr sentinel|is-primary-down-by-addr',
-    'use kvraft member': 'sentinel|failover',
+    'use kvraft leader transfer <id>': 'failover sentinel|failover',
     'kvraft has no equivalent':
       'debug shutdown swapdb lolwut client|pause client|unpause ' +
       'memory|doctor memory|stats memory|malloc-stats memory|purge script|debug',

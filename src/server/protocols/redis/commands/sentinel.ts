@@ -117,7 +117,19 @@ const ofMaster =
   (client, args) =>
     args[2] === client.setup.cluster.masterName ? reply(client) : error('ERR No such master with that name');
 
-export const sentinelHandlers = {
+/** Makes each handler record that its client uses this port as a Sentinel. */
+function asSentinel<Name extends string>(handlers: Record<Name, Handler>): Record<Name, Handler> {
+  const recording =
+    (run: Handler): Handler =>
+    (client, args) => {
+      client.hasUsedSentinel = true;
+      return run(client, args);
+    };
+  const entries = Object.entries<Handler>(handlers).map(([name, run]) => [name, recording(run)]);
+  return Object.fromEntries(entries) as Record<Name, Handler>;
+}
+
+export const sentinelHandlers = asSentinel({
   'sentinel|get-master-addr-by-name': masterAddress,
   'sentinel|get-primary-addr-by-name': masterAddress,
   'sentinel|masters': (client) => [describeMaster(client)],
@@ -130,4 +142,4 @@ export const sentinelHandlers = {
   'sentinel|replicas': ofMaster(describeReplicas),
   'sentinel|slaves': ofMaster(describeReplicas),
   'sentinel|ckquorum': ofMaster((client) => afterProbes(client, () => checkQuorum(client))),
-} satisfies Handlers;
+} satisfies Handlers);

@@ -20,6 +20,7 @@ import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-repl
 import { REPLICA_PRIORITY, role } from '../sentinel/roles.ts';
 import { info, lastSave, LATENCY_PERCENTILES } from './info.ts';
 import { maxmemoryChange, maxmemoryParameters, parseMaxmemory } from './maxmemory.ts';
+import { formatOutputLimits, OUTPUT_LIMITS, parseOutputLimits, subscriberChanges } from './output-limits.ts';
 
 /** Redis's name for `redisTrackedKeysMax`. */
 const TRACKED_KEYS = 'tracking-table-max-keys';
@@ -45,7 +46,6 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...{ 'acllog-max-len': limits.redisAclLogEntriesMax, 'acl-pubsub-default': 'resetchannels', aclfile: '' },
   ...{ 'latency-tracking': 'yes', 'latency-tracking-info-percentiles': LATENCY_PERCENTILES.join(' ') },
   'client-query-buffer-limit': setup.service.store.settings.redisCommandBytesMax,
-  'client-output-buffer-limit': `normal 0 0 0 slave 0 0 0 pubsub ${limits.redisUnsentBytesMax} 0 0`,
   ...withOldNames({
     ...{ 'replica-read-only': 'no', 'replica-serve-stale-data': 'no', 'replica-priority': REPLICA_PRIORITY },
     'min-replicas-to-write': setup.cluster.quorum() - 1,
@@ -70,6 +70,7 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
       ...client.setup.service.activity.slowLog.settings,
       [TRACKED_KEYS]: client.setup.service.store.settings.redisTrackedKeysMax,
       [TIMEOUT]: Math.ceil(client.setup.service.store.settings.redisIdleMsMax / 1_000),
+      [OUTPUT_LIMITS]: formatOutputLimits(client.setup.service.store.settings),
       [EVENTS]: view.redisEvents,
     };
     const names = matching(Object.keys(all), patterns);
@@ -104,6 +105,16 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
       // Earlier cluster versions have no timeout, and accept 0.
       const { store } = client.setup.service;
       if (seconds > 0 || supports(store.release, 'idleTimeout')) settings.redisIdleMsMax = 1_000 * seconds;
+    } else if (name === OUTPUT_LIMITS) {
+      const parsed = parseOutputLimits(value);
+      if (typeof parsed === 'string') return failed(parsed);
+      if (parsed.limitsOthers === true)
+        return failed('kvraft pauses a normal client that does not read, so its limits are always 0');
+      // Earlier cluster versions accept only their fixed limits.
+      const { release, settings: current } = client.setup.service.store;
+      const { subscribers } = parsed;
+      if (supports(release, 'subscriberLimits')) Object.assign(settings, subscribers);
+      else Object.assign(settings, subscriberChanges(current, subscribers));
     } else if (name === EVENTS) {
       events = normalizeEvents(value);
       if (events === null) return failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");

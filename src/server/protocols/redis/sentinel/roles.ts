@@ -14,12 +14,23 @@ export const REPLICA_PRIORITY = 100;
 /** The libraries that can use a replica which calls itself a master. Others, such as Predis, would fail where they now read from the master. */
 const TOLERANT_LIBRARY = /^(ioredis|node-redis|redis-py|go-redis)\b/;
 
-export const isReplica = ({ setup: { cluster } }: RedisClient): boolean =>
-  cluster.mode === 'data' && masterOf(cluster).id !== cluster.own().id;
+/** The name that Prometheus's exporter gives its connections. The usual alerts on its metrics expect exactly one master. */
+const EXPORTER = 'redis_exporter';
+
+/** Whether the followers report to this client as replicas of the leader. */
+export const seesReplicas = ({ setup: { cluster }, name }: RedisClient): boolean =>
+  cluster.mode === 'data' || (cluster.mode === 'combined' && name === EXPORTER);
+
+function isReplica(client: RedisClient): boolean {
+  const { cluster } = client.setup;
+  return seesReplicas(client) && masterOf(cluster).id !== cluster.own().id;
+}
 
 /** The servers that this client is offered as replicas. */
-export function replicasFor({ setup: { cluster }, libraryName }: RedisClient): RedisServer[] {
-  if (cluster.mode === 'combined' && !TOLERANT_LIBRARY.test(libraryName)) return [];
+export function replicasFor(client: RedisClient): RedisServer[] {
+  const { cluster } = client.setup;
+  if (cluster.mode === 'combined' && !seesReplicas(client) && !TOLERANT_LIBRARY.test(client.libraryName))
+    return [];
   const master = masterOf(cluster);
   return cluster.servers().filter(({ id }) => id !== master.id);
 }
@@ -36,8 +47,8 @@ export const sentinelsFor = ({ setup: { cluster } }: RedisClient): RedisServer[]
 function connectedReplicas(
   client: RedisClient,
 ): { host: string; port: number; offset: number; lag: number }[] {
-  const { cluster, monitor, clock } = client.setup;
-  if (cluster.mode !== 'data' || isReplica(client)) return [];
+  const { monitor, clock } = client.setup;
+  if (!seesReplicas(client) || isReplica(client)) return [];
   return replicasFor(client).flatMap(({ id, data }) => {
     const { isDown, appliedIndex: offset, seenMs } = monitor.healthOf(id);
     const lag = Math.floor((clock.monotonicMs() - seenMs) / 1_000);
@@ -84,7 +95,7 @@ function roleInfo(client: RedisClient): Fields {
   const master = masterOf(cluster);
   if (master.id === cluster.own().id) return { role: 'master' };
   // ioredis compares the role in its first INFO with the one that it wants, which could be either here. It accepts a reply without one.
-  if (cluster.mode === 'combined')
+  if (!seesReplicas(client))
     return isIoredis(client.libraryName) && !client.hasReadInfo ? {} : { role: 'master' };
   const { host, port } = reachable(client, master.data);
   const { appliedIndex } = cluster.progress();
