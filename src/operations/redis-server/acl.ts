@@ -1,6 +1,5 @@
 /** Translates `requirepass`, Redis's ACL rules and `rename-command` to users with key prefixes and denied commands. */
 import { createHash } from 'node:crypto';
-import { resolve } from 'node:path';
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
 import { checkedName } from '../../api/wire/access-changes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
@@ -11,7 +10,7 @@ import { allDescriptions } from '../../server/protocols/redis/dispatch.ts';
 import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
 import { channelKey } from '../../state/redis/pubsub.ts';
 import type { Settings } from './settings.ts';
-import { invalid, readLines, refusal, type Directive } from './syntax.ts';
+import { invalid, refusal, type Directive } from './syntax.ts';
 import { password, refuse } from './values.ts';
 
 /** The administrator as which commands log in. */
@@ -180,20 +179,19 @@ function userOf(name: string, rules: readonly string[], settings: Settings): Red
   };
 }
 
-function declarationsOf({ users, aclFile }: Settings, directory: string): readonly Directive[] {
-  if (aclFile === '') return users;
-  if (users.length > 0)
-    throw invalid('aclfile conflicts with the directive user: move all users to the file');
-  return readLines(resolve(directory, aclFile));
-}
-
 /** The users that can log in. Throws `INVALID_CONFIG` for a rule that kvraft cannot express. */
-export function usersOf(settings: Settings, directory: string): RedisUser[] {
+export function usersOf(settings: Settings, declarations: readonly Directive[]): RedisUser[] {
   const users = new Map<string, RedisUser | null>();
-  for (const directive of declarationsOf(settings, directory)) {
+  for (const directive of declarations) {
     const [given, ...rules] = directive.values;
     if (directive.name !== 'user' || given === undefined)
       throw invalid(`${directive.origin}: expected user <name> <rules>`);
+    // Such a name usually contains the rules, so the message must not repeat it.
+    if (/[\0\t-\r ]/.test(given))
+      throw refusal(
+        directive,
+        'a name cannot contain spaces: give the name and each rule as separate arguments',
+      );
     const name = decodeUtf8(given);
     try {
       if (users.has(name)) refuse('this user is declared twice');

@@ -9,6 +9,7 @@ import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
+import { readDeclarations } from './acl-file.ts';
 import { usersOf, type RedisUser } from './acl.ts';
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
@@ -95,6 +96,21 @@ function warnOfOutputLimits(
     );
 }
 
+/** A volume keeps release 5's reading of its ACL file for as long as that makes a difference. */
+function noteQuoting(volume: Volume, quoted: readonly string[], logger: Logger): void {
+  for (const origin of quoted)
+    logger.warn(
+      {},
+      `${origin}: Redis splits this line only at spaces, but kvraft removes its quotes, as version 0.5 did on this volume: separate the rules by spaces, without quotes, and write a password with quotes or spaces as #<its SHA-256>`,
+    );
+  try {
+    if (quoted.length === 0 && !volume.has('plain-acl')) volume.mark('plain-acl');
+  } catch (error) {
+    // A server with a full disk must start.
+    if (!volume.isLoaded) throw error;
+  }
+}
+
 /** Call this when the server has stopped. */
 function recordStop(volume: Volume, { version }: RunningServer, logger: Logger): void {
   try {
@@ -114,9 +130,14 @@ function recordStop(volume: Volume, { version }: RunningServer, logger: Logger):
 /** Locks the directory. `start` starts the server, and `open` then loads the data and opens the Redis ports. */
 export async function prepareRedis(translation: Translation, saveWith: (logger: Logger) => WriteSnapshot) {
   const { directory, ignored, warnings, isSupervised } = translation;
-  const users = usersOf(translation, directory);
-  checkEnvironment(process.env, { isOpen: isOpenTo(users), isSupervised });
   const volume = new Volume(directory);
+  const { lines, quoted } = readDeclarations(
+    translation,
+    directory,
+    volume.isLoaded && !volume.has('plain-acl'),
+  );
+  const users = usersOf(translation, lines);
+  checkEnvironment(process.env, { isOpen: isOpenTo(users), isSupervised });
   await lockDirectory(volume.volume);
   let phase: 'starting' | 'serving' | 'stopping' = 'starting';
   let open = (): Promise<void> => Promise.resolve();
@@ -138,6 +159,7 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
       connectionsMax: translation.connectionsMax,
       requiresTls: settings.port === 0 && settings.tls !== null,
     });
+    noteQuoting(volume, quoted, logger);
     const plan = await planLoad(volume, translation, logger);
     volume.unmark('unchanged');
     const server = await startOwn({

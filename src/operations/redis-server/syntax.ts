@@ -28,14 +28,14 @@ export const invalid = (message: string): KvraftError => new KvraftError('INVALI
 export const refusal = ({ origin, name }: Directive, reason: string): KvraftError =>
   invalid(`${origin}: ${decodeUtf8(name)}: ${reason}`);
 
-/** Splits a text of one byte per character. Unlike Redis, this accepts a byte order mark. */
-export function parseLines(text: string, source: string): Directive[] {
+/** Splits a text of one byte per character, by default with the quoting of `redis.conf`. Unlike Redis, this accepts a byte order mark. */
+export function parseLines(text: string, source: string, split = splitLine): Directive[] {
   return text
     .replace(/^\xef\xbb\xbf/, '')
     .split('\n')
     .flatMap((line, at) => {
       const origin = source === COMMAND_LINE ? source : `${source}:${at + 1}`;
-      const words = /^[ \t\r]*#/.test(line) ? [] : splitLine(line);
+      const words = /^[ \t\r]*#/.test(line) ? [] : split(line);
       if (words === null)
         throw invalid(`${origin}: unbalanced quotes, or text directly after a closing quote`);
       const [name, ...values] = words;
@@ -77,16 +77,20 @@ function expand(pattern: string, directory: string): string[] {
     .sort();
 }
 
-export function readLines(file: string | typeof STANDARD_INPUT): Directive[] {
-  const name = file === STANDARD_INPUT ? 'standard input' : file;
-  let text: string;
+type Source = string | typeof STANDARD_INPUT;
+
+const nameOf = (file: Source): string => (file === STANDARD_INPUT ? 'standard input' : file);
+
+/** Returns one byte per character. */
+export function readText(file: Source): string {
   try {
-    text = readFileSync(file, 'latin1');
+    return readFileSync(file, 'latin1');
   } catch (error) {
-    throw invalid(`cannot read ${name}: ${messageOf(error)}`);
+    throw invalid(`cannot read ${nameOf(file)}: ${messageOf(error)}`);
   }
-  return parseLines(text, name);
 }
+
+const readLines = (file: Source): Directive[] => parseLines(readText(file), nameOf(file));
 
 /**
  * Returns the directives of the file, of standard input and of the flags, in that order, with those of included files in place.

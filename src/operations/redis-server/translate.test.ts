@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import { DIRECTIVES_PAGE, directivesPage } from '#test/support/directives-reference.js';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { readDeclarations } from './acl-file.ts';
 import { usersOf, type RedisUser } from './acl.ts';
 import { namesOf, ROWS } from './directives.ts';
 import { parseFlags } from './syntax.ts';
@@ -24,7 +25,11 @@ function write(name: string, text: string): string {
 
 const ofArgs = (...args: string[]): Translation => translate(args, directory, false);
 const ofFile = (text: string, ...flags: string[]): Translation => ofArgs(write('redis.conf', text), ...flags);
-const usersIn = (text: string): RedisUser[] => usersOf(ofFile(text), directory);
+
+function usersIn(text: string, ...flags: string[]): RedisUser[] {
+  const settings = ofFile(text, ...flags);
+  return usersOf(settings, readDeclarations(settings, directory).lines);
+}
 
 test('the manual has the current table', async () => {
   assert.equal(readFileSync(DIRECTIVES_PAGE, 'utf8'), await directivesPage(), 'run npm run reference');
@@ -136,6 +141,26 @@ test('an aclfile without the user default keeps requirepass', () => {
     ],
   );
   assert.ok(users.every(({ deny }) => deny.includes('get')));
+});
+
+test('rules in the argument of the name are refused, instead of leaving the server open', () => {
+  for (const space of [' ', '\t', '\n', '\r'])
+    for (const rules of ['on >secret ~* +@all', 'on >secret ~a:*', 'off'])
+      assert.throws(
+        () => usersIn('', '--user', `default ${rules}`.replaceAll(' ', space)),
+        ({ message }: Error) => message.includes('separate arguments') && !message.includes('secret'),
+      );
+});
+
+test('an aclfile is split only at spaces, except on a volume of release 5', () => {
+  const rules = ['>"a"', ">it's", '>x"y', "~'a'*", '>"\\x41"', '>a\\b'];
+  write('users.acl', `# a "comment\n${rules.map((rule) => ` user  a ${rule} \r\n`).join('')}`);
+  const read = (keepsQuoting: boolean) => {
+    const { lines, quoted } = readDeclarations(ofFile('aclfile users.acl'), directory, keepsQuoting);
+    return [lines.map(({ values }) => values.slice(1).join(' ')), quoted.map((origin) => origin.at(-1))];
+  };
+  assert.deepEqual(read(false), [rules, []]);
+  assert.deepEqual(read(true), [rules.with(0, '>a').with(4, '>A'), ['2', '6']]);
 });
 
 test('no flag without its value swallows --requirepass', () => {

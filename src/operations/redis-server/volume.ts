@@ -6,6 +6,7 @@
  *       redis.json      the `SyncRecord`
  *       loading         exists until the first load is complete
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
+ *       plain-acl       exists once the server has started with users that do not depend on release 5's quoting in an ACL file
  *     replaced/         data that a write-back or a new load has replaced
  *     tmp/              temporary files of a load
  *     write-back/       those of a write-back
@@ -34,7 +35,7 @@ export interface SyncRecord {
   readonly rdbVersion?: string | undefined;
 }
 
-type Mark = 'loading' | 'unchanged';
+type Mark = 'loading' | 'unchanged' | 'plain-acl';
 
 export interface Comparison {
   readonly files: readonly Fingerprint[];
