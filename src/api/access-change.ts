@@ -22,6 +22,8 @@ export interface Grants {
   readonly backup?: true;
   /** Redis commands that the role's users cannot run, whatever their other roles allow. See `isCommandName`. */
   readonly deny?: readonly string[];
+  /** Administrative Redis commands that the role's users can run as an administrator would, unless a role denies them. From release 6. */
+  readonly allow?: readonly string[];
 }
 
 /** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
@@ -133,7 +135,8 @@ function* sizesOf(change: AccessChange): Generator<readonly [what: string, size:
     }
     const { ranges = [] } = grants;
     yield ['ranges in one role', ranges.length, limits.roleRangesMax];
-    yield ['denied commands in one role', grants.deny?.length ?? 0, limits.roleDeniedCommandsMax];
+    yield ['denied commands in one role', grants.deny?.length ?? 0, limits.roleCommandsMax];
+    yield ['allowed commands in one role', grants.allow?.length ?? 0, limits.roleCommandsMax];
     bounds.push(...ranges.flatMap(({ start, end }) => [start, end ?? '']));
   }
   for (const bound of bounds) yield ['bytes in a prefix', bound.length, limits.prefixBytesMax];
@@ -251,7 +254,8 @@ export const isGrants: Check = hasFields({
   manage: isPrefixes,
   ranges: isOptional(isList(isRange, limits.roleRangesMax)),
   backup: isOptional((value) => value === true),
-  deny: isOptional(isList(isCommandName, limits.roleDeniedCommandsMax)),
+  deny: isOptional(isList(isCommandName, limits.roleCommandsMax)),
+  allow: isOptional(isList(isCommandName, limits.roleCommandsMax)),
 });
 
 export const isPasswordHash = hasFields({

@@ -376,6 +376,7 @@ export function needOfChange(change: AccessChange): Need | null {
     case 'set-alarm':
       return need('changing an alarm', 'alarms');
     case 'set-role':
+      if (change.grants.allow !== undefined) return need('allowing commands', 'allowedCommands');
       if (change.grants.backup === true) return need('the backup permission', 'backupPermission');
       return change.grants.deny === undefined ? null : need('denying commands', 'deniedCommands');
     case 'add-token':

@@ -140,17 +140,26 @@ function listOf<T>(list: readonly T[], what: string): readonly T[] {
   throw invalid(`${what} must be an array`);
 }
 
-function grantsOf({ read = [], write = [], manage = [], backup = false, deny = [] }: RoleOptions): Grants {
+function grantsOf({
+  read = [],
+  write = [],
+  manage = [],
+  backup = false,
+  deny = [],
+  allow = [],
+}: RoleOptions): Grants {
   if (typeof backup !== 'boolean') throw invalid('backup must be true or false');
   const prefixes = (given: readonly Bytes[], what: string): string[] =>
     listOf(given, what).map((prefix) => bytesText(prefix, 'a prefix'));
   const denied = new Set(listOf(deny, 'deny').map(checkedCommand));
+  const allowed = new Set(listOf(allow, 'allow').map(checkedCommand));
   return {
     read: prefixes(read, 'read'),
     write: prefixes(write, 'write'),
     manage: prefixes(manage, 'manage'),
     ...(backup && { backup }),
     ...(denied.size > 0 && { deny: [...denied] }),
+    ...(allowed.size > 0 && { allow: [...allowed] }),
   };
 }
 
@@ -171,6 +180,7 @@ const roleOf = ({
   ranges,
   backup,
   deny,
+  allow,
 }: AccessPage['roles'][number]): RoleInfo => ({
   name,
   read: read.map(shownBytes),
@@ -179,6 +189,7 @@ const roleOf = ({
   ...(ranges !== undefined && { ranges: ranges.map(rangeOf) }),
   ...(backup && { backup }),
   ...(deny && { deny }),
+  ...(allow && { allow }),
 });
 
 const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({

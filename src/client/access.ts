@@ -35,6 +35,11 @@ export interface RoleOptions extends CallOptions, Grants {
    * or all of `client`. Requires cluster version 4.
    */
   readonly deny?: readonly string[];
+  /**
+   * Administrative Redis commands that the role's users can run as an administrator would, such as `config|set` or all of `latency`.
+   * Requires cluster version 6.
+   */
+  readonly allow?: readonly string[];
 }
 
 export interface TokenOptions extends CallOptions {
@@ -81,6 +86,8 @@ export interface RoleInfo extends Required<Grants> {
   readonly backup?: true;
   /** The Redis commands that the role denies, if any. */
   readonly deny?: readonly string[];
+  /** The administrative Redis commands that the role allows, if any. */
+  readonly allow?: readonly string[];
 }
 
 /** A permission on the keys from `start` (inclusive) to `end` (exclusive). An `end` of `null` means no upper bound. */

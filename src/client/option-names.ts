@@ -45,7 +45,15 @@ export const optionNames = {
     at: true,
   }),
   user: names<UserOptions>({ ...call, password: true, roles: true, ifAbsent: true, ifPresent: true }),
-  role: names<RoleOptions>({ ...call, read: true, write: true, manage: true, backup: true, deny: true }),
+  role: names<RoleOptions>({
+    ...call,
+    read: true,
+    write: true,
+    manage: true,
+    backup: true,
+    deny: true,
+    allow: true,
+  }),
   quota: names<QuotaOptions>({
     ...call,
     keys: true,

@@ -86,7 +86,8 @@ export const limits = {
   /** The limit on a role's prefixes, separately for read, write and manage. */
   rolePrefixesMax: 100,
   roleRangesMax: 1_000,
-  roleDeniedCommandsMax: 500,
+  /** The limit on a role's Redis commands, separately for the denied, allowed and renamed ones. */
+  roleCommandsMax: 500,
   nameCharsMax: 128,
   /** Stored with leases, so lowering it would invalidate old log entries. */
   clientNameCharsMax: 128,

@@ -175,6 +175,10 @@ const FEATURES = {
 
   /** The state records up to which version the history has changes of keys outside caches. */
   briefHistory: 6,
+  /** A role can allow administrative Redis commands. */
+  allowedCommands: 6,
+  /** `redis.acl_check_cmd` checks the subcommands of SLOWLOG and LATENCY, and knows all commands that require an administrator. */
+  exactAclChecks: 6,
   /** The leader limits the size of caches while the disks are short of space. */
   diskEviction: 6,
   /** A quota can turn the history of its keys' values off. */

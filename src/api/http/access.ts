@@ -63,6 +63,8 @@ export interface Grants {
   readonly backup?: boolean | undefined;
   /** The Redis commands that the role's users cannot run. */
   readonly deny?: readonly string[] | undefined;
+  /** The administrative Redis commands that the role's users can run. */
+  readonly allow?: readonly string[] | undefined;
 }
 
 export interface Role extends Grants {

@@ -2,7 +2,7 @@
 import { defined } from '../../base/defined.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { versionFor } from '../../common/releases.ts';
+import { releaseOf, versionFor } from '../../common/releases.ts';
 import {
   capacityError,
   isAccessName,
@@ -31,13 +31,13 @@ export function checkedRole(name: unknown): string {
   return checkedName(name, 'role');
 }
 
-/** Returns the stored form of a command that a role denies: `config|set` for `CONFIG SET`. */
+/** Returns the stored form of a command that a role denies or allows: `config|set` for `CONFIG SET`. */
 export function checkedCommand(name: unknown): string {
   const stored = typeof name === 'string' ? name.toLowerCase().replace(' ', '|') : '';
   if (isCommandName(stored)) return stored;
   throw invalid(
     stored.startsWith('@')
-      ? `cannot deny the category ${quoted(name)}: name its commands, which ACL CAT lists`
+      ? `a role cannot name the category ${quoted(name)}: name its commands, which ACL CAT lists`
       : `invalid command name ${quoted(name)}: name one Redis command, such as flushall or config|set`,
   );
 }
@@ -94,8 +94,12 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
 function notApplied(change: AccessChange): KvraftError {
   const need = change.action === 'set-role' ? null : needOfChange(change);
   if (need !== null) return serversTooOld(need.name, need.release);
+  const otherwise =
+    change.action === 'set-role' && change.grants.allow !== undefined
+      ? `; or the servers are older than ${versionFor(releaseOf('allowedCommands'))}, and cannot allow commands`
+      : '';
   return invalid(
-    'this change would leave no administrator: first give a user the admin role, or another role that can manage all keys',
+    `this change would leave no administrator: first give a user the admin role, or another role that can manage all keys${otherwise}`,
   );
 }
 

@@ -15,6 +15,7 @@ interface SetOptions {
   readonly manage?: readonly string[];
   readonly backup?: boolean;
   readonly deny?: readonly string[];
+  readonly allow?: readonly string[];
 }
 
 export function registerRole(program: Command, session: ClientSession): void {
@@ -40,6 +41,7 @@ export function registerRole(program: Command, session: ClientSession): void {
       "refuse this Redis command to the role's users, whatever their other roles allow",
       collect,
     )
+    .option('--allow <command>', 'allow this administrative Redis command, such as latency', collect)
     .addOption(
       databaseOption('apply --read and --write to the names in this Redis database').conflicts('manage'),
     )
@@ -58,13 +60,13 @@ Examples:
     .action(
       (
         name: string,
-        { read = [], write = [], manage = [], backup = false, deny = [] }: SetOptions,
+        { read = [], write = [], manage = [], backup = false, deny = [], allow = [] }: SetOptions,
         command: Command,
       ) =>
         runOnKeys(session, command, async ({ access }, signal, keys) => {
           const stored = (prefixes: readonly string[]): string[] => prefixes.map((each) => keys.prefix(each));
           const grants = { read: stored(read), write: stored(write), manage: stored(manage) };
-          await access.setRole(name, { ...grants, backup, deny, signal });
+          await access.setRole(name, { ...grants, backup, deny, allow, signal });
           await session.write('OK\n');
           await keys.hint();
         }),
@@ -120,11 +122,12 @@ function withinDatabase({ ranges = [], ...role }: RoleInfo, naming: KeyNaming): 
   };
 }
 
-/** The columns for ranges, backups and denied commands appear only if a role uses them. */
+/** The columns for ranges, backups and commands appear only if a role uses them. */
 function roleTable(roles: readonly RoleInfo[]): string {
   const hasRanges = roles.some(({ ranges }) => ranges !== undefined);
   const hasBackup = roles.some(({ backup }) => backup);
   const hasDenials = roles.some(({ deny }) => deny !== undefined);
+  const hasAllowed = roles.some(({ allow }) => allow !== undefined);
   const heads = [
     'role',
     'read',
@@ -133,13 +136,15 @@ function roleTable(roles: readonly RoleInfo[]): string {
     ...(hasRanges ? ['ranges'] : []),
     ...(hasBackup ? ['backup'] : []),
     ...(hasDenials ? ['deny'] : []),
+    ...(hasAllowed ? ['allow'] : []),
   ];
-  const rows = roles.map(({ name, read, write, manage, ranges = [], backup, deny = [] }) => [
+  const rows = roles.map(({ name, read, write, manage, ranges = [], backup, deny = [], allow = [] }) => [
     name,
     ...[read, write, manage].map((prefixes) => prefixes.map(prefixText).join(' ') || '-'),
     ...(hasRanges ? [ranges.map(rangeText).join(', ') || '-'] : []),
     ...(hasBackup ? [backup || manage.includes('') ? 'yes' : '-'] : []),
     ...(hasDenials ? [deny.join(' ') || '-'] : []),
+    ...(hasAllowed ? [allow.join(' ') || '-'] : []),
   ]);
   return tableOf([heads, ...rows]);
 }
@@ -153,7 +158,7 @@ const keyText = (key: Bytes): string => (key === '' ? 'the first key' : lineText
 
 const prefixText = (prefix: Bytes): string => (prefix === '' ? 'everything' : lineText(Buffer.from(prefix)));
 
-const roleJson = ({ name, read, write, manage, ranges, backup, deny }: RoleInfo): object => ({
+const roleJson = ({ name, read, write, manage, ranges, backup, deny, allow }: RoleInfo): object => ({
   name,
   read: read.map(prefixJson),
   write: write.map(prefixJson),
@@ -161,6 +166,7 @@ const roleJson = ({ name, read, write, manage, ranges, backup, deny }: RoleInfo)
   ...(ranges !== undefined && { ranges: ranges.map(rangeJson) }),
   ...(backup && { backup }),
   ...(deny && { deny }),
+  ...(allow && { allow }),
 });
 
 const rangeJson = ({ right, start, end }: RangeInfo): object => ({

@@ -8,6 +8,7 @@ import { CATEGORIES } from '../../server/protocols/redis/commands/descriptions.t
 import { leftOut } from '../../server/protocols/redis/commands/introspection.ts';
 import { allDescriptions } from '../../server/protocols/redis/dispatch.ts';
 import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
+import { ALLOWABLE_COMMANDS } from '../../state/redis/command-names.ts';
 import { channelKey } from '../../state/redis/pubsub.ts';
 import type { Settings } from './settings.ts';
 import { invalid, refusal, type Directive } from './syntax.ts';
@@ -20,12 +21,15 @@ export interface RedisUser {
   readonly name: string;
   /** Null only for a user `default` that needs none. */
   readonly password: string | null;
-  /** Whether the user has all keys, all channels, and an administrative command. */
-  readonly isAdministrator: boolean;
+  /** Whether the user has all keys and all channels. */
+  readonly hasAllData: boolean;
+  /** Whether the user could give itself any permission in Redis. */
+  readonly managesUsers: boolean;
   /** Prefixes in the store. */
   readonly read: readonly string[];
   readonly write: readonly string[];
   readonly deny: readonly string[];
+  readonly allow: readonly string[];
 }
 
 /** What the rules have granted so far. */
@@ -48,12 +52,15 @@ const DENIABLE = [...DESCRIPTIONS.values()].filter(
     subcommands.length === 0 && !flags.includes('no_auth') && !name.endsWith('|help'),
 );
 
+/** kvraft lacks this command, but it decides whether a user is an administrator. */
+const SET_USER = { name: 'acl|setuser', categories: ['admin', 'slow', 'dangerous'] };
+
 /** The categories of commands that kvraft lacks. */
 const OTHER_CATEGORIES = /^(json|search|timeseries|bloom|cuckoo|cms|topk|tdigest|array)$/;
 
 const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
-/** Returns the deniable commands that a name or an `@category` stands for, or null if it is unknown. */
+/** Returns the commands that a name or an `@category` stands for, or null if it is unknown. */
 function commandsOf(given: string): string[] | null {
   const name = given.toLowerCase();
   const category = name.startsWith('@') ? name.slice(1) : null;
@@ -62,11 +69,13 @@ function commandsOf(given: string): string[] | null {
       ? DESCRIPTIONS.has(name) || leftOut(name.split('|')) !== null
       : category === 'all' || CATEGORIES.includes(category) || OTHER_CATEGORIES.test(category);
   if (!isKnown) return null;
-  return DENIABLE.filter((command) =>
-    category === null
-      ? command.name === name || command.name.startsWith(`${name}|`)
-      : category === 'all' || command.categories.includes(category),
-  ).map((command) => command.name);
+  return [...DENIABLE, SET_USER]
+    .filter((command) =>
+      category === null
+        ? command.name === name || command.name.startsWith(`${name}|`)
+        : category === 'all' || command.categories.includes(category),
+    )
+    .map((command) => command.name);
 }
 
 /** The commands that `rename-command` removes. */
@@ -159,10 +168,10 @@ function userOf(name: string, rules: readonly string[], settings: Settings): Red
   for (const rule of rules) applyRule(grants, rule);
   if (!grants.isOn || (grants.needsPassword && grants.passwords.size === 0)) return null;
   const { readable, writable, channels, commands } = grants;
+  const managesUsers = commands.has(SET_USER.name);
   for (const disabled of settings.disabled) commands.delete(disabled);
   const inDatabases = (prefixes: Set<string>): string[] =>
     [...prefixes].flatMap((prefix) => DATABASE_PREFIXES.map((database) => database + prefix));
-  const isAdministrative = DENIABLE.some(({ name, flags }) => commands.has(name) && flags.includes('admin'));
   const deniesAllOf = (container: string): boolean =>
     commandsOf(container)?.some((each) => commands.has(each)) === false;
   const denied = DENIABLE.flatMap(({ name }) => (commands.has(name) ? [] : name)).map((each) => {
@@ -172,10 +181,12 @@ function userOf(name: string, rules: readonly string[], settings: Settings): Red
   return {
     name,
     password: passwordOf(name, grants, settings.password),
-    isAdministrator: isAdministrative && writable.has('') && channels.has(''),
+    hasAllData: writable.has('') && channels.has(''),
+    managesUsers,
     read: inDatabases(readable),
     write: [...inDatabases(writable), ...Array.from(channels, (prefix) => channelKey(prefix))],
     deny: [...new Set(denied)],
+    allow: ALLOWABLE_COMMANDS.filter((command) => commands.has(command)),
   };
 }
 

@@ -170,7 +170,7 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
       const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
       try {
         if (plan !== null) await load(plan, volume, client, translation, logger);
-        await setUsers(server, client, users, volume.tokenFile);
+        await setUsers(server, client, users, volume.tokenFile, logger);
       } finally {
         await client.close();
       }

@@ -1,12 +1,16 @@
 /** Gives the server the users of its `redis.conf`. Authentication is always on, so that its other ports are no way around them. */
 import { existsSync, readFileSync } from 'node:fs';
+import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import type { Client } from '../../client/index.ts';
 import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
 import { hashOfToken, makeToken } from '../../common/token.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { ADMIN } from '../../state/access/access.ts';
+import { ADMIN_COMMANDS } from '../../state/redis/command-names.ts';
+import { portRowsByName } from '../../state/redis/port-commands.ts';
 import { applyUsers, declaredAccess } from '../serve/declared-users.ts';
 import { OPERATOR, type RedisUser } from './acl.ts';
 import { invalid } from './syntax.ts';
@@ -14,17 +18,36 @@ import { invalid } from './syntax.ts';
 /** Marks the roles that the configuration defines, and through them its users. */
 const ROLE_PREFIX = 'redis.conf/';
 
+const UPGRADE = 'you run kvraft upgrade --finish and restart the server';
+
 const isDeclared = (role: string): boolean => role.startsWith(ROLE_PREFIX);
 
+/** Until roles can allow commands, the admin role is the only way to grant an administrative one. */
+function isAdministrator({ hasAllData, managesUsers, allow }: RedisUser, release: number): boolean {
+  if (supports(release, 'allowedCommands')) return hasAllData && managesUsers;
+  return hasAllData && allow.some((command) => portRowsByName.get(command)?.flags.has('admin'));
+}
+
 /** Each prefix counts once for every database, so a user can need several roles. */
-function rolesOf({ name, read, write, deny }: RedisUser): { readonly name: string }[] {
+function rolesOf(user: RedisUser, release: number): { readonly name: string }[] {
+  const { name, read, write, deny } = user;
+  const allow = supports(release, 'allowedCommands') && !isAdministrator(user, release) ? user.allow : [];
   const size = limits.rolePrefixesMax;
   return Array.from({ length: Math.ceil(Math.max(1, read.length, write.length) / size) }, (_, at) => ({
     name: `${ROLE_PREFIX}${name}/${at}`,
     read: read.slice(at * size, (at + 1) * size),
     write: write.slice(at * size, (at + 1) * size),
-    deny: at === 0 ? deny : [],
+    ...(at === 0 && { deny, allow }),
   }));
+}
+
+/** What the configuration grants, but the cluster version does not support. */
+function* warningsOf(users: readonly RedisUser[], release: number): Generator<string> {
+  for (const user of users) {
+    if (supports(release, 'allowedCommands') || isAdministrator(user, release)) continue;
+    const missing = user.allow.filter((command) => ADMIN_COMMANDS.includes(command));
+    if (missing.length > 0) yield `the user ${user.name} cannot run ${missing.join(', ')}`;
+  }
 }
 
 function tokenIn(file: string): { readonly id: string; readonly hash: string } {
@@ -41,20 +64,25 @@ export async function setUsers(
   { access }: Client,
   users: readonly RedisUser[],
   tokenFile: string,
+  logger: Logger,
 ): Promise<void> {
   const token = tokenIn(tokenFile);
+  const current = await access.list();
+  const { release } = server;
   const accountOf = (user: RedisUser): object => ({
     name: user.name,
-    roles: [...(user.isAdministrator ? [ADMIN] : []), ...rolesOf(user).map(({ name }) => name)],
+    roles: [
+      ...(isAdministrator(user, release) ? [ADMIN] : []),
+      ...rolesOf(user, release).map(({ name }) => name),
+    ],
   });
   const declared = declaredAccess.read(
     {
-      roles: users.flatMap(rolesOf),
+      roles: users.flatMap((user) => rolesOf(user, release)),
       users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }, ...users.map(accountOf)],
     },
     'the users',
   );
-  const current = await access.list();
   const failures = await applyUsers(server, access, current, declared, [
     null,
     ...users.map(({ password }) => password),
@@ -68,4 +96,5 @@ export async function setUsers(
   for (const { name } of current.roles)
     if (isDeclared(name) && !declared.roles.some((role) => role.name === name)) await access.removeRole(name);
   if (!current.isOn) await access.enable();
+  for (const warning of warningsOf(users, release)) logger.warn({}, `${warning} until ${UPGRADE}`);
 }

@@ -20,7 +20,14 @@ const texts = list(text, limits.usersMax);
 const tokens = list(record({ id: text, hash: text }), limits.userTokensMax);
 const usersAndRoles = {
   roles: list(
-    record({ name: text, read: texts, write: texts, backup: optional(flag), deny: optional(texts) }),
+    record({
+      name: text,
+      read: texts,
+      write: texts,
+      backup: optional(flag),
+      deny: optional(texts),
+      allow: optional(texts),
+    }),
     limits.rolesMax,
   ),
   users: list(
@@ -132,15 +139,16 @@ export async function applyUsers(
   assert(access instanceof AccessManager, 'a client has an AccessManager');
   const failures: string[] = [];
   const failed = (what: string) => (error: unknown) => void failures.push(`${what}: ${messageOf(error)}`);
-  for (const { name, read, write, backup = false, deny = [] } of roles) {
+  for (const { name, read, write, backup = false, deny = [], allow = [] } of roles) {
     const role = current.roles.find((each) => each.name === name);
     const isCurrent =
       role !== undefined &&
       isSame(
-        [role.read, role.write, role.manage, role.backup ?? false, role.deny ?? []],
-        [read, write, [], backup, deny],
+        [role.read, role.write, role.manage, role.backup ?? false, role.deny ?? [], role.allow ?? []],
+        [read, write, [], backup, deny, allow],
       );
-    if (!isCurrent) await access.setRole(name, { read, write, backup, deny }).catch(failed(`role ${name}`));
+    if (!isCurrent)
+      await access.setRole(name, { read, write, backup, deny, allow }).catch(failed(`role ${name}`));
   }
   const setUser = async (
     { name, roles, tokens = [] }: User,

@@ -12,7 +12,7 @@ import type { Permissions } from '../../state/access/permissions.ts';
 import type { DatabaseExpiries } from '../../state/redis/expiry-totals.ts';
 import { polledKeys, usesScripts } from '../../state/redis/table.ts';
 import { describeRedis, keysReadBy } from '../../state/machine/describe.ts';
-import { onlyKeyOf } from '../../api/transaction.ts';
+import { onlyKeyOf, rangeOf } from '../../api/transaction.ts';
 import type { Activity } from './activity/activity.ts';
 import type { RedisAnswer } from '../../state/redis/executor.ts';
 import { channelKey, type TopicKind } from '../../state/redis/pubsub.ts';
@@ -140,19 +140,23 @@ export class ReadView {
     return this.#source.machine.pubsub.events;
   }
 
-  /** The quota on all Redis keys, or null if there is none or the principal can read none of them. */
+  /** The quota on all Redis keys, or null if there is none or the principal is not allowed to see it. */
   get redisQuota(): ShownQuota | null {
     this.#admit(AUTHENTICATED);
-    const isVisible = this.#principal.enforcedPermissions?.mayReadSome(REDIS_PREFIX) ?? true;
-    return isVisible ? this.#source.machine.quotas.find(REDIS_PREFIX) : null;
+    return this.#seesQuotasOf(REDIS_PREFIX) ? this.#source.machine.quotas.find(REDIS_PREFIX) : null;
   }
 
-  /** The policy of a quota that can evict any key of a Redis database, if the principal can read some of them. */
+  /** The policy of a quota that can evict any key of a Redis database, if the principal is allowed to see it. */
   redisEviction(database: number): EvictionPolicy | undefined {
     this.#admit(AUTHENTICATED);
     const prefix = databasePrefix(database);
-    if (this.#principal.enforcedPermissions?.mayReadSome(prefix) === false) return undefined;
-    return this.#source.machine.quotas.evictionOf(prefix);
+    return this.#seesQuotasOf(prefix) ? this.#source.machine.quotas.evictionOf(prefix) : undefined;
+  }
+
+  #seesQuotasOf(prefix: string): boolean {
+    const permissions = this.#principal.enforcedPermissions;
+    if (permissions === null || permissions.mayReadSome(prefix)) return true;
+    return ['info', 'config|get', 'config|set'].some((command) => permissions.administers(command));
   }
 
   /** The number of stored Lua scripts. */
@@ -161,20 +165,25 @@ export class ReadView {
     return this.#source.machine.redis.scriptCount;
   }
 
-  /** The size of a Redis database, or null if the principal cannot read all of it. */
+  /** The size of a Redis database, or null if the principal can neither read all of it nor run INFO as an administrator. */
   redisDatabase(database: number): (DatabaseExpiries & { readonly keys: number }) | null {
-    const { reply: keys } = this.#redis({ database, resp: 2, commands: [['dbsize']] }, false, false);
-    return typeof keys === 'number'
-      ? { keys, ...this.#source.machine.redis.expiriesOf(database, this.stampMs) }
-      : null;
+    this.#admit(AUTHENTICATED);
+    const { machine, originOf } = this.#source;
+    const permissions = this.#principal.enforcedPermissions;
+    const { start, end } = rangeOf(databasePrefix(database));
+    if (permissions?.mayRange('read', start, end) === false && !permissions.administers('info')) return null;
+    // The user's permissions do not apply, because a role that denies DBSIZE does not deny INFO.
+    const request = { database, resp: 2, commands: [['dbsize']] } as const;
+    const { reply: keys } = machine.redis.read(request, originOf(this.#principal), this.stampMs, null);
+    return typeof keys === 'number' ? { keys, ...machine.redis.expiriesOf(database, this.stampMs) } : null;
   }
 
-  /** The permissions of all users for an administrator, and otherwise only the principal's. */
-  userPermissions(): Map<string, Permissions> {
+  /** The permissions of all users if the principal runs this Redis command as an administrator, and otherwise only its own. */
+  userPermissions(command: string): Map<string, Permissions> {
     this.#admit(AUTHENTICATED);
     const { access } = this.#source.machine;
     const { enforcedPermissions, user } = this.#principal;
-    const names = enforcedPermissions?.mayAll('manage') === false ? [user] : [...access.users.keys()];
+    const names = enforcedPermissions?.administers(command) === false ? [user] : [...access.users.keys()];
     return new Map(names.map((name) => [name, access.permissionsOf(name)]));
   }
 
@@ -252,7 +261,7 @@ export class ReadView {
   }
 
   /** Diagnostics show only the requests that a client has sent. */
-  #redis(request: RedisRequest, stopsIfLong: boolean, isFromClient = true): RedisAnswer {
+  #redis(request: RedisRequest, stopsIfLong: boolean): RedisAnswer {
     const { machine, policy, gate, originOf, clock, activity } = this.#source;
     const principal = this.#principal;
     if (this.#admitted?.delete(request) !== true && !policy.isIdle(principal))
@@ -273,8 +282,7 @@ export class ReadView {
       stopsIfLong,
     );
     if (stopsIfLong && answer.isLong) return answer;
-    if (isFromClient)
-      activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
+    activity.read(principal, request, '', beganMs, keysReadBy(request), answer.encoded.length);
     if (answer.accesses !== null) {
       gate.auditor?.recordAccesses(principal, request, answer.accesses);
       policy.countUndeclared(principal, request, answer.accesses);

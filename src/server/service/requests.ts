@@ -80,8 +80,14 @@ export type AccessRequest =
   | ({ readonly type: 'range'; readonly range: KeyRange } & RangeOptions)
   /** A read-only Redis request. */
   | { readonly type: 'redis'; readonly request: RedisRequest }
-  /** Is always audited, and requires an administrator. For `backup` and `backup-taken`, the backup permission is enough. */
-  | { readonly type: 'admin'; readonly action: string; readonly target?: string; readonly isStep?: boolean }
+  /** Is always audited, and requires an administrator. For `backup` and `backup-taken`, the backup permission is enough, and for a Redis `command`, a role that allows it. */
+  | {
+      readonly type: 'admin';
+      readonly action: string;
+      readonly command?: string;
+      readonly target?: string;
+      readonly isStep?: boolean;
+    }
   /** Requires authentication, and `right` on at least one key. `key` is the requested key, which a denial names. */
   | { readonly type: 'any'; readonly right?: PermissionLevel | undefined; readonly key?: string | undefined };
 

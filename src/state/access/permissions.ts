@@ -7,6 +7,7 @@ export class Permissions {
   readonly mayBackUp: boolean;
   /** The Redis commands that any of the user's roles denies, or null if there are none. */
   readonly deniedCommands: ReadonlySet<string> | null;
+  readonly #allowedCommands: ReadonlySet<string>;
   readonly #ranges: Readonly<Record<PermissionLevel, readonly KeyRange[]>>;
 
   constructor(all: readonly Grants[]) {
@@ -22,14 +23,17 @@ export class Permissions {
     this.mayBackUp = this.mayAll('manage') || all.some(({ backup }) => backup === true);
     const denied = all.flatMap(({ deny = [] }) => deny);
     this.deniedCommands = denied.length === 0 ? null : new Set(denied);
+    this.#allowedCommands = new Set(all.flatMap(({ allow = [] }) => allow));
   }
 
   /** Whether a role denies a Redis command, which is named as in its row. A denied container covers its subcommands. */
   denies(command: string): boolean {
-    const denied = this.deniedCommands;
-    if (denied === null) return false;
-    const bar = command.indexOf('|');
-    return denied.has(command) || (bar !== -1 && denied.has(command.slice(0, bar)));
+    return this.deniedCommands !== null && covers(this.deniedCommands, command);
+  }
+
+  /** Whether the user runs a Redis command as an administrator. Check `denies` separately. */
+  administers(command: string): boolean {
+    return this.mayAll('manage') || covers(this.#allowedCommands, command);
   }
 
   may(right: PermissionLevel, key: string): boolean {
@@ -68,6 +72,11 @@ export class Permissions {
       return part.end === null || part.start < part.end ? [part] : [];
     });
   }
+}
+
+function covers(names: ReadonlySet<string>, command: string): boolean {
+  const bar = command.indexOf('|');
+  return names.has(command) || (bar !== -1 && names.has(command.slice(0, bar)));
 }
 
 /** Redis's words for a denied command, without the error code. */

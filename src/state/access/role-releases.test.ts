@@ -9,17 +9,18 @@ import { namespaces } from '../format/namespaces.ts';
 
 const none = { read: [], write: [], manage: [] };
 
-for (const [name, grants] of [
-  ['the backup permission', { ...none, backup: true }],
-  ['denying commands', { ...none, deny: ['flushall'] }],
+for (const [name, grants, since] of [
+  ['the backup permission', { ...none, backup: true }, 4],
+  ['denying commands', { ...none, deny: ['flushall'] }, 4],
+  ['allowing commands', { ...none, backup: true, allow: ['monitor'] }, 6],
 ] as const) {
-  test(`${name} needs release 4`, () => {
+  test(`${name} needs release ${since}`, () => {
     const ops = [{ op: 'access', change: { action: 'set-role', role: 'saver', grants } }] as const;
-    assert.match(tooNew(ops, 3)?.message ?? '', new RegExp(`${name} requires version 4`));
-    assert.equal(tooNew(ops, 4), null);
+    assert.match(tooNew(ops, since - 1)?.message ?? '', new RegExp(`${name} requires version ${since}`));
+    assert.equal(tooNew(ops, since), null);
   });
 
-  test(`${name} in a restored role needs release 4`, () => {
+  test(`${name} in a restored role needs release ${since}`, () => {
     const block = encodeBlock([[`${namespaces.role}saver`, Buffer.from(JSON.stringify(grants))]]);
     const backup = 'ab'.repeat(16);
     const statusAt = (release: number): string => {
@@ -29,6 +30,6 @@ for (const [name, grants] of [
       run(machine, { command: 'restore-begin', backup, attempt: 1, version: 100, logTimeMs: 1 }, 1);
       return run(machine, { command: 'restore-block', backup, number: 0, block }, 1).status;
     };
-    assert.deepEqual([3, 4].map(statusAt), ['malformed', 'restoring']);
+    assert.deepEqual([since - 1, since].map(statusAt), ['malformed', 'restoring']);
   });
 }

@@ -15,7 +15,9 @@ import {
   isTokenId,
   isTokenLabel,
   type Grants,
+  type UserChange,
 } from '../../api/access-change.ts';
+import { needOfChange } from '../../api/operations.ts';
 import { SETTINGS_KEY, type User } from './access.ts';
 
 const isToken = hasFields({
@@ -31,6 +33,9 @@ const hasTokenDetails = ({ tokens }: User): boolean =>
   Object.values(tokens).some(
     ({ label, createdAtMs, usedAtMs }) => (label ?? createdAtMs ?? usedAtMs) !== undefined,
   );
+
+const isSupported = (change: UserChange, release: number): boolean =>
+  (needOfChange(change)?.release ?? release) <= release;
 
 const isSettings = hasFields({
   on: (value) => typeof value === 'boolean',
@@ -60,19 +65,15 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEAS
     return false;
   }
   if (key === SETTINGS_KEY) return isSettings(value);
-  if (!isAccessName(decodeUtf8(key.slice(1)))) return false;
+  const name = decodeUtf8(key.slice(1));
+  if (!isAccessName(name)) return false;
   if (!key.startsWith(namespaces.role))
     return (
       key.startsWith(namespaces.user) &&
       isUser(value) &&
       (supports(release, 'tokenDetails') || !hasTokenDetails(value as User))
     );
-  if (!isGrants(value)) return false;
-  const { backup, deny } = value as Grants;
-  return (
-    (backup === undefined || supports(release, 'backupPermission')) &&
-    (deny === undefined || supports(release, 'deniedCommands'))
-  );
+  return isGrants(value) && isSupported({ action: 'set-role', role: name, grants: value as Grants }, release);
 }
 
 /** The ids of the tokens in an entry that `isSavedAccess` has accepted. */

@@ -1,5 +1,6 @@
 /** Predicts whether a user is allowed to run a command, for ACL DRYRUN, ACL LOG and `redis.acl_check_cmd`. */
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
+import { RELEASE, supports } from '../../common/releases.ts';
 import type { Permissions } from '../access/permissions.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import { option } from './arguments.ts';
@@ -15,24 +16,27 @@ export interface Denial {
   readonly object: string;
 }
 
-/** The commands that require an administrator. */
-export const ADMIN_COMMANDS: readonly string[] = portRows
-  .flatMap(({ name, flags }) => (flags.has('manage') ? name : []))
-  .sort();
-
 const PORT_CONTAINERS = containersOf(portRows);
 
-/**
- * The row of a command that the state machine does not run. Scripts see the predictions, so two irregularities must stay for the
- * released cluster versions: SLOWLOG and LATENCY are checked without their subcommand, and an unknown subcommand like one of PUBSUB
- * with a similar name.
- */
-function portRowOf(args: readonly string[]): CommandRow {
+const unknownRow = (name: string): CommandRow => ({
+  name,
+  arity: -1,
+  flags: parseFlags('slow'),
+  keys: NO_KEYS,
+});
+
+/** The row of a command that the state machine does not run. */
+function portRowOf(args: readonly string[], release: number): CommandRow {
   const first = option(args[0]);
-  const isSubcommand = args.length > 1 && PORT_CONTAINERS.has(first) && !/^(slowlog|latency)$/.test(first);
-  const name = isSubcommand ? `${first}|${option(args[1])}` : first;
+  const name = args.length > 1 && PORT_CONTAINERS.has(first) ? `${first}|${option(args[1])}` : first;
+  const row = portRowsByName.get(name);
+  if (supports(release, 'exactAclChecks')) return row ?? unknownRow(name);
+  // Scripts see the predictions, so those of the earlier cluster versions keep their mistakes.
+  if (/^(slowlog|latency)$/.test(first)) return unknownRow(first);
+  if (row?.flags.has('manage') === true && !/^(config\|(set|resetstat)|acl\|log)$/.test(name))
+    return unknownRow(name);
   return (
-    portRowsByName.get(name) ?? {
+    row ?? {
       name,
       arity: -1,
       flags: parseFlags(/^pubsub\|(numpat|.*channels)/.test(name) ? 'slow any_key' : 'slow'),
@@ -41,14 +45,15 @@ function portRowOf(args: readonly string[]): CommandRow {
   );
 }
 
-/** `prefix` is that of the selected database, and `command` is undefined for a command of the port. Returns null if it is allowed. */
+/** `prefix` is that of the selected database, and `command` is undefined for a command of the port. Returns null if it is allowed. A script passes the cluster version. */
 export function denialOf(
   permissions: Permissions,
   prefix: string,
   command: Command | undefined,
   args: readonly string[],
+  release = RELEASE,
 ): Denial | null {
-  const row = command ?? portRowOf(args);
+  const row = command ?? portRowOf(args, release);
   const right = command === undefined || command.access === 'read' ? 'read' : 'write';
   if (permissions.denies(row.name) || !meetsRequirement(permissions, prefix, row, right))
     return { reason: 'command', object: row.name };
@@ -65,11 +70,11 @@ export function denialOf(
 function meetsRequirement(
   permissions: Permissions,
   prefix: string,
-  { flags }: CommandRow,
+  { name, flags }: CommandRow,
   right: 'read' | 'write',
 ): boolean {
   const mayAllOf = (start: string): boolean => permissions.mayRange(right, start, rangeOf(start).end);
-  if (flags.has('manage')) return permissions.mayAll('manage');
+  if (flags.has('manage')) return permissions.administers(name);
   if (flags.has('all_databases')) return DATABASE_PREFIXES.every(mayAllOf);
   if (flags.has('database')) return mayAllOf(prefix);
   return !flags.has('any_key') || permissions.mayAny('read');

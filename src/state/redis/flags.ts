@@ -33,7 +33,7 @@ type Requirement =
   | 'all_databases'
   /** The user must be allowed to read at least one key. */
   | 'any_key'
-  /** The user must be an administrator. */
+  /** The user must be an administrator, or have a role that allows it. */
   | 'manage';
 
 /** What a command of the state machine does. */

@@ -62,7 +62,7 @@ test('a Sentinel port offers all subcommands of a container, or none', () => {
   }
 });
 
-test('the permissions that scripts see for the commands of the port are those of release 5', () => {
+test('at cluster version 5, scripts see the permissions of that release for the commands of the port', () => {
   const nothing = new Permissions([
     { read: [], write: [], manage: [], deny: ['slowlog|get', 'latency|reset'] },
   ]);
@@ -70,7 +70,7 @@ test('the permissions that scripts see for the commands of the port are those of
   const denied = (reason: string): string =>
     names
       .filter(
-        (name) => denialOf(nothing, 'redis/0/', undefined, [...name.split('|'), 'a'])?.reason === reason,
+        (name) => denialOf(nothing, 'redis/0/', undefined, [...name.split('|'), 'a'], 5)?.reason === reason,
       )
       .join(' ');
   assert.deepEqual(['command', 'key', 'channel'].map(denied), [

@@ -56,7 +56,7 @@ const ranges = list(
   record({ right: oneOf('read', 'write', 'both'), start: prefixBytes, end: orNull(prefixBytes) }),
   limits.roleRangesMax,
 );
-const commands = optional(list(made(text, checkedCommand), limits.roleDeniedCommandsMax));
+const commands = optional(list(made(text, checkedCommand), limits.roleCommandsMax));
 const limit = optional(whole(0, Number.MAX_SAFE_INTEGER - 1));
 
 /** Names are in the body, because browsers and proxies would change one such as `..` in a path. */
@@ -78,6 +78,7 @@ const changeShape = operation({
     ranges: optional(ranges),
     backup: optional(flag),
     deny: commands,
+    allow: commands,
   }),
   'remove-role': record({ op: oneOf('remove-role'), role }),
   'create-token': record({
@@ -143,6 +144,7 @@ const pageShape = record({
       ranges,
       backup: optional(flag),
       deny: commands,
+      allow: commands,
     }),
     Infinity,
   ),
@@ -230,7 +232,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
         return { id, ttl: ttlMs === 0 ? null : ttlMs / 1_000, isLogin, ...tokenDetails(token) };
       }),
     })),
-    roles: page.roles.map(({ name, read, write, manage, ranges = [], backup, deny }) => ({
+    roles: page.roles.map(({ name, read, write, manage, ranges = [], backup, deny, allow }) => ({
       name,
       read: read.map(escapeBytes),
       write: write.map(escapeBytes),
@@ -240,6 +242,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
       }),
       backup,
       deny,
+      allow,
     })),
     quotas: page.quotas.map((quota) => ({
       prefix: escapeBytes(quota.prefix),
@@ -276,7 +279,16 @@ class Changing {
       case 'remove-user':
         return this.#apply({ action: request.op, user: request.user });
       case 'set-role': {
-        const { role, read = [], write = [], manage = [], ranges = [], backup, deny = [] } = request;
+        const {
+          role,
+          read = [],
+          write = [],
+          manage = [],
+          ranges = [],
+          backup,
+          deny = [],
+          allow = [],
+        } = request;
         const grants = {
           read,
           write,
@@ -284,6 +296,7 @@ class Changing {
           ...(ranges.length > 0 && { ranges }),
           ...(backup === true && { backup }),
           ...(deny.length > 0 && { deny: [...new Set(deny)] }),
+          ...(allow.length > 0 && { allow: [...new Set(allow)] }),
         };
         return this.#apply({ action: request.op, role, grants });
       }

@@ -146,6 +146,11 @@ export class RedisClient {
     return this.principal.enforcedPermissions?.mayAll('manage') !== false;
   }
 
+  /** Whether the client runs a command as an administrator, which a role can allow other users too. */
+  administers(command: PortCommandName): boolean {
+    return this.principal.enforcedPermissions?.administers(command) !== false;
+  }
+
   /** The deadline of a request that starts now. */
   get deadlineMs(): number {
     return this.setup.clock.monotonicMs() + this.setup.settings.requestTimeoutMs;

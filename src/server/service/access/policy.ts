@@ -15,7 +15,7 @@ import {
   type TransactionRequest,
 } from '../../../api/transaction.ts';
 import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
-import { undeniable } from '../../../state/redis/command-names.ts';
+import { unallowable, undeniable } from '../../../state/redis/command-names.ts';
 import {
   firstDenied,
   namedKeys,
@@ -259,7 +259,7 @@ const leasesOfPuts = (transaction: TransactionRequest): number[] =>
 /** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
 function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
   if (request.type === 'redis') return missingForRedis(request.request, permissions);
-  if (request.type === 'admin') return missingForAdmin(request.action, permissions);
+  if (request.type === 'admin') return missingForAdmin(request, permissions);
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
     if (request.right === undefined || permissions.mayAny(request.right)) return null;
     return request.type === 'any' && request.key !== undefined
@@ -275,7 +275,11 @@ function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: 
   return permissions.mayRange(right, start, end) ? null : onRange(right, request.range);
 }
 
-function missingForAdmin(action: string, permissions: Permissions): string | null {
+function missingForAdmin(
+  { action, command }: Extract<AccessRequest, { readonly type: 'admin' }>,
+  permissions: Permissions,
+): string | null {
+  if (command !== undefined && permissions.administers(command)) return null;
   if (action === 'backup' || action === 'backup-taken')
     return permissions.mayBackUp
       ? null
@@ -317,8 +321,8 @@ function invalidChange(ops: readonly Op[]): KvraftError | null {
   for (const op of ops) {
     if (op.op !== 'access' || op.change === null) continue;
     const { change } = op;
-    const fault =
-      excessOf(change) ?? (change.action === 'set-role' ? undeniable(change.grants.deny ?? []) : null);
+    const { deny = [], allow = [] } = change.action === 'set-role' ? change.grants : {};
+    const fault = excessOf(change) ?? undeniable(deny) ?? unallowable(allow);
     if (fault !== null) return fault;
   }
   return null;

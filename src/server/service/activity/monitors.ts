@@ -69,7 +69,7 @@ export class Monitors {
   #show(monitor: Monitor, lines: readonly string[]): void {
     const { guard, enforcedPermissions: permissions } = monitor.principal;
     const isAllowed =
-      permissions === null || (permissions.mayAll('manage') && !permissions.denies('monitor'));
+      permissions === null || (permissions.administers('monitor') && !permissions.denies('monitor'));
     guard.run(() => (isAllowed ? monitor.show(lines) : monitor.kill()));
   }
 

@@ -137,7 +137,9 @@ function isAllowed(db: Database, command: Command | undefined, args: readonly st
         OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
         (name === 'bgsave' && supports(release, 'serverCommandsInScripts'))
       : supports(release, command.feature);
-  return isKnown ? permissions === null || denialOf(permissions, db.prefix, command, args) === null : null;
+  return isKnown
+    ? permissions === null || denialOf(permissions, db.prefix, command, args, release) === null
+    : null;
 }
 
 function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {

@@ -38,7 +38,11 @@ const Range = ({ range: { right, start, end } }: { readonly range: KeyRange }) =
 /** A role's permissions, with one line for each kind. */
 export function Permissions({ grants }: { readonly grants: Grants }) {
   const granted = permissions.filter(([right]) => grants[right].length > 0);
-  if (granted.length + grants.ranges.length === 0 && grants.backup !== true && grants.deny === undefined)
+  if (
+    granted.length + grants.ranges.length === 0 &&
+    grants.backup !== true &&
+    (grants.deny ?? grants.allow) === undefined
+  )
     return <span class="permission quiet">no permissions</span>;
   return (
     <>
@@ -57,6 +61,9 @@ export function Permissions({ grants }: { readonly grants: Grants }) {
       ))}
       {grants.backup === true && <span class="permission">Take backups</span>}
       {grants.deny !== undefined && <span class="permission">Denied commands: {grants.deny.join(', ')}</span>}
+      {grants.allow !== undefined && (
+        <span class="permission">Allowed commands: {grants.allow.join(', ')}</span>
+      )}
     </>
   );
 }
@@ -116,6 +123,8 @@ const NEW_LINE: Line = { right: 'read', prefix: { text: '' } };
 const linesOf = (grants: Grants): Line[] =>
   permissions.flatMap(([right]) => grants[right].map((prefix) => ({ right, prefix: typedOf(prefix) })));
 
+const commandsIn = (text: string): string[] => text.split(',').flatMap((command) => command.trim() || []);
+
 /** Creates a role if `role` is null, and edits it otherwise. */
 function RoleDialog({ role }: { readonly role: Role | null }) {
   const [typed, setTyped] = useState(role?.name ?? '');
@@ -124,7 +133,8 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
   const [ranges, setRanges] = useState(role?.ranges ?? []);
   const [backup, setBackup] = useState(role?.backup ?? false);
   const [denied, setDenied] = useState(role?.deny?.join(', ') ?? '');
-  const deny = denied.split(',').flatMap((command) => command.trim() || []);
+  const [allowed, setAllowed] = useState(role?.allow?.join(', ') ?? '');
+  const [deny, allow] = [commandsIn(denied), commandsIn(allowed)];
   const isTaken = role === null && access.value?.roles.some((other) => other.name === name) === true;
   const prefixes = (wanted: Permission): string[] => [
     ...new Set(
@@ -152,6 +162,7 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
               ...grants,
               ...(backup && { backup }),
               ...(deny.length > 0 && { deny }),
+              ...(allow.length > 0 && { allow }),
             }
       }
       done={role === null ? 'Role created.' : 'Role saved.'}
@@ -226,6 +237,15 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
         spellcheck={false}
         value={denied}
         onInput={({ currentTarget }) => setDenied(currentTarget.value)}
+      />
+      <Field
+        label="Allowed administrative Redis commands"
+        hint="Such as info, latency, config|set. The role's users run them as an administrator would."
+        autocapitalize="none"
+        autocomplete="off"
+        spellcheck={false}
+        value={allowed}
+        onInput={({ currentTarget }) => setAllowed(currentTarget.value)}
       />
     </ChangeDialog>
   );

@@ -7,7 +7,9 @@ import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { ALL_PERMISSIONS, type Permissions } from '../../../../state/access/permissions.ts';
 import { arityError, option } from '../../../../state/redis/arguments.ts';
 import { hasArity } from '../../../../state/redis/command.ts';
-import { ADMIN_COMMANDS, denialOf } from '../../../../state/redis/dry-run.ts';
+import { ADMIN_COMMANDS } from '../../../../state/redis/command-names.ts';
+import { denialOf } from '../../../../state/redis/dry-run.ts';
+import type { PortCommandName } from '../../../../state/redis/port-commands.ts';
 import { channelKey } from '../../../../state/redis/pubsub.ts';
 import { rowOf } from '../../../../state/redis/table.ts';
 import type { LoggedDenial, ReadView } from '../../../service/kv-service.ts';
@@ -30,8 +32,8 @@ const isOpenUser = ({ principal }: RedisClient, name: string): boolean =>
   name === DEFAULT_USER && (principal.enforcedPermissions === null || principal.peer.isDefaultUser === true);
 
 /** The users that the client is allowed to see, by their Unicode names. Until authentication is enabled, every client is `default`. */
-function usersOf(client: RedisClient, view: ReadView): Map<string, Permissions> {
-  const users = view.userPermissions();
+function usersOf(client: RedisClient, view: ReadView, command: PortCommandName): Map<string, Permissions> {
+  const users = view.userPermissions(command);
   return client.principal.enforcedPermissions === null ? users.set(DEFAULT_USER, ALL_PERMISSIONS) : users;
 }
 
@@ -45,7 +47,7 @@ function rulesOf(
   const writable = new Set(patternsOf(permissions, 'write', prefix));
   const readable = patternsOf(permissions, 'read', prefix).filter((pattern) => !writable.has(pattern));
   const denied = new Set([
-    ...(permissions.mayAll('manage') ? [] : ADMIN_COMMANDS),
+    ...ADMIN_COMMANDS.filter((command) => !permissions.administers(command) && !permissions.denies(command)),
     ...(permissions.deniedCommands ?? []),
   ]);
   return {
@@ -60,7 +62,7 @@ function rulesOf(
 }
 
 function listUsers(client: RedisClient, view: ReadView): Reply {
-  const lines = Array.from(usersOf(client, view), ([name, permissions]) => {
+  const lines = Array.from(usersOf(client, view, 'acl|list'), ([name, permissions]) => {
     const { flags, keys, channels, commands } = rulesOf(client, name, permissions);
     const reset = channels.includes('&*') ? [] : ['resetchannels'];
     return ['user', encodeUtf8(name), ...flags, ...keys, ...reset, ...channels, ...commands].join(' ');
@@ -69,7 +71,7 @@ function listUsers(client: RedisClient, view: ReadView): Reply {
 }
 
 function getUser(client: RedisClient, view: ReadView, [, , name = '']: Args): Reply {
-  const permissions = usersOf(client, view).get(decodeUtf8(name));
+  const permissions = usersOf(client, view, 'acl|getuser').get(decodeUtf8(name));
   if (permissions === undefined) return null;
   const { flags, keys, channels, commands } = rulesOf(client, name, permissions);
   return map([
@@ -84,7 +86,7 @@ function dryRun(
   [, , user = '', ...args]: Args,
   all: Descriptions,
 ): Reply {
-  const permissions = usersOf(client, view).get(decodeUtf8(user));
+  const permissions = usersOf(client, view, 'acl|dryrun').get(decodeUtf8(user));
   if (permissions === undefined) return error(`ERR User '${user}' not found`);
   const command = all.get(`${option(args[0])}|${option(args[1])}`) ?? all.get(option(args[0]));
   if (command === undefined || (command.subcommands.length > 0 && args.length > 1))
@@ -154,7 +156,7 @@ export const aclHandlers = (commandsOf: (client: RedisClient) => Descriptions) =
   ({
     'acl|cat': (client, args) => listCategories(args, commandsOf(client)),
     'acl|users': reading((client, view) =>
-      Array.from(usersOf(client, view).keys(), (name) => encodeUtf8(name)).sort(),
+      Array.from(usersOf(client, view, 'acl|users').keys(), (name) => encodeUtf8(name)).sort(),
     ),
     'acl|list': reading(listUsers),
     'acl|getuser': reading(getUser),

@@ -1,6 +1,7 @@
 /** The commands that list, close and unblock the connections of all servers. */
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { OK, RedisError } from '../../../../api/redis/reply.ts';
+import type { PortCommandName } from '../../../../state/redis/port-commands.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
 import type { Handlers, RedisClient, ResultOrTask } from '../redis-client.ts';
@@ -49,14 +50,16 @@ export function describeClient(client: RedisClient, { input, commands, output }:
   return `${texts.join(' ')}\n`;
 }
 
-/** Applies an action to the clients of all servers. A user who is not an administrator reaches only that user's clients. */
+/** Applies an action to the clients of all servers. Unless it runs `command` as an administrator, a user reaches only that user's clients. */
 function onClients(
-  { principal, setup, isAdministrator }: RedisClient,
+  client: RedisClient,
+  command: PortCommandName,
   action: ClientsRequest['action'],
   candidates: Candidates,
   done: (lines: readonly string[]) => void,
 ): void {
-  const user = isAdministrator ? undefined : principal.user;
+  const { principal, setup } = client;
+  const user = client.administers(command) ? undefined : principal.user;
   setup.cluster.askAll({ ...candidates, action, user }, (lines) => principal.guard.run(done, lines));
 }
 
@@ -65,7 +68,9 @@ function listClients(client: RedisClient, args: readonly string[]): ResultOrTask
   if (selection instanceof RedisError) return selection;
   const { candidates, filter } = selection;
   return (done) =>
-    onClients(client, 'list', candidates, (lines) => done(verbatim(lines.filter(filter).join(''))));
+    onClients(client, 'client|list', 'list', candidates, (lines) =>
+      done(verbatim(lines.filter(filter).join(''))),
+    );
 }
 
 function killClients(client: RedisClient, args: readonly string[]): ResultOrTask {
@@ -74,7 +79,7 @@ function killClients(client: RedisClient, args: readonly string[]): ResultOrTask
   if (selection instanceof RedisError) return selection;
   const { candidates, filter } = selection;
   return (done) =>
-    onClients(client, 'list', candidates, (lines) => {
+    onClients(client, 'client|kill', 'list', candidates, (lines) => {
       const ids = new Set(lines.filter(filter).map(idOf));
       // The caller's own connection closes only after the reply.
       const isOwn = ids.delete(client.id);
@@ -94,7 +99,7 @@ function killAll(
   done: (count: number) => void,
 ): void {
   if (ids.length === 0) return done(count);
-  onClients(client, 'kill', { ids: ids.slice(0, IDS_MAX) }, ({ length }) =>
+  onClients(client, 'client|kill', 'kill', { ids: ids.slice(0, IDS_MAX) }, ({ length }) =>
     killAll(client, ids.slice(IDS_MAX), count + length, done),
   );
 }
@@ -111,7 +116,7 @@ function unblockClient(
   if (id === null) return NOT_AN_INTEGER;
   if (!Number.isSafeInteger(id)) return 0;
   const action = reason.toLowerCase() === 'error' ? 'unblock-with-error' : 'unblock';
-  return (done) => onClients(client, action, { ids: [id] }, ({ length }) => done(length));
+  return (done) => onClients(client, 'client|unblock', action, { ids: [id] }, ({ length }) => done(length));
 }
 
 export const clientsHandlers = {

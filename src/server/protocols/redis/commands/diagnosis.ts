@@ -3,6 +3,7 @@ import { encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
 import type { CommandRow } from '../../../../state/redis/command.ts';
+import type { PortCommandName } from '../../../../state/redis/port-commands.ts';
 import {
   joinSpikes,
   SLOW_LOG_LENGTH_MAX,
@@ -22,12 +23,15 @@ const ENTRIES_SHOWN = 10;
 const EVENT = 'command';
 const REDACTED = '(redacted)';
 
-/** Replies with what the slow logs of all servers answer. Users other than administrators get only their own entries, for readable keys. */
+/** Replies with what the slow logs of all servers answer. Unless they run `command` as administrators, users get only their own entries, for readable keys. */
 function fromSlowLogs(
-  { setup, principal, isAdministrator }: RedisClient,
+  client: RedisClient,
+  command: PortCommandName,
   question: SlowLogQuestion,
   reply: (answers: readonly SlowLogAnswer[]) => Reply,
 ): Task {
+  const { setup, principal } = client;
+  const isAdministrator = client.administers(command);
   const asked = isAdministrator
     ? question
     : { ...question, user: principal.user, limit: SLOW_LOG_LENGTH_MAX };
@@ -53,7 +57,7 @@ function getSlowLog(client: RedisClient, [, name, text, ...more]: Args): ResultO
   const count = text === undefined ? ENTRIES_SHOWN : parseInteger(text);
   if (count === null || count < -1) return error('ERR count should be greater than or equal to -1');
   const limit = count === -1 ? Infinity : count;
-  return fromSlowLogs(client, { limit: Math.min(limit, SLOW_LOG_LENGTH_MAX) }, (answers) =>
+  return fromSlowLogs(client, 'slowlog|get', { limit: Math.min(limit, SLOW_LOG_LENGTH_MAX) }, (answers) =>
     answers
       .flatMap(({ entries }) => entries)
       .sort((a, b) => b.id - a.id)
@@ -63,32 +67,43 @@ function getSlowLog(client: RedisClient, [, name, text, ...more]: Args): ResultO
 }
 
 const slowLogLength = (client: RedisClient): Task =>
-  fromSlowLogs(client, { limit: 0 }, (answers) => answers.reduce((sum, { length }) => sum + length, 0));
+  fromSlowLogs(client, 'slowlog|len', { limit: 0 }, (answers) =>
+    answers.reduce((sum, { length }) => sum + length, 0),
+  );
 
 const resetSlowLog = (client: RedisClient): ResultOrTask =>
   asAdministrator(client, 'slowlog|reset', (done) =>
-    fromSlowLogs(client, { limit: 0, reset: 'entries' }, () => OK)(done),
+    fromSlowLogs(client, 'slowlog|reset', { limit: 0, reset: 'entries' }, () => OK)(done),
   );
 
-const fromSpikes = (client: RedisClient, reply: (spikes: Spikes) => Reply, reset?: 'spikes'): ResultOrTask =>
-  asAdministrator(client, 'latency', (done) =>
-    fromSlowLogs(client, { limit: 0, reset }, (answers) =>
-      reply(joinSpikes(answers.map(({ spikes }) => spikes))),
-    )(done),
+const fromSpikes = (
+  client: RedisClient,
+  command: PortCommandName,
+  reply: (spikes: Spikes) => Reply,
+  reset?: 'spikes',
+): ResultOrTask =>
+  asAdministrator(
+    client,
+    command,
+    (done) =>
+      fromSlowLogs(client, command, { limit: 0, reset }, (answers) =>
+        reply(joinSpikes(answers.map(({ spikes }) => spikes))),
+      )(done),
+    'latency',
   );
 
 const latestSpike = (client: RedisClient): ResultOrTask =>
-  fromSpikes(client, ({ history, maxMs, sumMs, count }) =>
+  fromSpikes(client, 'latency|latest', ({ history, maxMs, sumMs, count }) =>
     history.slice(-1).map((spike) => [EVENT, ...spike, maxMs, sumMs, count]),
   );
 
 const spikeHistory = (client: RedisClient, [, , event]: Args): ResultOrTask =>
-  fromSpikes(client, ({ history }) => (event === EVENT ? history : []));
+  fromSpikes(client, 'latency|history', ({ history }) => (event === EVENT ? history : []));
 
 const resetSpikes = (client: RedisClient, [, , ...events]: Args): ResultOrTask =>
   events.length === 0 || events.includes(EVENT)
-    ? fromSpikes(client, ({ count }) => Math.min(1, count), 'spikes')
-    : fromSpikes(client, () => 0);
+    ? fromSpikes(client, 'latency|reset', ({ count }) => Math.min(1, count), 'spikes')
+    : fromSpikes(client, 'latency|reset', () => 0);
 
 function doctor(client: RedisClient): ResultOrTask {
   const thresholdMs = client.setup.service.activity.slowLog.settings['latency-monitor-threshold'];
@@ -103,7 +118,7 @@ function doctor(client: RedisClient): ResultOrTask {
       : `No command has run for ${thresholdMs} ms or longer.`;
   };
   const advice = 'kvraft slow-requests also shows the time that requests wait for disks and the network.';
-  return fromSpikes(client, (spikes) => verbatim(`${findingOf(spikes)}\n${advice}\n`));
+  return fromSpikes(client, 'latency|doctor', (spikes) => verbatim(`${findingOf(spikes)}\n${advice}\n`));
 }
 
 /** Like INFO, this describes one server. The name of a container stands for its subcommands. */

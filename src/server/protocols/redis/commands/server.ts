@@ -152,6 +152,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
           return isFull ? done(capacityError(change)) : next();
         },
         principal,
+        { isGranted: true },
       );
     };
     const setSettings = (): void =>
@@ -163,15 +164,16 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   });
 }
 
-/** Runs a command that requires an administrator. `action` names the command in a denial and in the audit log. */
+/** Runs a command that requires an administrator, or a role that allows it. `action` names it in a denial and in the audit log. */
 export function asAdministrator(
   client: RedisClient,
-  action: string,
+  command: string,
   run: (done: (result: Result) => void) => void,
+  action = command,
 ): ResultOrTask {
   const { setup, principal, deadlineMs } = client;
   return (done) =>
-    setup.service.authorize(principal, { type: 'admin', action }, deadlineMs, (denial) =>
+    setup.service.authorize(principal, { type: 'admin', action, command }, deadlineMs, (denial) =>
       denial === null ? run(done) : done(denial),
     );
 }
