@@ -172,7 +172,14 @@ const openToProtocols = {
     ...['commands', 'format/change-event', 'format/records', 'format/expiry', 'format/key-sizes'],
     ...['keys/range', 'past/key-changes', 'txn/select-keys', 'access/access', 'access/permissions'],
     ...['backup/format', 'backup/writer'],
-    ...['redis/table', 'redis/command', 'redis/arguments', 'redis/glob', 'redis/pubsub'],
+    ...[
+      'redis/table',
+      'redis/command',
+      'redis/command-names',
+      'redis/arguments',
+      'redis/glob',
+      'redis/pubsub',
+    ],
     ...['redis/dry-run', 'redis/flags', 'redis/key-spec', 'redis/port-commands', 'redis/cursors/format'],
   ],
   'server/service': [

@@ -24,6 +24,11 @@ export interface Grants {
   readonly deny?: readonly string[];
   /** Administrative Redis commands that the role's users can run as an administrator would, unless a role denies them. From release 6. */
   readonly allow?: readonly string[];
+  /**
+   * The role's users must call these Redis commands by other names, on a Redis port and in scripts. The names are lower-case byte strings.
+   * They serve as secrets, so no listing has them. From release 6.
+   */
+  readonly rename?: readonly (readonly [command: string, name: string])[];
 }
 
 /** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
@@ -248,6 +253,9 @@ const isRange = hasFields({
   right: (value) => value === 'read' || value === 'write' || value === 'both',
 });
 
+const isRenaming: Check = (value) =>
+  Array.isArray(value) && value.length === 2 && isCommandName(value[0]) && isPrefix(value[1]);
+
 export const isGrants: Check = hasFields({
   read: isPrefixes,
   write: isPrefixes,
@@ -256,13 +264,20 @@ export const isGrants: Check = hasFields({
   backup: isOptional((value) => value === true),
   deny: isOptional(isList(isCommandName, limits.roleCommandsMax)),
   allow: isOptional(isList(isCommandName, limits.roleCommandsMax)),
+  rename: isOptional(isList(isRenaming, limits.roleCommandsMax)),
 });
 
-export const isPasswordHash = hasFields({
+const hasPasswordFields = hasFields({
   salt: isBase64,
   hash: isBase64,
   cost: (value) => isList(isUintBelow(2 ** 24), 3)(value) && (value as readonly number[]).length === 3,
+  input: isOptional((value) => value === 'sha256' || value === 'none'),
+  others: isOptional(isList(isBase64, limits.userPasswordsMax - 1)),
 });
+
+export const isPasswordHash: Check = (value) =>
+  hasPasswordFields(value) &&
+  ((value as PasswordHash).others === undefined || (value as PasswordHash).input === 'sha256');
 
 const version = isOptional(isUintBelow(Number.MAX_SAFE_INTEGER));
 

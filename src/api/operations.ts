@@ -375,7 +375,10 @@ export function needOfChange(change: AccessChange): Need | null {
       return { name: 'changing this replicated setting', release: releaseOfChanges(change.settings) };
     case 'set-alarm':
       return need('changing an alarm', 'alarms');
+    case 'set-user':
+      return change.password?.input === undefined ? null : need('this form of passwords', 'passwordSets');
     case 'set-role':
+      if (change.grants.rename !== undefined) return need('renaming commands', 'renamedCommands');
       if (change.grants.allow !== undefined) return need('allowing commands', 'allowedCommands');
       if (change.grants.backup === true) return need('the backup permission', 'backupPermission');
       return change.grants.deny === undefined ? null : need('denying commands', 'deniedCommands');

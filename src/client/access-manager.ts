@@ -71,12 +71,12 @@ export class AccessManager implements Access {
         password: password === null ? null : await hashPassword(checkedPassword(password)),
       }),
     } as const;
-    await this.#change(change, options);
+    await this.change(change, options);
   }
 
   async removeUser(name: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'remove-user', user: checkedName(name, 'user') }, options);
+    await this.change({ action: 'remove-user', user: checkedName(name, 'user') }, options);
   }
 
   async setRole(name: string, options: RoleOptions): Promise<void> {
@@ -89,12 +89,12 @@ export class AccessManager implements Access {
         'UNSUPPORTED_VERSION',
         `this server is too old for ${newer}: upgrade it to kvraft 0.4.0 or later`,
       );
-    await this.#change(change, options);
+    await this.change(change, options);
   }
 
   async removeRole(name: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'remove-role', role: checkedRole(name) }, options);
+    await this.change({ action: 'remove-role', role: checkedRole(name) }, options);
   }
 
   async createToken(user: string, options: TokenOptions = {}): Promise<NewToken> {
@@ -112,25 +112,26 @@ export class AccessManager implements Access {
   ): Promise<void> {
     const change = { user: checkedName(user, 'user'), token: id, hash, ttlMs: ttlMs(options.ttl) };
     const label = options.label === undefined ? {} : { label: checkedLabel(options.label) };
-    await this.#change({ action: 'add-token', ...change, ...label }, options);
+    await this.change({ action: 'add-token', ...change, ...label }, options);
   }
 
   async removeToken(id: string, options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'remove-token', token: checkedTokenId(id) }, options);
+    await this.change({ action: 'remove-token', token: checkedTokenId(id) }, options);
   }
 
   async enable(options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'switch', on: true }, options);
+    await this.change({ action: 'switch', on: true }, options);
   }
 
   async disable(options: CallOptions = {}): Promise<void> {
     checkOptions(options, optionNames.call);
-    await this.#change({ action: 'switch', on: false }, options);
+    await this.change({ action: 'switch', on: false }, options);
   }
 
-  #change(change: UserChange, options: CallOptions): Promise<void> {
+  /** Sends a change in its stored form. This is not part of the public interface. */
+  change(change: UserChange, options: CallOptions = {}): Promise<void> {
     return changeAccess(this.#sender, change, options);
   }
 }

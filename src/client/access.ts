@@ -75,6 +75,8 @@ export interface UserInfo {
   readonly name: string;
   readonly roles: readonly string[];
   readonly hasPassword: boolean;
+  /** Present for a user of `kvraft redis-server` with the rule `nopass`. */
+  readonly acceptsAnyPassword?: true;
   readonly tokens: readonly TokenInfo[];
 }
 

@@ -83,6 +83,7 @@ export const limits = {
   alarmsMax: 64,
   userRolesMax: 100,
   userTokensMax: 100,
+  userPasswordsMax: 16,
   /** The limit on a role's prefixes, separately for read, write and manage. */
   rolePrefixesMax: 100,
   roleRangesMax: 1_000,

@@ -1,13 +1,31 @@
-import { randomBytes, scrypt, type ScryptOptions } from 'node:crypto';
+import { createHash, randomBytes, scrypt, type ScryptOptions } from 'node:crypto';
 import { oneAtATime } from '../base/one-at-a-time.ts';
 
-/** The stored form of a password. */
+/** The stored form of a user's passwords. */
 export interface PasswordHash {
   /** Base64, like the hash. */
   readonly salt: string;
   readonly hash: string;
   /** The scrypt parameters: cost, block size, parallelization. */
   readonly cost: readonly [n: number, r: number, p: number];
+  /** What scrypt receives instead of the password: its SHA-256 digest in hexadecimal, or nothing, so that any password matches. From release 6. */
+  readonly input?: 'sha256' | 'none';
+  /** With `sha256`: the hashes of further passwords. They share the salt, so a login takes one computation. */
+  readonly others?: readonly string[];
+}
+
+/** One password, or those of a Redis user: their SHA-256 digests in hexadecimal, or any password. */
+export type Passwords =
+  | string
+  | { readonly input: 'sha256'; readonly digests: readonly string[] }
+  | { readonly input: 'none' };
+
+export const sha256Of = (text: string): string => createHash('sha256').update(text).digest('hex');
+
+/** The text that a `PasswordHasher` must check for a login with this password. */
+export function inputOf(password: string, hash: PasswordHash | null): string {
+  if (hash?.input === undefined) return password.normalize('NFC');
+  return hash.input === 'sha256' ? sha256Of(password) : '';
 }
 
 /** How a server hashes and checks passwords. Both methods call back in a later turn, with null if the computation failed. */
@@ -30,17 +48,32 @@ export const scryptOptions = ([N, r, p]: PasswordHash['cost']): ScryptOptions =>
   maxmem: MEMORY_BYTES_MAX,
 });
 
-/**
- * Hashes a password in a client; servers use `PasswordThread`. Calls run one at a time, because an embedded server shares the libuv
- * thread pool with its application.
- */
-export const hashPassword: (password: string) => Promise<PasswordHash> = oneAtATime((password: string) => {
-  const salt = randomBytes(SALT_BYTES);
-  return new Promise<PasswordHash>((resolve, reject) => {
-    scrypt(password.normalize('NFC'), salt, HASH_BYTES, scryptOptions(COST), (error, hash) => {
-      if (error === null)
-        resolve({ salt: salt.toString('base64'), hash: hash.toString('base64'), cost: COST });
-      else reject(error);
-    });
-  });
-});
+/** Calls run one at a time, because an embedded server shares the libuv thread pool with its application. */
+const derive = oneAtATime(
+  (input: string, salt: Uint8Array) =>
+    new Promise<string>((resolve, reject) => {
+      scrypt(input.normalize('NFC'), salt, HASH_BYTES, scryptOptions(COST), (error, hash) => {
+        if (error === null) resolve(hash.toString('base64'));
+        else reject(error);
+      });
+    }),
+);
+
+/** Hashes passwords in a client; servers use `PasswordThread`. */
+export async function hashPassword(
+  passwords: Passwords,
+  salt: Buffer = randomBytes(SALT_BYTES),
+): Promise<PasswordHash> {
+  const common = { salt: salt.toString('base64'), hash: '', cost: COST };
+  if (typeof passwords === 'string') return { ...common, hash: await derive(passwords, salt) };
+  const inputs = passwords.input === 'none' ? [''] : passwords.digests.toSorted();
+  const [hash = '', ...others] = await Promise.all(inputs.map((input) => derive(input, salt)));
+  return { ...common, hash, input: passwords.input, ...(others.length > 0 && { others }) };
+}
+
+/** Whether a stored hash accepts exactly these passwords. */
+export async function isHashOf(passwords: Passwords, stored: PasswordHash): Promise<boolean> {
+  const textOf = ({ hash, cost, input, others }: PasswordHash): string =>
+    JSON.stringify([hash, cost, input, others]);
+  return textOf(await hashPassword(passwords, Buffer.from(stored.salt, 'base64'))) === textOf(stored);
+}

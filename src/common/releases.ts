@@ -179,6 +179,10 @@ const FEATURES = {
   allowedCommands: 6,
   /** `redis.acl_check_cmd` checks the subcommands of SLOWLOG and LATENCY, and knows all commands that require an administrator. */
   exactAclChecks: 6,
+  /** A user can have several passwords, known by their SHA-256 digests, or accept any password. */
+  passwordSets: 6,
+  /** A role can rename Redis commands. */
+  renamedCommands: 6,
   /** The leader limits the size of caches while the disks are short of space. */
   diskEviction: 6,
   /** A quota can turn the history of its keys' values off. */

@@ -43,6 +43,8 @@ export interface User {
   readonly name: string;
   readonly roles: readonly string[];
   readonly hasPassword: boolean;
+  /** True for a user of `kvraft redis-server` with the rule `nopass`. */
+  readonly acceptsAnyPassword?: boolean | undefined;
   readonly tokens: readonly Token[];
 }
 

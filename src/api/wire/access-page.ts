@@ -31,10 +31,11 @@ export interface ShownUser {
   readonly name: string;
   readonly roles: readonly string[];
   readonly hasPassword: boolean;
+  readonly acceptsAnyPassword?: true;
   readonly tokens: readonly ShownToken[];
 }
 
-export interface ShownRole extends Grants {
+export interface ShownRole extends Omit<Grants, 'rename'> {
   readonly name: string;
 }
 

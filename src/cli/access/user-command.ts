@@ -101,9 +101,9 @@ export function registerUser(program: Command, session: ClientSession): void {
     );
 }
 
-function rowOf({ name, roles, hasPassword, tokens }: UserInfo): string[] {
+function rowOf({ name, roles, hasPassword, acceptsAnyPassword, tokens }: UserInfo): string[] {
   const methods = [
-    ...(hasPassword ? ['password'] : []),
+    ...(hasPassword ? [acceptsAnyPassword ? 'any password' : 'password'] : []),
     ...(tokens.length > 0 ? [counted(tokens.length, 'token')] : []),
   ];
   return [name, roles.join(', ') || '-', methods.join(', ') || 'certificate'];

@@ -1,15 +1,14 @@
 /** Translates `requirepass`, Redis's ACL rules and `rename-command` to users with key prefixes and denied commands. */
-import { createHash } from 'node:crypto';
 import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
 import { checkedName } from '../../api/wire/access-changes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { CATEGORIES } from '../../server/protocols/redis/commands/descriptions.ts';
-import { leftOut } from '../../server/protocols/redis/commands/introspection.ts';
-import { allDescriptions } from '../../server/protocols/redis/dispatch.ts';
+import { limits } from '../../common/limits.ts';
+import { sha256Of, type Passwords } from '../../common/password-hash.ts';
 import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
 import { ALLOWABLE_COMMANDS } from '../../state/redis/command-names.ts';
 import { channelKey } from '../../state/redis/pubsub.ts';
+import { commandsOf, DENIABLE, disabledIn, SET_USER } from './command-rules.ts';
 import type { Settings } from './settings.ts';
 import { invalid, refusal, type Directive } from './syntax.ts';
 import { password, refuse } from './values.ts';
@@ -20,7 +19,7 @@ export const OPERATOR = 'kvraft';
 export interface RedisUser {
   readonly name: string;
   /** Null only for a user `default` that needs none. */
-  readonly password: string | null;
+  readonly password: Passwords | null;
   /** Whether the user has all keys and all channels. */
   readonly hasAllData: boolean;
   /** Whether the user could give itself any permission in Redis. */
@@ -42,51 +41,6 @@ interface Grants {
   readonly writable: Set<string>;
   readonly channels: Set<string>;
   readonly commands: Set<string>;
-}
-
-const DESCRIPTIONS = allDescriptions();
-
-/** The commands that a role can deny. A container that also runs alone, such as COMMAND, cannot be denied without its subcommands. */
-const DENIABLE = [...DESCRIPTIONS.values()].filter(
-  ({ name, flags, subcommands }) =>
-    subcommands.length === 0 && !flags.includes('no_auth') && !name.endsWith('|help'),
-);
-
-/** kvraft lacks this command, but it decides whether a user is an administrator. */
-const SET_USER = { name: 'acl|setuser', categories: ['admin', 'slow', 'dangerous'] };
-
-/** The categories of commands that kvraft lacks. */
-const OTHER_CATEGORIES = /^(json|search|timeseries|bloom|cuckoo|cms|topk|tdigest|array)$/;
-
-const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
-
-/** Returns the commands that a name or an `@category` stands for, or null if it is unknown. */
-function commandsOf(given: string): string[] | null {
-  const name = given.toLowerCase();
-  const category = name.startsWith('@') ? name.slice(1) : null;
-  const isKnown =
-    category === null
-      ? DESCRIPTIONS.has(name) || leftOut(name.split('|')) !== null
-      : category === 'all' || CATEGORIES.includes(category) || OTHER_CATEGORIES.test(category);
-  if (!isKnown) return null;
-  return [...DENIABLE, SET_USER]
-    .filter((command) =>
-      category === null
-        ? command.name === name || command.name.startsWith(`${name}|`)
-        : category === 'all' || command.categories.includes(category),
-    )
-    .map((command) => command.name);
-}
-
-/** The commands that `rename-command` removes. */
-export function disabledBy(command: string, newName: string): string[] {
-  const commands = commandsOf(command);
-  if (commands === null || /[@|]/.test(command))
-    return refuse(`kvraft does not know the command ${command}: correct or remove the line`);
-  if (DESCRIPTIONS.get(command.toLowerCase())?.flags.includes('no_auth') === true)
-    return refuse(`${command} cannot be disabled: remove the line`);
-  if (newName === '' || commands.length === 0) return commands;
-  return refuse(`kvraft cannot rename ${command}: disable it with "", or allow it only to one user`);
 }
 
 function prefixOf(pattern: string): string {
@@ -122,9 +76,9 @@ function applyRule(grants: Grants, rule: string): void {
   else if (word === 'resetchannels') channels.clear();
   else if (sign === '>' || sign === '#') {
     grants.needsPassword = true;
-    if (sign === '>') passwords.set(hashOf(password(rest)), password(rest));
+    if (sign === '>') passwords.set(sha256Of(password(rest)), password(rest));
     else if (!passwords.has(rest)) passwords.set(rest, null);
-  } else if (sign === '<' || sign === '!') passwords.delete(sign === '<' ? hashOf(decodeUtf8(rest)) : rest);
+  } else if (sign === '<' || sign === '!') passwords.delete(sign === '<' ? sha256Of(decodeUtf8(rest)) : rest);
   else if (pattern !== undefined) (rights?.length === 1 ? readable : writable).add(prefixOf(pattern));
   else if (sign === '&') channels.add(prefixOf(rest));
   // Allowing a command that kvraft lacks is harmless, but denying one can be a misspelling.
@@ -140,21 +94,26 @@ function applyRule(grants: Grants, rule: string): void {
 }
 
 /** A Redis that has rewritten its configuration has both `requirepass` and a rule with the hash of that password. */
-function passwordOf(name: string, { needsPassword, passwords }: Grants, required: string): string | null {
+function passwordOf(name: string, { needsPassword, passwords }: Grants, required: string): Passwords | null {
   const isDefault = name === DEFAULT_USER;
   if (!needsPassword) {
-    if (!isDefault) refuse('only the user default can have nopass: give this user a password');
+    if (!isDefault) return { input: 'none' };
     return required === '' ? null : refuse('nopass contradicts requirepass: remove one of them');
   }
-  if (passwords.size > 1)
-    refuse('a user can have only one password: remove the others, or add a user for each');
-  const [[hash, text]] = [...passwords] as [[string, string | null]];
-  if (isDefault && required !== '')
-    return hash === hashOf(required)
-      ? required
-      : refuse('this password contradicts requirepass: remove one of them');
-  if (text === '') refuse('the password is empty');
-  return text ?? refuse('kvraft cannot use the hash of a password: write >password instead');
+  if (isDefault && required !== '') {
+    if (!passwords.has(sha256Of(required)))
+      refuse('this password contradicts requirepass: remove one of them');
+    passwords.set(sha256Of(required), required);
+  }
+  const digests = [...passwords.keys()];
+  if (digests.includes(sha256Of(''))) refuse('the password is empty');
+  if (!digests.every((digest) => /^[0-9a-f]{64}$/.test(digest)))
+    refuse('the hash of a password must be its SHA-256, as 64 hexadecimal digits in lower case');
+  if (digests.length > limits.userPasswordsMax)
+    refuse(`a user can have at most ${limits.userPasswordsMax} passwords`);
+  // Every cluster version can store one password that is known as text.
+  const [only = null] = digests.length === 1 ? passwords.values() : [];
+  return only ?? { input: 'sha256', digests };
 }
 
 /** Returns null for a user that cannot log in. */
@@ -169,7 +128,7 @@ function userOf(name: string, rules: readonly string[], settings: Settings): Red
   if (!grants.isOn || (grants.needsPassword && grants.passwords.size === 0)) return null;
   const { readable, writable, channels, commands } = grants;
   const managesUsers = commands.has(SET_USER.name);
-  for (const disabled of settings.disabled) commands.delete(disabled);
+  for (const disabled of disabledIn(settings)) commands.delete(disabled);
   const inDatabases = (prefixes: Set<string>): string[] =>
     [...prefixes].flatMap((prefix) => DATABASE_PREFIXES.map((database) => database + prefix));
   const deniesAllOf = (container: string): boolean =>
@@ -211,7 +170,7 @@ export function usersOf(settings: Settings, declarations: readonly Directive[]):
       throw error instanceof KvraftError ? refusal(directive, `${name}: ${error.message}`) : error;
     }
   }
-  const login = settings.password === '' ? 'nopass' : `#${hashOf(settings.password)}`;
+  const login = settings.password === '' ? 'nopass' : `#${sha256Of(settings.password)}`;
   if (!users.has(DEFAULT_USER))
     users.set(DEFAULT_USER, userOf(DEFAULT_USER, ['on', login, '~*', '&*', '+@all'], settings));
   return [...users.values()].filter((user) => user !== null);

@@ -7,7 +7,7 @@ import { parseMaxmemory } from '../../server/protocols/redis/commands/maxmemory.
 import { parseOutputLimits } from '../../server/protocols/redis/commands/output-limits.ts';
 import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
 import { normalizeEvents } from '../../state/redis/pubsub.ts';
-import { disabledBy } from './acl.ts';
+import { renameCommand } from './command-rules.ts';
 import type { Settings } from './settings.ts';
 import { COMMAND_LINE, type Directive } from './syntax.ts';
 import { fileName, integer, isYes, oneOf, password, refuse } from './values.ts';
@@ -179,8 +179,8 @@ const access: readonly Row[] = [
   }),
   translated(
     'rename-command',
-    'with `""`, denies the command to all those users; another name is refused',
-    ({ disabled }, value, { values }) => disabled.push(...disabledBy(value, values[1] ?? '')),
+    '[renames](#renamed-commands) the command for all those users, or with `""` denies it',
+    (settings, value, { values }) => renameCommand(settings, value, values[1] ?? ''),
   ),
   translated(
     'enable-debug-command enable-module-command enable-protected-configs enable-debug-assert',

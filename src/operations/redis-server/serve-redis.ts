@@ -11,6 +11,7 @@ import type { RunningServer, ServerIncarnation } from '../../server/runtime/serv
 import { connectAsOwner } from '../serve/owner-client.ts';
 import { readDeclarations } from './acl-file.ts';
 import { usersOf, type RedisUser } from './acl.ts';
+import { renamingsOf } from './command-rules.ts';
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
 import { checkEnvironment, redisRunningIn } from './surroundings.ts';
@@ -170,7 +171,13 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
       const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
       try {
         if (plan !== null) await load(plan, volume, client, translation, logger);
-        await setUsers(server, client, users, volume.tokenFile, logger);
+        await setUsers(
+          server,
+          client,
+          { users, renamings: renamingsOf(translation) },
+          volume.tokenFile,
+          logger,
+        );
       } finally {
         await client.close();
       }

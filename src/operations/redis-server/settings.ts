@@ -22,8 +22,8 @@ export interface Settings {
   users: Directive[];
   aclFile: string;
   grantsChannels: boolean;
-  /** The commands that `rename-command` removes. */
-  disabled: string[];
+  /** The new name of each command of `rename-command`, in lower case. An empty one removes the command. */
+  renamed: Map<string, string>;
   connectionsMax: number;
   idleSecondsMax: number;
   outputLimits: RedisSettings['outputLimits'];
@@ -54,7 +54,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   users: [],
   aclFile: '',
   grantsChannels: false,
-  disabled: [],
+  renamed: new Map(),
   connectionsMax: 0,
   idleSecondsMax: 0,
   outputLimits: {},

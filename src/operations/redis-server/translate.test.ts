@@ -7,8 +7,10 @@ import fc from 'fast-check';
 import { DIRECTIVES_PAGE, directivesPage } from '#test/support/directives-reference.js';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { sha256Of } from '../../common/password-hash.ts';
 import { readDeclarations } from './acl-file.ts';
 import { usersOf, type RedisUser } from './acl.ts';
+import { renamingsOf } from './command-rules.ts';
 import { namesOf, ROWS } from './directives.ts';
 import { parseFlags } from './syntax.ts';
 import { rowOf, translate, type Translation } from './translate.ts';
@@ -106,11 +108,13 @@ test('a refusal names the place and the reason, but no password', () => {
     ['maxmemory much', /memory value/],
     ['dbfilename ../a', /without a directory/],
     ['dir absent', /there is no directory/],
-    ['rename-command CONFIG secret', /cannot rename CONFIG/],
+    ['rename-command CONFIG secret\nrename-command KEYS SECRET', /another command has the new name/],
+    ['rename-command CONFIG get', /another command has the new name/],
+    ['rename-command AUTH secret', /cannot be disabled or renamed/],
     ['rename-command FLUSHAL ""', /does not know the command/],
-    ['user a on nopass', /only the user default/],
-    ['user a on >secret >other', /only one password/],
-    [`user a on #${'0'.repeat(64)}`, /hash of a password/],
+    [`user a on ${Array.from({ length: 17 }, (_, at) => `>secret${at}`).join(' ')}`, /at most 16 passwords/],
+    ['user a on >secret >', /password is empty/],
+    [`user a on #${'A'.repeat(64)}`, /hash of a password/],
     ['user a on >secret ~a*b', /only prefixes/],
     ['user a on >secret %W~*', /cannot express the rule %W/],
     ['user a on >secret (~a* +get)', /cannot express/],
@@ -141,6 +145,27 @@ test('an aclfile without the user default keeps requirepass', () => {
     ],
   );
   assert.ok(users.every(({ deny }) => deny.includes('get')));
+});
+
+test('passwords are kept as text if possible, and otherwise as digests', () => {
+  const [one, two] = [sha256Of('one'), sha256Of('two')];
+  const passwordOf = (text: string): unknown => usersIn(text)[0]?.password;
+  for (const rules of ['>one', `#${one} >one`, `>one >two !${two}`, `#${two} >one <two`, 'nopass >one'])
+    assert.equal(passwordOf(`user a on ${rules}`), 'one', rules);
+  assert.deepEqual(passwordOf(`user a on #${one}`), { input: 'sha256', digests: [one] });
+  assert.deepEqual(passwordOf(`requirepass one\nuser default on #${one} >two`), {
+    input: 'sha256',
+    digests: [one, two],
+  });
+  assert.deepEqual(passwordOf('user a on >one nopass'), { input: 'none' });
+});
+
+test('rename-command follows earlier lines, and never brings a removed command back', () => {
+  const lines = ['CONFIG a', 'A b', 'KEYS ""', 'KEYS c', 'GET ""', 'SET get', 'FCALL d'];
+  assert.deepEqual(renamingsOf(ofFile(lines.map((line) => `rename-command ${line}\n`).join(''))), [
+    ['config', 'b'],
+    ['set', 'get'],
+  ]);
 });
 
 test('rules in the argument of the name are refused, instead of leaving the server open', () => {

@@ -1,8 +1,12 @@
 /** Gives the server the users of its `redis.conf`. Authentication is always on, so that its other ports are no way around them. */
 import { existsSync, readFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import type { Grants } from '../../api/access-change.ts';
+import { assert } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
+import { AccessManager } from '../../client/access-manager.ts';
 import type { Client } from '../../client/index.ts';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
@@ -17,6 +21,14 @@ import { invalid } from './syntax.ts';
 
 /** Marks the roles that the configuration defines, and through them its users. */
 const ROLE_PREFIX = 'redis.conf/';
+
+/** All users of the configuration have this role if it renames commands. */
+const RENAMING_ROLE = `${ROLE_PREFIX}rename-command`;
+
+interface Declared {
+  readonly users: readonly RedisUser[];
+  readonly renamings: NonNullable<Grants['rename']>;
+}
 
 const UPGRADE = 'you run kvraft upgrade --finish and restart the server';
 
@@ -42,12 +54,30 @@ function rolesOf(user: RedisUser, release: number): { readonly name: string }[] 
 }
 
 /** What the configuration grants, but the cluster version does not support. */
-function* warningsOf(users: readonly RedisUser[], release: number): Generator<string> {
+function* warningsOf({ users, renamings }: Declared, release: number): Generator<string> {
+  if (!supports(release, 'renamedCommands'))
+    for (const [command] of renamings) yield `the renamed command ${command} is disabled`;
   for (const user of users) {
     if (supports(release, 'allowedCommands') || isAdministrator(user, release)) continue;
     const missing = user.allow.filter((command) => ADMIN_COMMANDS.includes(command));
     if (missing.length > 0) yield `the user ${user.name} cannot run ${missing.join(', ')}`;
   }
+}
+
+function checkPasswords(users: readonly RedisUser[], release: number): void {
+  const user = users.find(({ password }) => password !== null && typeof password !== 'string');
+  if (user === undefined || supports(release, 'passwordSets')) return;
+  throw invalid(
+    `the user ${user.name} can have only one >password until the upgrade is finished: start with that, run kvraft upgrade --finish, and then restore its rules`,
+  );
+}
+
+/** Without the support for new names, the original ones must still not work. */
+function renamingGrants({ renamings }: Declared, release: number): Grants {
+  const none = { read: [], write: [], manage: [] };
+  return supports(release, 'renamedCommands')
+    ? { ...none, rename: renamings }
+    : { ...none, deny: renamings.map(([command]) => command) };
 }
 
 function tokenIn(file: string): { readonly id: string; readonly hash: string } {
@@ -62,17 +92,26 @@ function tokenIn(file: string): { readonly id: string; readonly hash: string } {
 export async function setUsers(
   server: RunningServer,
   { access }: Client,
-  users: readonly RedisUser[],
+  configured: Declared,
   tokenFile: string,
   logger: Logger,
 ): Promise<void> {
   const token = tokenIn(tokenFile);
   const current = await access.list();
   const { release } = server;
+  const { users, renamings } = configured;
+  checkPasswords(users, release);
+  const shared = renamings.length === 0 ? [] : [RENAMING_ROLE];
+  const grants = renamingGrants(configured, release);
+  assert(access instanceof AccessManager, 'a client has an AccessManager');
+  for (const role of shared)
+    if (!isDeepStrictEqual(server.access.roles.get(role), grants))
+      await access.change({ action: 'set-role', role, grants });
   const accountOf = (user: RedisUser): object => ({
     name: user.name,
     roles: [
       ...(isAdministrator(user, release) ? [ADMIN] : []),
+      ...shared,
       ...rolesOf(user, release).map(({ name }) => name),
     ],
   });
@@ -94,7 +133,8 @@ export async function setUsers(
     if (roles.some(isDeclared) && !users.some((user) => user.name === name)) await access.removeUser(name);
   }
   for (const { name } of current.roles)
-    if (isDeclared(name) && !declared.roles.some((role) => role.name === name)) await access.removeRole(name);
+    if (isDeclared(name) && !shared.includes(name) && !declared.roles.some((role) => role.name === name))
+      await access.removeRole(name);
   if (!current.isOn) await access.enable();
-  for (const warning of warningsOf(users, release)) logger.warn({}, `${warning} until ${UPGRADE}`);
+  for (const warning of warningsOf(configured, release)) logger.warn({}, `${warning} until ${UPGRADE}`);
 }

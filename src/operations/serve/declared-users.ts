@@ -4,6 +4,7 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText } from '../../common/input/text.ts';
 import { limits } from '../../common/limits.ts';
+import { hashPassword, isHashOf, type Passwords } from '../../common/password-hash.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { AccessManager } from '../../client/access-manager.ts';
@@ -42,7 +43,7 @@ const declaration = record({ required: flag, ...usersAndRoles });
 export type DeclaredAccess = ReturnType<typeof declaredAccess.read>;
 type Declaration = ReturnType<typeof declaration.read>;
 type User = Declaration['users'][number];
-type Server = Pick<RunningServer, 'accept' | 'status'>;
+type Server = Pick<RunningServer, 'accept' | 'status' | 'access'>;
 
 /**
  * Keeps the users and roles of a cluster as a file declares them. It never removes any, and leaves those that
@@ -134,7 +135,7 @@ export async function applyUsers(
   access: Access,
   current: AccessInfo,
   { roles, users }: DeclaredAccess,
-  passwords: readonly ReturnType<typeof passwordOf>[] = users.map(passwordOf),
+  passwords: readonly (Passwords | null | Error)[] = users.map(passwordOf),
 ): Promise<string[]> {
   assert(access instanceof AccessManager, 'a client has an AccessManager');
   const failures: string[] = [];
@@ -152,16 +153,15 @@ export async function applyUsers(
   }
   const setUser = async (
     { name, roles, tokens = [] }: User,
-    password: string | null | Error,
+    password: Passwords | null | Error,
   ): Promise<void> => {
     if (password instanceof Error) throw password;
     const user = current.users.find((each) => each.name === name);
+    const stored = server.access.users.get(name)?.password ?? null;
     // Setting the same password again would end the user's logins.
     const hasThisPassword =
-      password === null
-        ? user?.hasPassword === false
-        : user?.hasPassword === true && (await canLogIn(server, name, password));
-    if (!hasThisPassword) await access.setUser(name, { roles, password });
+      password === null ? user?.hasPassword === false : stored !== null && (await isHashOf(password, stored));
+    if (!hasThisPassword) await setPassword(access, name, roles, password);
     else if (!isSame(user?.roles.toSorted(), roles.toSorted())) await access.setUser(name, { roles });
     for (const token of tokens)
       if (user?.tokens.some(({ id }) => id === token.id) !== true) await access.addToken(name, token);
@@ -171,14 +171,14 @@ export async function applyUsers(
   return failures;
 }
 
-const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
-
-async function canLogIn(server: Server, user: string, password: string): Promise<boolean> {
-  try {
-    await (await connectAsOwner(server, TIMEOUT_MS, { user, password })).close();
-    return true;
-  } catch (error) {
-    if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') return false;
-    throw error;
-  }
+async function setPassword(
+  access: AccessManager,
+  user: string,
+  roles: readonly string[],
+  password: Passwords | null,
+): Promise<void> {
+  if (password === null || typeof password === 'string') await access.setUser(user, { roles, password });
+  else await access.change({ action: 'set-user', user, roles, password: await hashPassword(password) });
 }
+
+const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);

@@ -53,6 +53,7 @@ import type { KnownAddresses } from '../members/known-addresses.ts';
 import { logReach, serverPortWarnings, type Reach } from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
 import { ReadSharing } from '../cluster/read-sharing.ts';
+import type { AccessView } from '../../state/access/access.ts';
 import { ClockCheck } from '../status/clock-check.ts';
 import { mappedFileBytesMax } from '../../replication/store/lmdb-map-size.ts';
 import { ProgressMarker } from '../host/progress-mark.ts';
@@ -119,6 +120,8 @@ export interface RunningServer {
   readonly version: number;
   /** The cluster version. */
   readonly release: number;
+  /** The users and roles, as far as this server has applied the log. */
+  readonly access: AccessView;
   /** Transfers leadership, finishes the requests in flight and closes everything. */
   stop(): Promise<void>;
 }
@@ -469,6 +472,10 @@ export class Server implements OpenServer {
   get others(): readonly Address[] {
     const { serverId } = this.#setup;
     return [...this.#directory.peers].flatMap(([id, addresses]) => (id === serverId ? [] : addresses));
+  }
+
+  get access(): AccessView {
+    return this.#open.machine.access;
   }
 
   get release(): number {

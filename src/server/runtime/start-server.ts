@@ -145,6 +145,9 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     get version() {
       return server.version;
     },
+    get access() {
+      return server.access;
+    },
     get release() {
       return server.release;
     },

@@ -62,13 +62,21 @@ export class PasswordThread implements PasswordHasher {
     );
   }
 
-  check(password: string, { salt, hash, cost }: PasswordHash, done: (matches: boolean | null) => void): void {
+  check(
+    password: string,
+    { salt, hash, cost, others = [] }: PasswordHash,
+    done: (matches: boolean | null) => void,
+  ): void {
     const [n, r, p] = cost;
     // Node.js replaces a zero with its default.
     if ((n || 2 ** 14) * (r || 8) * (p || 1) > WORK_MAX) return this.#clock.defer(() => done(false));
-    const wanted = Buffer.from(hash, 'base64');
+    const wanted = [hash, ...others].map((each) => Buffer.from(each, 'base64'));
     this.#derive(password, Buffer.from(salt, 'base64'), cost, (key) =>
-      done(key && key.length === HASH_BYTES && wanted.length === HASH_BYTES && timingSafeEqual(wanted, key)),
+      done(
+        key &&
+          key.length === HASH_BYTES &&
+          wanted.some((each) => each.length === HASH_BYTES && timingSafeEqual(each, key)),
+      ),
     );
   }
 

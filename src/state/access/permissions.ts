@@ -1,3 +1,4 @@
+import { limits } from '../../common/limits.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import type { Grants, KeyRange, PermissionLevel } from '../../api/access-change.ts';
 
@@ -8,6 +9,8 @@ export class Permissions {
   /** The Redis commands that any of the user's roles denies, or null if there are none. */
   readonly deniedCommands: ReadonlySet<string> | null;
   readonly #allowedCommands: ReadonlySet<string>;
+  /** The command that each new name stands for, and null for the names that are no longer valid. Null if no role renames one. */
+  readonly #commandsByName: ReadonlyMap<string, string | null> | null;
   readonly #ranges: Readonly<Record<PermissionLevel, readonly KeyRange[]>>;
 
   constructor(all: readonly Grants[]) {
@@ -24,6 +27,23 @@ export class Permissions {
     const denied = all.flatMap(({ deny = [] }) => deny);
     this.deniedCommands = denied.length === 0 ? null : new Set(denied);
     this.#allowedCommands = new Set(all.flatMap(({ allow = [] }) => allow));
+    const renamed = all.flatMap(({ rename = [] }) => rename);
+    this.#commandsByName =
+      renamed.length === 0
+        ? null
+        : new Map<string, string | null>([
+            ...renamed.map(([command]) => [command, null] as const),
+            ...renamed.map(([command, name]) => [name, command] as const),
+          ]);
+  }
+
+  /** Gives a Redis command its original name. Returns null if the user has called a renamed command by that name. */
+  withOriginalName(args: readonly string[]): readonly string[] | null {
+    if (this.#commandsByName === null) return args;
+    const name = args[0] ?? '';
+    const command =
+      name.length > limits.prefixBytesMax ? undefined : this.#commandsByName.get(name.toLowerCase());
+    return command === undefined ? args : command === null ? null : args.with(0, command);
   }
 
   /** Whether a role denies a Redis command, which is named as in its row. A denied container covers its subcommands. */

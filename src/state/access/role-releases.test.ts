@@ -13,6 +13,7 @@ for (const [name, grants, since] of [
   ['the backup permission', { ...none, backup: true }, 4],
   ['denying commands', { ...none, deny: ['flushall'] }, 4],
   ['allowing commands', { ...none, backup: true, allow: ['monitor'] }, 6],
+  ['renaming commands', { ...none, rename: [['keys', 'other']] }, 6],
 ] as const) {
   test(`${name} needs release ${since}`, () => {
     const ops = [{ op: 'access', change: { action: 'set-role', role: 'saver', grants } }] as const;

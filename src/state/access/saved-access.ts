@@ -71,6 +71,7 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEAS
     return (
       key.startsWith(namespaces.user) &&
       isUser(value) &&
+      isSupported({ action: 'set-user', user: name, password: (value as User).password }, release) &&
       (supports(release, 'tokenDetails') || !hasTokenDetails(value as User))
     );
   return isGrants(value) && isSupported({ action: 'set-role', role: name, grants: value as Grants }, release);

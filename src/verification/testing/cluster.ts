@@ -318,14 +318,14 @@ const closed = (): KvraftError => new KvraftError('CLOSED', 'the test cluster wa
 /** Checks the scrypt hashes that the typed client stores. A test cluster starts no threads, so the check is synchronous. */
 const scryptPasswords = (clock: Clock): PasswordHasher => ({
   hash: (password, done) => void hashPassword(password).then(done, () => done(null)),
-  check(password, { salt, hash, cost }, done) {
+  check(password, { salt, hash, cost, others = [] }, done) {
     const key = scryptSync(
       password.normalize('NFC'),
       Buffer.from(salt, 'base64'),
       HASH_BYTES,
       scryptOptions(cost),
     );
-    clock.defer(() => done(key.toString('base64') === hash));
+    clock.defer(() => done([hash, ...others].includes(key.toString('base64'))));
   },
 });
 

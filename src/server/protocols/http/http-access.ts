@@ -121,6 +121,7 @@ const pageShape = record({
       name: text,
       roles: roleNames,
       hasPassword: flag,
+      acceptsAnyPassword: optional(flag),
       tokens: list(
         record({
           id: text,
@@ -227,6 +228,7 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
     token: tokenOf(login),
     users: page.users.map(({ tokens, ...user }) => ({
       ...user,
+      acceptsAnyPassword: user.acceptsAnyPassword,
       tokens: tokens.map((token) => {
         const { id, ttlMs, isLogin = false } = token;
         return { id, ttl: ttlMs === 0 ? null : ttlMs / 1_000, isLogin, ...tokenDetails(token) };

@@ -119,9 +119,12 @@ function lookUp(args: Args, isQueued: boolean): Command | PortCommand | RedisErr
 }
 
 /** Changes the client's state as far as later commands of the same group depend on it. */
-export function plan(client: RedisClient, args: Args | RespFault): Step {
+export function plan(client: RedisClient, given: Args | RespFault): Step {
   client.planned = null;
-  if (args instanceof RespFault) return planFault(client, args);
+  if (given instanceof RespFault) return planFault(client, given);
+  const permissions = client.principal.enforcedPermissions;
+  const args = permissions === null ? given : permissions.withOriginalName(given);
+  if (args === null) return reject(client, [], unknownCommand(given));
   const step = planCommand(client, args);
   const { tracker } = client;
   if (tracker === null) return step;

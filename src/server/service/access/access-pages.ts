@@ -76,7 +76,9 @@ function* ownRows(access: AccessView, name: string, logTimeMs: number): Iterable
 
 function* roleRow({ roles }: AccessView, name: string): Iterable<Row> {
   const grants = name === ADMIN ? ADMIN_GRANTS : roles.get(name);
-  if (grants !== undefined) yield { cursor: `r${name}`, role: { name, ...grants } };
+  if (grants === undefined) return;
+  const { rename: _secret, ...visible } = grants;
+  yield { cursor: `r${name}`, role: { name, ...visible } };
 }
 
 function* userRow({ users }: AccessView, name: string, logTimeMs: number): Iterable<Row> {
@@ -88,6 +90,7 @@ const shown = (name: string, { roles, password, tokens }: User, logTimeMs: numbe
   name,
   roles,
   hasPassword: password !== null,
+  ...(password?.input === 'none' && { acceptsAnyPassword: true }),
   tokens: Object.entries(tokens).map(([id, { endsAtMs, isLogin, label, createdAtMs, usedAtMs }]) => ({
     id,
     ttlMs: endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - logTimeMs),

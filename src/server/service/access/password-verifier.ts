@@ -1,7 +1,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import type { PasswordHash, PasswordHasher } from '../../../common/password-hash.ts';
+import { inputOf, type PasswordHash, type PasswordHasher } from '../../../common/password-hash.ts';
 
 interface Attempt {
   readonly address: string;
@@ -149,7 +149,7 @@ export class PasswordVerifier {
     }
     this.#current = job;
     const { hash } = job.attempt;
-    this.#hasher.check(password, hash ?? DUMMY_HASH, (matches) => {
+    this.#hasher.check(inputOf(password, hash), hash ?? DUMMY_HASH, (matches) => {
       this.#current = null;
       if (matches === null) complete(job, overloaded('the server could not check the password'));
       else this.#answer(job, matches && hash !== null);
@@ -192,7 +192,7 @@ export class PasswordVerifier {
 
   /** The cache key. It includes the stored hash, so it changes with the user's password. */
   #digest({ user, password, hash }: Attempt): string {
-    const text = JSON.stringify([user, password.normalize('NFC'), hash?.hash]);
+    const text = JSON.stringify([user, inputOf(password, hash), hash?.hash]);
     return createHmac('sha256', this.#secret).update(text).digest('base64');
   }
 }

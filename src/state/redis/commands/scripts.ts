@@ -143,10 +143,13 @@ function isAllowed(db: Database, command: Command | undefined, args: readonly st
 }
 
 function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
+  const original = (args: readonly string[]): readonly string[] | null =>
+    db.context.permissions === null ? args : db.context.permissions.withOriginalName(args);
   return {
-    call(args, resp) {
+    call(given, resp) {
       try {
         const { release } = db.context;
+        const args = original(given) ?? refuse([], null);
         const command = find(release, args) ?? findServerCommand(release, args);
         if (command === null || command instanceof RedisError || command.isScripting) refuse(args, command);
         if (db.isInReadOnlyScript && command.access !== 'read')
@@ -160,8 +163,10 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
         return new RedisError(error.message.replace('NOPERM', 'ERR ACL failure in script:'));
       }
     },
-    isAllowed(args) {
+    isAllowed(given) {
       db.work.charge(COST.error);
+      const args = original(given);
+      if (args === null) return null;
       if (supports(db.context.release, 'completeAclChecks')) return isAllowed(db, rowOf(args), args);
       const command = find(db.context.release, args);
       if (command === null) return NOT_IN_SCRIPTS.has(option(args[0])) ? true : null;

@@ -10,9 +10,12 @@ import { ChangeDialog } from './change-dialog.tsx';
 import { Checkbox } from './inputs.tsx';
 import { Permissions } from './roles.tsx';
 
-function credentialsOf({ hasPassword, tokens }: User): string {
+function credentialsOf({ hasPassword, acceptsAnyPassword, tokens }: User): string {
   const { length } = tokens.filter(({ isLogin }) => !isLogin);
-  const kinds = [...(hasPassword ? ['password'] : []), ...(length > 0 ? [counted(length, 'token')] : [])];
+  const kinds = [
+    ...(hasPassword ? [acceptsAnyPassword === true ? 'any password' : 'password'] : []),
+    ...(length > 0 ? [counted(length, 'token')] : []),
+  ];
   return kinds.join(', ') || 'client certificate only';
 }
 

@@ -28,8 +28,10 @@ const LOG_ENTRIES = 10;
 const tooManyArguments = ([, name]: Args): Reply =>
   error(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ACL HELP.`);
 
-const isOpenUser = ({ principal }: RedisClient, name: string): boolean =>
-  name === DEFAULT_USER && (principal.enforcedPermissions === null || principal.peer.isDefaultUser === true);
+const isOpenUser = ({ principal, setup }: RedisClient, name: string): boolean =>
+  setup.service.gate.access.users.get(name)?.password?.input === 'none' ||
+  (name === DEFAULT_USER &&
+    (principal.enforcedPermissions === null || principal.peer.isDefaultUser === true));
 
 /** The users that the client is allowed to see, by their Unicode names. Until authentication is enabled, every client is `default`. */
 function usersOf(client: RedisClient, view: ReadView, command: PortCommandName): Map<string, Permissions> {
@@ -83,14 +85,15 @@ function getUser(client: RedisClient, view: ReadView, [, , name = '']: Args): Re
 function dryRun(
   client: RedisClient,
   view: ReadView,
-  [, , user = '', ...args]: Args,
+  [, , user = '', ...given]: Args,
   all: Descriptions,
 ): Reply {
   const permissions = usersOf(client, view, 'acl|dryrun').get(decodeUtf8(user));
   if (permissions === undefined) return error(`ERR User '${user}' not found`);
+  const args = (client.principal.enforcedPermissions ?? ALL_PERMISSIONS).withOriginalName(given) ?? [];
   const command = all.get(`${option(args[0])}|${option(args[1])}`) ?? all.get(option(args[0]));
   if (command === undefined || (command.subcommands.length > 0 && args.length > 1))
-    return error(`ERR Command '${args[0]}' not found`);
+    return error(`ERR Command '${given[0]}' not found`);
   if (!hasArity(command, args)) return arityError(command.name);
   const denial = denialOf(permissions, databasePrefix(client.db), rowOf(args), args);
   if (denial === null) return OK;

@@ -1,0 +1,116 @@
+/** The passwords and the renamed commands that a `redis.conf` can give its users. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
+import { redisStage } from '#test/support/server/protocols/redis/redis.js';
+import type { Grants } from '../../../api/access-change.ts';
+import { AccessManager } from '../../../client/access-manager.ts';
+import { hashPassword, isHashOf, sha256Of, type Passwords } from '../../../common/password-hash.ts';
+
+const digestsOf = (...passwords: string[]): Passwords => ({
+  input: 'sha256',
+  digests: passwords.map(sha256Of),
+});
+
+/** The user `app` can write all Redis keys. */
+async function withUser(t: TestContext, passwords: Passwords, more: Partial<Grants> = {}) {
+  useCheapPasswords(t);
+  const stage = await redisStage(t);
+  const db = await stage.cluster.client();
+  await db.access.setUser('ada', { password: 'secret', roles: ['admin'] });
+  const { access } = await stage.cluster.client({ user: 'ada', password: 'secret' });
+  assert.ok(access instanceof AccessManager);
+  await access.change({
+    action: 'set-role',
+    role: 'app',
+    grants: { read: [], write: ['redis/'], manage: [], ...more },
+  });
+  await access.change({
+    action: 'set-user',
+    user: 'app',
+    roles: ['app'],
+    password: await hashPassword(passwords),
+  });
+  await access.enable();
+  return { stage, access, app: await stage.open() };
+}
+
+test('each of several passwords works on every protocol, and neither a digest nor another spelling does', async (t) => {
+  const { stage, app } = await withUser(t, digestsOf('old', 'n\u00e9w'));
+  await app.expect(['AUTH app old', '+OK'], [`AUTH app ${sha256Of('old')}`, /^-WRONGPASS/]);
+  for (const password of ['old', 'n\u00e9w'])
+    assert.equal((await (await stage.cluster.client({ user: 'app', password })).access.list()).user, 'app');
+  await assert.rejects(stage.cluster.client({ user: 'app', password: 'ne\u0301w' }), {
+    code: 'UNAUTHENTICATED',
+  });
+});
+
+test('a user with nopass accepts any password, and is listed so', async (t) => {
+  const { access, app } = await withUser(t, { input: 'none' });
+  await app.expect(
+    ['GET a', /^-NOAUTH/],
+    ['AUTH app anything', '+OK'],
+    [['AUTH', 'app', ''], '+OK'],
+    ['AUTH ada anything', /^-WRONGPASS/],
+    ['ACL LIST', /user app on nopass /],
+  );
+  assert.deepEqual(
+    (await access.list()).users.map((user) => user.acceptsAnyPassword),
+    [undefined, true],
+  );
+});
+
+test('a stored hash is that of exactly its passwords', async (t) => {
+  useCheapPasswords(t);
+  const all: Passwords[] = [
+    'a',
+    '',
+    sha256Of('a'),
+    digestsOf('a'),
+    digestsOf('a', 'b'),
+    digestsOf('a', 'c'),
+    { input: 'none' },
+  ];
+  for (const stored of all)
+    for (const wanted of all)
+      assert.equal(await isHashOf(wanted, await hashPassword(stored)), wanted === stored);
+  assert.ok(await isHashOf(digestsOf('a', 'b'), await hashPassword(digestsOf('b', 'a'))));
+});
+
+test('a renamed command has only its new name, also in blocks and scripts, and no listing shows that', async (t) => {
+  const hidden = 'hidden'.repeat(11);
+  const rename = [
+    ['flushall', hidden],
+    ['config', 'cfg'],
+    ['get', 'strlen'],
+    ['strlen', 'get'],
+    ['keys', 'k'],
+  ] as const;
+  const { access, app } = await withUser(t, 'own', { rename, deny: ['keys'] });
+  const script = (name: string, ...args: string[]): string[] => [
+    'EVAL',
+    `return redis.${name}(unpack(ARGV))`,
+    '0',
+    ...args,
+  ];
+  await app.expect(
+    ['AUTH app own', '+OK'],
+    ['SET a abc', '+OK'],
+    ['FLUSHALL', /^-ERR unknown command 'FLUSHALL'/],
+    ['config get timeout', /^-ERR unknown command 'config'/],
+    [script('call', 'flushall'), /Unknown Redis command/],
+    [script('acl_check_cmd', 'flushall'), /Invalid command/],
+    ['ACL DRYRUN app flushall', /^-ERR Command 'flushall' not found/],
+    ['k *', /^-NOPERM/],
+    ['CFG get timeout', /timeout/],
+    ['GET a', ':3'],
+    ['MULTI', '+OK'],
+    ['STRLEN a', '+QUEUED'],
+    ['EXEC', '*1 $3 abc'],
+    [`ACL DRYRUN app ${hidden}`, '+OK'],
+    [script('acl_check_cmd', hidden), ':1'],
+    [script('call', hidden.toUpperCase()), '+OK'],
+    ['EXISTS a', ':0'],
+  );
+  assert.doesNotMatch(JSON.stringify(await access.list()), /hidden/);
+});
