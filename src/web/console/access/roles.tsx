@@ -123,7 +123,28 @@ const NEW_LINE: Line = { right: 'read', prefix: { text: '' } };
 const linesOf = (grants: Grants): Line[] =>
   permissions.flatMap(([right]) => grants[right].map((prefix) => ({ right, prefix: typedOf(prefix) })));
 
-const commandsIn = (text: string): string[] => text.split(',').flatMap((command) => command.trim() || []);
+type TextState = readonly [text: string, setText: (text: string) => void];
+
+interface CommandsProps {
+  readonly label: string;
+  readonly hint: string;
+  readonly state: TextState;
+}
+
+const CommandsField = ({ label, hint, state: [text, setText] }: CommandsProps) => (
+  <Field
+    label={label}
+    hint={hint}
+    autocapitalize="none"
+    autocomplete="off"
+    spellcheck={false}
+    value={text}
+    onInput={({ currentTarget }) => setText(currentTarget.value)}
+  />
+);
+
+const commandsIn = ([text]: TextState): string[] =>
+  text.split(',').flatMap((command) => command.trim() || []);
 
 /** Creates a role if `role` is null, and edits it otherwise. */
 function RoleDialog({ role }: { readonly role: Role | null }) {
@@ -132,8 +153,8 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
   const [lines, setLines] = useState(role === null ? [NEW_LINE] : linesOf(role));
   const [ranges, setRanges] = useState(role?.ranges ?? []);
   const [backup, setBackup] = useState(role?.backup ?? false);
-  const [denied, setDenied] = useState(role?.deny?.join(', ') ?? '');
-  const [allowed, setAllowed] = useState(role?.allow?.join(', ') ?? '');
+  const denied = useState(role?.deny?.join(', ') ?? '');
+  const allowed = useState(role?.allow?.join(', ') ?? '');
   const [deny, allow] = [commandsIn(denied), commandsIn(allowed)];
   const isTaken = role === null && access.value?.roles.some((other) => other.name === name) === true;
   const prefixes = (wanted: Permission): string[] => [
@@ -229,23 +250,15 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
       <Checkbox isChecked={backup} onChange={changeBackup}>
         Take backups, which contain every key
       </Checkbox>
-      <Field
+      <CommandsField
         label="Denied Redis commands"
         hint="Separated by commas, such as flushall, keys, config|get. No other role can allow them."
-        autocapitalize="none"
-        autocomplete="off"
-        spellcheck={false}
-        value={denied}
-        onInput={({ currentTarget }) => setDenied(currentTarget.value)}
+        state={denied}
       />
-      <Field
+      <CommandsField
         label="Allowed administrative Redis commands"
         hint="Such as info, latency, config|set. The role's users run them as an administrator would."
-        autocapitalize="none"
-        autocomplete="off"
-        spellcheck={false}
-        value={allowed}
-        onInput={({ currentTarget }) => setAllowed(currentTarget.value)}
+        state={allowed}
       />
     </ChangeDialog>
   );
