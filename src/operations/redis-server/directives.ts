@@ -5,6 +5,7 @@ import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { PORT_MAX } from '../../server/config/listeners.ts';
 import { parseMaxmemory } from '../../server/protocols/redis/commands/maxmemory.ts';
 import { parseOutputLimits } from '../../server/protocols/redis/commands/output-limits.ts';
+import { FILE_TUNING, INTERNALS } from '../../server/protocols/redis/commands/tuning.ts';
 import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
 import { normalizeEvents } from '../../state/redis/pubsub.ts';
 import { renameCommand } from './command-rules.ts';
@@ -299,23 +300,13 @@ const operation: readonly Row[] = [
     req-res-logfile availability-zone extended-redis-compatibility locale-collate`,
     'they configure the process of Redis',
   ),
+  ignored(FILE_TUNING, 'kvraft syncs every write to its own files, and validates all that it loads'),
   ignored(
-    `appendfsync no-appendfsync-on-rewrite aof-* auto-aof-* rdb-* rdbchecksum rdbcompression stop-writes-on-bgsave-error
-    sanitize-dump-payload key-load-delay loading-process-events-interval-bytes`,
-    'kvraft syncs every write to its own files, and validates all that it loads',
-  ),
-  ignored(
-    `repl-* replica-* slave-* min-replicas-max-lag min-slaves-max-lag masterauth masteruser primaryauth primaryuser cluster-*
+    `replica-* slave-* min-replicas-max-lag min-slaves-max-lag masterauth masteruser primaryauth primaryuser cluster-*
     slot-migration-* dual-channel-replication-enabled propagation-error-behavior bind-source-addr tls-replication tls-cluster tls-client-*`,
     'they apply only to connections between Redis servers, which kvraft neither opens nor accepts',
   ),
-  ignored(
-    `hash-max-* hash-seed list-max-* list-compress-depth set-max-* zset-max-* stream-* hll-sparse-max-bytes array-* vset-* lazyfree-*
-    active-* activedefrag activerehashing jemalloc-bg-thread hz dynamic-hz lfu-* maxmemory-samples maxmemory-eviction-tenacity
-    io-threads io-threads-do-reads events-per-io-thread prefetch-batch-max-size lookahead key-memory-histograms
-    lua-replicate-commands tcp-backlog tcp-keepalive mptcp rdma-* max-new-*`,
-    'they tune the internals of Redis',
-  ),
+  ignored(`${INTERNALS} rdma-*`, 'they tune the internals of Redis'),
   ignored(
     `client-query-buffer-limit maxmemory-clients lua-time-limit busy-reply-threshold
     tracking-table-max-keys acllog-max-len latency-tracking latency-tracking-info-percentiles slowlog-entry-* commandlog-*`,

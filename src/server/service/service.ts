@@ -133,7 +133,7 @@ export class Service {
     this.watch = new Watches(hub, this, clock);
     const writeAlone: WriteAlone = (op, deadlineMs, done) =>
       this.write([op], deadlineMs, done, this.self, {});
-    this.redis = new RedisService(hub, replica, clock, setup.serverId ?? 0, writeAlone);
+    this.redis = new RedisService(hub, replica, clock, setup.serverId ?? 0, writeAlone, setup.logger);
     this.leader.onLeaderless = (timeouts) => this.redis.tracking.leaderless(timeouts);
     this.#requestClock = new RequestClock(replica, machine, clock, writeAlone);
     this.self = gate.principal({ address: '', certificate: null, isOwner: true });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Redis } from 'ioredis';
 import { limits } from '../../../common/limits.ts';
+import { InertParameters } from '../../service/redis/inert-parameters.ts';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { largeCase } from '#test/support/full.js';
 
@@ -282,5 +283,23 @@ test("a write at maxmemory fails with Redis's text, unless another quota can be 
     ['CONFIG SET maxmemory 150', '+OK'],
     [`SET tenant:a ${value}`, /^-OOM .* storage quota/],
     [`SET a ${value}`, "-OOM command not allowed when used memory > 'maxmemory'."],
+  );
+});
+
+test('CONFIG SET keeps a tuning parameter for CONFIG GET, and warns of one whose lack of effect is visible', async (t) => {
+  const warn = t.mock.method(InertParameters.prototype, 'warn');
+  const redis = await (await redisStage(t)).open();
+  await redis.expect(
+    ['CONFIG SET hz 50 nosuch 1', /^-ERR/],
+    ['CONFIG GET hz', '*0'],
+    ['CONFIG SET HZ 20 hll-sparse-max-bytes 1 appendonly yes appendfsync no lua-time-limit 1', '+OK'],
+    ['CONFIG GET hz appendfsync lua-time-limit', '*4 $2 hz $2 20 $11 appendfsync $6 always'],
+  );
+  assert.deepEqual(
+    warn.mock.calls.map((call) => call.arguments),
+    [
+      ['appendfsync', 'no', 'always'],
+      ['lua-time-limit', '1', undefined],
+    ],
   );
 });

@@ -1,5 +1,6 @@
 import { databasePrefix, REDIS_PREFIX, type RedisRequest } from '../../../api/redis/request.ts';
 import type { Clock } from '../../../base/clock.ts';
+import { silentLogger, type Logger } from '../../../base/logger.ts';
 import type { KvraftError } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
 import { countsCommand, cursorsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
@@ -9,6 +10,7 @@ import type { WatchHub } from '../watch/hub.ts';
 import { AclLog } from './acl-log.ts';
 import { RedisClients } from './clients.ts';
 import { ScanCursors } from './cursors.ts';
+import { InertParameters } from './inert-parameters.ts';
 import type { ProbedReplica } from './lag-probe.ts';
 import { Polls } from './polls.ts';
 import { ReadOnlyScripts } from './read-only-scripts.ts';
@@ -32,6 +34,7 @@ export class RedisService {
   readonly clients = new RedisClients();
   readonly statistics: RedisStatistics;
   readonly aclLog = new AclLog();
+  readonly inertParameters: InertParameters;
   readonly waiters: Waiters;
   readonly polls: Polls;
   readonly subscriptions: Subscriptions;
@@ -51,7 +54,9 @@ export class RedisService {
     clock: Clock,
     serverId: number,
     write: WriteAlone,
+    logger: Logger = silentLogger,
   ) {
+    this.inertParameters = new InertParameters(logger);
     this.#write = write;
     this.#machine = hub.machine;
     this.statistics = new RedisStatistics(hub.machine.redis.keyStatistics);

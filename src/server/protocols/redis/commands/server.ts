@@ -21,6 +21,7 @@ import { REPLICA_PRIORITY, role } from '../sentinel/roles.ts';
 import { info, lastSave, LATENCY_PERCENTILES } from './info.ts';
 import { maxmemoryChange, maxmemoryParameters, parseMaxmemory } from './maxmemory.ts';
 import { formatOutputLimits, OUTPUT_LIMITS, parseOutputLimits, subscriberChanges } from './output-limits.ts';
+import { isNoticeable, isTuning } from './tuning.ts';
 
 /** Redis's name for `redisTrackedKeysMax`. */
 const TRACKED_KEYS = 'tracking-table-max-keys';
@@ -53,10 +54,6 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
   ...setup.cluster.parameters,
 });
 
-/** Parameters that only tune Redis's encodings, eviction, background work, persistence, replication and sockets. Setting one has no effect. */
-const TUNING =
-  /^((hash|list|set|zset)-(max|compress)-|stream-node-max-|lazyfree-|maxmemory-(samples|eviction-tenacity)$|lfu-|active-?(defrag|rehashing|expire)|(dynamic-)?hz$|(auto-)?aof-|append(only|fsync)$|save$|rdb|latency-tracking|sanitize-dump-payload$|stop-writes-on-bgsave-error$|no-appendfsync-on-rewrite$|repl-|tcp-keepalive$|lua-time-limit$|busy-reply-threshold$)/;
-
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
   return client.read((view) => {
@@ -64,6 +61,7 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
       ([name, value]) => [name.toLowerCase(), value] as const,
     );
     const all: Fields = {
+      ...Object.fromEntries(client.setup.service.redis.inertParameters.remembered),
       ...fixedParameters(client),
       ...maxmemoryParameters(view.redisQuota),
       ...Object.fromEntries(settings),
@@ -84,7 +82,8 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   let events: string | null = null;
   let maxmemory: QuotaLimits = {};
   const settings: Partial<Record<SettingName, number>> = {};
-  const { activity } = client.setup.service;
+  const { activity, redis } = client.setup.service;
+  const inert = new Map<string, string>();
   const slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
   for (let at = 2; at < args.length; at += 2) {
     const [given = '', value = ''] = args.slice(at, at + 2);
@@ -123,7 +122,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
       if (amount === null) return failed("argument couldn't be parsed into an integer");
       if (amount < min) return failed(`argument must be between ${min} and 9223372036854775807 inclusive`);
       slowLog[name as keyof SlowLogSettings] = Math.min(amount, Number.MAX_SAFE_INTEGER);
-    } else if (TUNING.test(name)) continue;
+    } else if (isTuning(name) || isNoticeable(name)) inert.set(name, value);
     else if (!Object.hasOwn(fixed, name))
       return error(`ERR Unknown option or number of arguments for CONFIG SET - '${given.slice(0, 128)}'`);
     else if (value.toLowerCase() !== String(fixed[name]))
@@ -132,6 +131,11 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
   return asAdministrator(client, 'config|set', (done) => {
     const { setup, principal, deadlineMs } = client;
     const setSlowLog = (): void => {
+      for (const [name, value] of inert) {
+        const actual = fixed[name]?.toString();
+        if (actual === undefined && !isNoticeable(name)) redis.inertParameters.remember(name, value);
+        else if (actual !== value.toLowerCase()) redis.inertParameters.warn(name, value, actual);
+      }
       if (Object.keys(slowLog).length === 0) return done(OK);
       activity.peers.askSlowLogs({ limit: 0, settings: slowLog }, () => principal.guard.run(done, OK));
     };
