@@ -6,6 +6,7 @@ import { parseBytes } from '../common/input/parse-bytes.ts';
 import { parseDurationOrZero } from '../common/input/parse-duration.ts';
 import { limits } from '../common/limits.ts';
 import { releaseOf } from '../common/releases.ts';
+import { DATABASES_MAX, DEFAULT_DATABASES } from './collections/commands.ts';
 
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
@@ -141,6 +142,16 @@ const STATE_SETTINGS = {
     min: 0,
     max: 365 * 24 * HOUR_MS,
     description: 'the time for which a Redis subscriber can exceed redisSubscriberSoftBytesMax',
+    isLimit: false,
+    release: 6,
+  },
+  redisDatabases: {
+    unit: 'count',
+    default: DEFAULT_DATABASES,
+    min: 1,
+    max: DATABASES_MAX,
+    description: 'the number of Redis databases',
+    note: 'See [Databases](redis.md#databases).',
     isLimit: false,
     release: 6,
   },

@@ -197,6 +197,8 @@ const FEATURES = {
   snapshotSize: 6,
   /** The replicated settings that limit the unread messages of a Redis subscriber. */
   subscriberLimits: 6,
+  /** The replicated setting `redisDatabases`. */
+  databaseCount: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

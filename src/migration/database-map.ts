@@ -16,6 +16,11 @@ export class DatabaseMap {
     }
   }
 
+  /** The databases of Redis that a pair names. */
+  get sources(): number[] {
+    return [...this.#targets.keys()];
+  }
+
   targetOf(source: number): number {
     return this.#targets.get(source) ?? source;
   }

@@ -9,7 +9,13 @@ import { KvraftError } from '../../common/errors.ts';
 export const collectionTypes = ['hash', 'list', 'set', 'zset', 'stream'] as const;
 export type CollectionType = (typeof collectionTypes)[number];
 
-export const DATABASES = 16;
+/** The number of Redis databases unless `redisDatabases` is set. Their prefixes are always reserved; those of further ones only on demand. */
+export const DEFAULT_DATABASES = 16;
+export const DATABASES_MAX = 10_000;
+
+/** The numbers from 0 to `count - 1`. */
+export const databaseNumbers = (count: number): number[] =>
+  Array.from({ length: count }, (_, database) => database);
 
 /** A key as Redis clients name it. */
 export interface RedisKey {
@@ -17,10 +23,11 @@ export interface RedisKey {
   readonly name: string;
 }
 
-/** Returns null for a key of the store that belongs to no Redis database. */
-export function redisKeyOf(key: string): RedisKey | null {
-  const [prefix, database] = /^redis\/(1[0-5]|\d)\//.exec(key) ?? [];
-  return prefix === undefined ? null : { database: Number(database), name: key.slice(prefix.length) };
+/** Returns null for a key of the store that belongs to none of the first `count` Redis databases. A collection always belongs to one. */
+export function redisKeyOf(key: string, count = DATABASES_MAX): RedisKey | null {
+  const [prefix, digits] = /^redis\/(0|[1-9]\d*)\//.exec(key) ?? [];
+  const database = Number(digits);
+  return prefix === undefined || database >= count ? null : { database, name: key.slice(prefix.length) };
 }
 
 /** An error reply. The message starts with a code such as `ERR`. */

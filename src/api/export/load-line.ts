@@ -108,7 +108,7 @@ function parseCollection(
     throw new Error(`"collection" must be one of ${collectionTypes.join(', ')}, got ${describe(collection)}`);
   if (redisKeyOf(key) === null)
     throw new Error(
-      'the key of a collection must start with redis/0/ to redis/15/, unless kvraft load has --db',
+      'the key of a collection must start with a database, such as redis/0/, unless kvraft load has --db',
     );
   if (!Number.isSafeInteger(part) || typeof more !== 'boolean')
     throw new Error('"part" must be an integer, and "more" true or false');

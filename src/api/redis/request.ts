@@ -1,10 +1,10 @@
 /** A Redis command or MULTI block, as it travels from a connection to the state machine. */
 import { bytesOf, encodeUtf8, textOf } from '../../base/byte-strings.ts';
-import { DATABASES } from '../collections/commands.ts';
+import { databaseNumbers, DATABASES_MAX, DEFAULT_DATABASES } from '../collections/commands.ts';
 import { Malformed, Reader, Writer } from './encoding.ts';
 import type { RespVersion } from './reply.ts';
 
-export { DATABASES };
+export { databaseNumbers, DATABASES_MAX, DEFAULT_DATABASES };
 
 /** The version of Redis whose commands kvraft implements. */
 export const REDIS_VERSION = '7.2.0';
@@ -12,21 +12,26 @@ export const REDIS_VERSION = '7.2.0';
 /** All Redis keys have this prefix in the store. */
 export const REDIS_PREFIX = 'redis/';
 
-export const DATABASE_PREFIXES = Array.from({ length: DATABASES }, (_, index) => `${REDIS_PREFIX}${index}/`);
+const newPrefix = (database: number): string => `${REDIS_PREFIX}${database}/`;
+const DEFAULT_PREFIXES = databaseNumbers(DEFAULT_DATABASES).map(newPrefix);
 
 const SLASH = 0x2f;
 const ZERO = 0x30;
 
-export const databasePrefix = (database: number): string => DATABASE_PREFIXES[database] as string;
+export const databasePrefix = (database: number): string =>
+  database < DEFAULT_DATABASES ? (DEFAULT_PREFIXES[database] as string) : newPrefix(database);
 
-/** The database that a key of the store belongs to, or null. The key starts at index `start` of the text. */
-export function databaseOf(text: string, start = 0): number | null {
+/** The prefixes of the first `count` databases. */
+export const databasePrefixes = (count: number): string[] => databaseNumbers(count).map(databasePrefix);
+
+/** Which of the first `count` databases a key of the store belongs to, or null. The key starts at index `start` of the text. */
+export function databaseOf(text: string, count: number, start = 0): number | null {
   // Every write calls this several times, and these loops are much faster than `startsWith`.
   let at = start;
   for (let i = 0; i < REDIS_PREFIX.length; i++)
     if (at >= text.length || text.charCodeAt(at++) !== REDIS_PREFIX.charCodeAt(i)) return null;
   const first = at;
-  for (let database = 0; at < text.length && database < DATABASES; at++) {
+  for (let database = 0; at < text.length && database < count; at++) {
     const code = text.charCodeAt(at);
     if (code === SLASH) return at > first ? database : null;
     if (code < ZERO || code > ZERO + 9 || (database === 0 && at > first)) return null;
@@ -121,7 +126,7 @@ export function decodeRequest(bytes: Uint8Array): RedisRequest | null {
         ? undefined
         : reader.list(() => ({ key: text(), version: reader.number(), existed: reader.number() === 1 }));
     const tag = (flags & FLAG.hasTag) === 0 ? undefined : text();
-    if (!reader.isAtEnd || database >= DATABASES || (watched === undefined && commands.length !== 1))
+    if (!reader.isAtEnd || database >= DATABASES_MAX || (watched === undefined && commands.length !== 1))
       return null;
     const resp = (flags & FLAG.resp3) === 0 ? 2 : 3;
     const request: RedisRequest = { database, resp, commands, watched, origin };

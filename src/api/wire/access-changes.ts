@@ -86,9 +86,17 @@ export function accessFailure(change: AccessChange, status: OpStatus): KvraftErr
   if (status === 'not-found') return new KvraftError('NOT_FOUND', missingFor(change));
   if (status === 'exists' && change.action === 'set-user')
     return new KvraftError('EXISTS', `user ${quoted(change.user)} already exists`);
+  if (status === 'exists' && change.action === 'set-settings') return databasesInUse();
   if (status === 'not-applied') return notApplied(change);
   return new KvraftError('INTERNAL', `the server rejected the change with status ${status}`);
 }
+
+const databasesInUse = (): KvraftError =>
+  new KvraftError(
+    'EXISTS',
+    'cannot change redisDatabases: a database that this would remove has keys or is being imported, or one that it would add has the ' +
+      'prefix of existing keys, such as redis/16/. Move or delete those keys, and try again once they have been removed',
+  );
 
 /** An older server does not apply a change that it cannot decode. For a role, the same status has a more likely reason. */
 function notApplied(change: AccessChange): KvraftError {

@@ -2,6 +2,7 @@
 import { parseReply } from '../../api/rpc/rpc-replies.ts';
 import { counted } from '../../base/counted.ts';
 import { mayRepeat } from '../../client/restorer.ts';
+import { databaseCount } from '../../client/databases.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { ask } from '../promised.ts';
 import { compare, restorePrefix, type Comparison, type Existing } from './prefix-keys.ts';
@@ -34,7 +35,7 @@ export async function planSome(
   existing: Existing | undefined,
 ): Promise<Plan> {
   const { client, signal, source, warn } = restoring;
-  const keys = new SavedKeys(await source.open(), selection);
+  const keys = new SavedKeys(await source.open(), selection, await databaseCount(client, { signal }));
   const found = await compare(client, keys, signal);
   const { missing, same, changed } = found;
   if (missing.count + same.count + changed.count === 0) throw nothingSelected(source, selection, keys);
@@ -62,7 +63,7 @@ export async function restoreSome(restoring: Restoring, plan: Plan): Promise<Pre
   };
   try {
     if (total > 0) {
-      const keys = new SavedKeys(await source.open(), selection);
+      const keys = new SavedKeys(await source.open(), selection, await databaseCount(client, { signal }));
       restored = await restorePrefix(client, keys, existing, { signal, onProgress });
     }
   } catch (error) {

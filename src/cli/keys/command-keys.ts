@@ -1,8 +1,9 @@
 /** Runs the commands that take keys, and suggests `--db` for a name that matches only Redis keys. */
 import type { Command } from 'commander';
-import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
+import { databaseOf, databasePrefixes, DATABASES_MAX, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import { prefixEnd } from '../../api/transaction.ts';
 import { bytesOf, encodeUtf8, textOf } from '../../base/byte-strings.ts';
+import { databaseCount, requireDatabase } from '../../client/databases.ts';
 import type { Client, ReadOptions } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { printNotice } from '../program/errors.ts';
@@ -12,9 +13,6 @@ import type { ClientSession } from '../connection/session.ts';
 
 /** The timeout of each request for a hint. A rate quota would otherwise hold up a command that already has its result. */
 const HINT_MS_MAX = 1_000;
-
-/** The databases in the order of their keys, in which `redis/10/` precedes `redis/2/`. */
-const SORTED_PREFIXES = DATABASE_PREFIXES.toSorted();
 
 /** A name that the user has typed. */
 interface Typed {
@@ -93,6 +91,7 @@ export function runOnKeys(
   database = command.opts<DatabaseOptions>().db,
 ): Promise<void> {
   return session.run(command, async (client, signal) => {
+    if (database !== undefined) await requireDatabase(client, database, { signal });
     const keys = new CommandKeys(client, signal, database, command.opts()['json'] === true);
     try {
       const exitCode = await action(client, signal, keys);
@@ -130,14 +129,18 @@ async function existsAsTyped(client: Client, typed: Typed, options: ReadOptions)
 /** Each request skips the empty databases, so a cluster without Redis keys gets only one. */
 async function databasesWith(client: Client, typed: Typed, options: ReadOptions): Promise<number[]> {
   const name = encodeUtf8(typed.name);
-  const last = `${SORTED_PREFIXES.at(-1)}${name}`;
+  // In the order of keys, `redis/10/` precedes `redis/2/`.
+  const prefixes = databasePrefixes(DATABASES_MAX).sort();
+  const last = `${prefixes.at(-1)}${name}`;
   const databases: number[] = [];
   let next: string | null = '';
-  for (const prefix of SORTED_PREFIXES) {
+  for (const prefix of prefixes) {
     const wanted = prefix + name;
     if (next < wanted) next = await firstKey(client, wanted, last, options);
     if (next === null) break;
-    if (matches(next, wanted, typed)) databases.push(DATABASE_PREFIXES.indexOf(prefix));
+    if (matches(next, wanted, typed)) databases.push(databaseOf(prefix, DATABASES_MAX) as number);
   }
-  return databases.sort((a, b) => a - b);
+  const hasFurther = databases.some((database) => database >= DEFAULT_DATABASES);
+  const count = hasFurther ? await databaseCount(client, { timeout: HINT_MS_MAX }) : DEFAULT_DATABASES;
+  return databases.filter((database) => database < count).sort((a, b) => a - b);
 }

@@ -1,6 +1,6 @@
 /** The option `--db`, with which a command takes and prints Redis keys under the names that applications use. */
 import { InvalidArgumentError, Option } from 'commander';
-import { DATABASES, databasePrefix } from '../../api/redis/request.ts';
+import { databasePrefix, DATABASES_MAX } from '../../api/redis/request.ts';
 import { KvraftError } from '../../common/errors.ts';
 
 export interface DatabaseOptions {
@@ -8,8 +8,8 @@ export interface DatabaseOptions {
 }
 
 export function parseDatabase(text: string): number {
-  if (/^\d+$/.test(text) && Number(text) < DATABASES) return Number(text);
-  throw new InvalidArgumentError(`expected a database from 0 to ${DATABASES - 1}`);
+  if (/^\d+$/.test(text) && Number(text) < DATABASES_MAX) return Number(text);
+  throw new InvalidArgumentError(`expected a database from 0 to ${DATABASES_MAX - 1}`);
 }
 
 export const databaseOption = (

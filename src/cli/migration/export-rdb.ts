@@ -1,7 +1,7 @@
 /** Runs `kvraft export --format rdb`. */
 import type { Command } from 'commander';
 import { VERSION } from '../../api/redis/rdb/format.ts';
-import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
+import { databasePrefixes, DATABASES_MAX } from '../../api/redis/request.ts';
 import { isDirectoryLocation } from '../../backup/storage/location.ts';
 import { fileTargetOf } from '../../backup/target.ts';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
@@ -52,7 +52,9 @@ function faultOf(file: string, prefix: string, { resume }: RdbExportFlags): stri
   if (file === '-' && process.stdout.isTTY)
     return 'an RDB file is binary: specify a file, or redirect standard output';
   if (isDirectoryLocation(file)) return `${file} is a directory: add a file name, such as dump.rdb`;
-  const canMatch = DATABASE_PREFIXES.some((own) => own.startsWith(prefix) || prefix.startsWith(own));
+  const canMatch = databasePrefixes(DATABASES_MAX).some(
+    (own) => own.startsWith(prefix) || prefix.startsWith(own),
+  );
   return canMatch
     ? null
     : 'an RDB file holds only Redis keys, so --prefix needs --db, or must start with a database, such as redis/0/';

@@ -1,6 +1,7 @@
 /** Runs `kvraft import redis`, and prints its results. */
 import type { Command } from 'commander';
 import { counted } from '../../base/counted.ts';
+import { databaseCount } from '../../client/databases.ts';
 import { invalid } from '../../common/errors.ts';
 import { warningOfEvictions } from '../keys/evictions.ts';
 import { connectBy } from '../connection/one-shot-session.ts';
@@ -34,8 +35,9 @@ export async function runRedisImport(
   if (url === undefined) throw invalid('the URL of Redis is missing, such as redis://host:6379');
   const source = new RedisConnection(url, withPasswords(options));
   const chosen = options.db ?? (source.database === null ? null : [parseDatabase(String(source.database))]);
-  const selection = new Selection(chosen, new DatabaseMap(options.mapDb));
+  const map = new DatabaseMap(options.mapDb);
   await using client = await connectBy(command);
+  const selection = new Selection(chosen, map, await databaseCount(client));
   const reporter = createReporter({}, '');
   const run = async (stop: AbortSignal): Promise<void> => {
     const switchover = new Switchover(stop, reporter);

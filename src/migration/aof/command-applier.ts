@@ -1,7 +1,7 @@
 /** Applies the commands of an append-only file to temporary databases, and tracks the keys that kvraft cannot represent. */
-import { DATABASES, ReplyError, type RedisKey } from '../../api/collections/commands.ts';
+import { DATABASES_MAX, ReplyError, type RedisKey } from '../../api/collections/commands.ts';
 import { rowBytes } from '../../api/collections/read.ts';
-import type { Loss } from '../../api/redis/rdb/items.ts';
+import { missingDatabase, type Loss } from '../../api/redis/rdb/items.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
 import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -16,6 +16,8 @@ type Args = readonly string[];
 
 /** A request ends at either limit. */
 const REQUEST = { commands: 1_000, bytes: 256 * 1024 } as const;
+
+const NO_DATABASE = missingDatabase(DATABASES_MAX);
 
 export class CommandApplier {
   readonly #redis: Pick<TemporaryRedis, 'read' | 'write'>;
@@ -55,7 +57,7 @@ export class CommandApplier {
   skip(key: RedisKey, cause: Cause): void {
     const { database, name } = key;
     const loss = { kind: 'loss', ...key, isSkipped: true } as const;
-    if (database >= DATABASES) this.#lose({ ...loss, what: 'database' });
+    if (database >= DATABASES_MAX) this.#lose({ ...loss, ...NO_DATABASE });
     else if (databasePrefix(database).length + name.length > limits.keyBytesCeiling)
       this.#lose({ ...loss, what: 'longKey' });
     else for (const args of placeholderCommands(name, cause)) this.#writes.push({ database, args });
@@ -93,14 +95,14 @@ export class CommandApplier {
     if (commands.length === 0) return;
     this.#bytes += rowBytes(args);
     if (name === 'flushall') this.#writes.push({ database: 0, args: ['FLUSHALL'] });
-    else if (Math.max(database, destination) < DATABASES) {
+    else if (Math.max(database, destination) < DATABASES_MAX) {
       for (const each of commands)
         if (rowOf(each) === undefined) this.#skipWritten({ database, args: each }, unsupported(args));
         else this.#writes.push({ database, args: each });
-    } else if (destination === database) this.#skipWritten({ database, args }, { what: 'database' });
+    } else if (destination === database) this.#skipWritten({ database, args }, NO_DATABASE);
     else {
-      this.skip({ database: destination, name: args[name === 'move' ? 1 : 2] ?? '' }, { what: 'database' });
-      if (name === 'move' && database < DATABASES)
+      this.skip({ database: destination, name: args[name === 'move' ? 1 : 2] ?? '' }, NO_DATABASE);
+      if (name === 'move' && database < DATABASES_MAX)
         this.#writes.push({ database, args: ['DEL', args[1] ?? ''] });
     }
   }
@@ -147,7 +149,7 @@ export class CommandApplier {
         ? [args[1] ?? '']
         : keysOf(command, args).filter((_, at) => rightOf(command, at) === 'write');
     for (const name of names) this.skip({ database, name }, cause);
-    if (names.length === 0 && database < DATABASES)
+    if (names.length === 0 && database < DATABASES_MAX)
       this.#lose({ kind: 'loss', ...cause, name: args.join(' '), database: null, isSkipped: false });
   }
 

@@ -74,12 +74,18 @@ test('functions, field TTLs, long names and high databases are reported', async 
   const commands = [
     'FUNCTION LOAD #!lua\tname=lib\ncode',
     'HSETEX h PXAT 9 FIELDS 1 f v; HPEXPIREAT h 9 FIELDS 1 f; HPERSIST h FIELDS 1 f',
-    `SET ${'n'.repeat(9_000)} v; SET away 1; MOVE away 16`,
-    'SELECT 16; SET high 1; INCR high; COPY high low DB 2',
+    `SET ${'n'.repeat(9_000)} v; SET away 1; MOVE away 10000`,
+    'SELECT 10000; SET high 1; INCR high; COPY high low DB 2',
   ];
   assert.deepEqual(await replayed(commands.join('; ')), [
-    ...['null/lib functions', '0/h fieldTtl', '16/away database', '16/high database', '0/nnnnnnnnn longKey'],
-    ...['0/h=f,v', '2/low database'],
+    ...[
+      'null/lib functions',
+      '0/h fieldTtl',
+      '10000/away database above 9999',
+      '10000/high database above 9999',
+      '0/nnnnnnnnn longKey',
+    ],
+    ...['0/h=f,v', '2/low database above 9999'],
   ]);
 });
 

@@ -2,8 +2,8 @@
  * Computes the keys that an append-only file leads to. It does so outside the cluster, because the commands assume that no other
  * keys exist, and cannot be repeated. Import this module on demand: in kvraft-client, it is empty.
  */
-import { DATABASES, type Commands } from '../../api/collections/commands.ts';
-import type { KeyPart, Loss, RdbItem } from '../../api/redis/rdb/items.ts';
+import { DATABASES_MAX, type Commands } from '../../api/collections/commands.ts';
+import { missingDatabase, type KeyPart, type Loss, type RdbItem } from '../../api/redis/rdb/items.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
 import { CommandApplier } from './command-applier.ts';
 import { causeIn } from './placeholders.ts';
@@ -54,7 +54,7 @@ export class AofReplay implements AsyncDisposable {
       if (part.isFirst) [keys, isSkipping] = [keys + 1, false];
       if (isSkipping) return [];
       const database = this.#applier.originalOf(part.database);
-      const cause = database >= DATABASES ? ({ what: 'database' } as const) : causeIn(part);
+      const cause = database >= DATABASES_MAX ? missingDatabase(DATABASES_MAX) : causeIn(part);
       if (cause === null) return [{ ...part, database }];
       isSkipping = true;
       return [{ kind: 'loss', ...cause, name: part.name, database, isSkipped: true }];

@@ -1,9 +1,16 @@
 /**
- * The 16 databases of a state machine in a temporary directory. They are under a live import, so that their keys do not expire, as
+ * All possible databases of a state machine in a temporary directory. They are under a live import, so that their keys do not expire, as
  * in a Redis that is loading its append-only file.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { parseAnswer, ReplyError, type RedisReply, type Send } from '../../api/collections/commands.ts';
+import {
+  databaseNumbers,
+  DATABASES_MAX,
+  parseAnswer,
+  ReplyError,
+  type RedisReply,
+  type Send,
+} from '../../api/collections/commands.ts';
 import type { Op } from '../../api/ops.ts';
 import { IMPORT } from '../../api/redis/import.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
@@ -18,7 +25,6 @@ import { decodeBlock } from '../../state/backup/backup-block.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand } from '../../state/commands.ts';
 import { savedParts, type SavedPart } from '../rdb/saved-parts.ts';
-import { ALL_DATABASES } from '../redis/redis-info.ts';
 
 const TOKEN = 'replay';
 
@@ -27,6 +33,7 @@ const DIRTY_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Redis has already run these commands, so they get all the resources that they need. The history is of no use. */
 const REPLAY_SETTINGS: SettingChanges = {
+  redisDatabases: DATABASES_MAX,
   redisWorkMsBase: SETTINGS.redisWorkMsBase.max,
   redisWorkMsMax: SETTINGS.redisWorkMsMax.max,
   redisChangesBytesMax: SETTINGS.redisChangesBytesMax.max,
@@ -56,7 +63,7 @@ export class TemporaryRedis implements AsyncDisposable {
 
   /** Includes the expired keys. */
   get keyCount(): number {
-    return ALL_DATABASES.reduce(
+    return this.#state.machine.redisDatabasesToVisit.reduce(
       (sum, database) => sum + (this.#state.machine.redisKeyCount(database) ?? 0),
       0,
     );
@@ -116,7 +123,7 @@ export class TemporaryRedis implements AsyncDisposable {
       change: { action: 'set-settings', settings: REPLAY_SETTINGS },
     });
     assert(status === 'ok', 'the settings are within their bounds');
-    await this.read(0, [[IMPORT.begin, TOKEN, ...ALL_DATABASES.map(String)]]);
+    await this.read(0, [[IMPORT.begin, TOKEN, ...databaseNumbers(DATABASES_MAX).map(String)]]);
   }
 
   get #stampMs(): number {

@@ -6,7 +6,7 @@ import { invalid, KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { AofReplay } from '../aof/replay.ts';
 import type { DataFile } from './data-file.ts';
-import { Survey } from './survey.ts';
+import { Survey, type Destination } from './survey.ts';
 
 export interface KeySource extends AsyncDisposable {
   readonly survey: Survey;
@@ -18,6 +18,7 @@ export interface KeySource extends AsyncDisposable {
 
 interface Setup {
   readonly nowMs: number;
+  readonly destination: Destination;
   readonly signal: AbortSignal;
   readonly reporter: Reporter;
 }
@@ -32,7 +33,7 @@ export async function openKeys(files: readonly DataFile[], setup: Setup): Promis
 
 /** Returns null if the file has commands. */
 async function openSnapshot(file: DataFile, setup: Setup): Promise<KeySource | null> {
-  const survey = new Survey(setup.nowMs);
+  const survey = new Survey(setup.nowMs, setup.destination);
   for await (const { items, commands } of file.read(setup)) {
     if (commands.length > 0) return null;
     survey.add(items);
@@ -53,7 +54,7 @@ async function openReplay(files: readonly DataFile[], setup: Setup): Promise<Key
       'an append-only file needs the kvraft package, instead of kvraft-client',
     );
   const replay = await module.AofReplay.open(setup.signal);
-  const survey = new Survey(setup.nowMs);
+  const survey = new Survey(setup.nowMs, setup.destination);
   let total = 0;
   try {
     await replayFiles(replay, files, setup);

@@ -6,6 +6,7 @@ import type { Send } from '../../api/collections/commands.ts';
 import type { RdbItem } from '../../api/redis/rdb/items.ts';
 import { ageText } from '../../base/age-text.ts';
 import { redisOf } from '../../client/collections.ts';
+import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { silentReporter, type Reporter } from '../../common/reporter.ts';
@@ -14,6 +15,7 @@ import { KeyLoader } from '../rdb/key-loader.ts';
 import { DataFile } from './data-file.ts';
 import { openKeys, type KeySource } from './key-source.ts';
 import { selectFiles } from './select-files.ts';
+import { hasDatabase, type Destination } from './survey.ts';
 
 export interface RedisLoadOptions {
   /** What messages call the file, if `path` is a temporary copy of it. */
@@ -50,18 +52,15 @@ export async function loadRedisData(
   let isWriting = false;
   try {
     for (const source of sources) files.push(await DataFile.open(source));
-    await using keys = await openKeys(files, { nowMs, signal, reporter });
-    for (const warning of keys.survey.check(databases, skipUnsupported)) reporter.warn(warning);
+    const destination = { map: databases, count: await databaseCount(client, { signal }) };
+    await using keys = await openKeys(files, { nowMs, destination, signal, reporter });
+    for (const warning of keys.survey.check(skipUnsupported)) reporter.warn(warning);
     reporter.notice(await describeAge(files, given === path, nowMs));
     isWriting = true;
     const { write } = redisOf(client, signal);
     return {
       name,
-      ...(await writeKeys(
-        keys,
-        (database, commands) => write(databases.targetOf(database), commands),
-        nowMs,
-      )),
+      ...(await writeKeys(keys, write, destination, nowMs)),
     };
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
@@ -77,16 +76,20 @@ export async function loadRedisData(
 async function writeKeys(
   source: KeySource,
   write: Send,
+  destination: Destination,
   nowMs: number,
 ): Promise<Omit<RedisLoadResult, 'name'>> {
-  await using loader = new KeyLoader(write);
+  await using loader = new KeyLoader((database, commands) =>
+    write(destination.map.targetOf(database), commands),
+  );
   let expired = source.omittedCount;
-  const isLive = (item: RdbItem): boolean => {
-    if (item.kind !== 'key' || (item.expiresAtMs ?? Infinity) > nowMs) return true;
+  const isLoaded = (item: RdbItem): boolean => {
+    if (item.kind !== 'key') return true;
+    if ((item.expiresAtMs ?? Infinity) > nowMs) return hasDatabase(destination, item);
     if (item.isFirst) expired++;
     return false;
   };
-  for await (const items of source.items()) await loader.add(items.filter(isLive));
+  for await (const items of source.items()) await loader.add(items.filter(isLoaded));
   await loader.finish();
   return { keys: loader.keys, expired };
 }

@@ -1,27 +1,51 @@
-import type { RdbItem } from '../../api/redis/rdb/items.ts';
+import { missingDatabase, type KeyPart, type RdbItem } from '../../api/redis/rdb/items.ts';
 import { invalid } from '../../common/errors.ts';
 import type { DatabaseMap } from '../database-map.ts';
 import { Losses } from '../rdb/losses.ts';
+
+/** Where the keys of a load go. */
+export interface Destination {
+  readonly map: DatabaseMap;
+  /** The number of databases in the cluster. */
+  readonly count: number;
+}
+
+export const hasDatabase = ({ map, count }: Destination, { database }: KeyPart): boolean =>
+  map.targetOf(database) < count;
 
 /** Finds what would stop a load, before anything is written. */
 export class Survey {
   readonly #nowMs: number;
   readonly #losses = new Losses();
   readonly #databases = new Set<number>();
+  readonly #destination: Destination;
+  /** The number of databases that the keys need, if the cluster has fewer. */
+  #neededCount = 0;
 
-  constructor(nowMs: number) {
+  constructor(nowMs: number, destination: Destination) {
+    this.#destination = destination;
     this.#nowMs = nowMs;
   }
 
   add(items: readonly RdbItem[]): void {
     for (const item of items)
       if (item.kind === 'loss') this.#losses.add(item);
-      else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs)
-        this.#databases.add(item.database);
+      else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs) this.#addKey(item);
+  }
+
+  #addKey(part: KeyPart): void {
+    const { map, count } = this.#destination;
+    const { database, name } = part;
+    if (hasDatabase(this.#destination, part)) this.#databases.add(database);
+    else if (part.isFirst) {
+      this.#losses.add({ kind: 'loss', ...missingDatabase(count), database, name, isSkipped: true });
+      this.#neededCount = Math.max(this.#neededCount, map.targetOf(database) + 1);
+    }
   }
 
   /** Throws if the data cannot be loaded with these options. Otherwise, it returns the warnings. */
-  check(map: DatabaseMap, skipUnsupported: boolean): string[] {
+  check(skipUnsupported: boolean): string[] {
+    const { map } = this.#destination;
     const sources = new Map<number, number>();
     for (const database of this.#databases) {
       const target = map.targetOf(database);
@@ -35,6 +59,7 @@ export class Survey {
     const lines = this.#losses.lines();
     if (lines.length === 0 || skipUnsupported) return lines.map((line) => `not supported: ${line}`);
     const head = 'kvraft cannot represent the following; use --skip-unsupported to load the rest';
-    throw invalid([head, ...lines].join('\n  '));
+    const advice = `to load all databases, set redisDatabases (databases in a redis.conf) to at least ${this.#neededCount}`;
+    throw invalid([head, ...lines, ...(this.#neededCount > 0 ? [advice] : [])].join('\n  '));
   }
 }

@@ -1,9 +1,9 @@
 /** Reads the Redis keys of a backup in the form that an RDB file is parsed into. */
 import type { OutlinedPart } from '../../api/redis/rdb/file-writer.ts';
 import { textOf } from '../../base/byte-strings.ts';
-import { redisKeyOf, type RedisKey } from '../../api/collections/commands.ts';
+import { DEFAULT_DATABASES, redisKeyOf, type RedisKey } from '../../api/collections/commands.ts';
 import { isPartFull, rowBytes, type Row } from '../../api/collections/read.ts';
-import type { BackupEntry } from '../../state/backup/backup-block.ts';
+import { decodeReserved, RESERVED_KEY, type BackupEntry } from '../../state/backup/backup-block.ts';
 import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { collectionType, rawValue, storedExpiryMs } from '../../state/format/records.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
@@ -34,14 +34,16 @@ export async function* savedValues(
 ): AsyncGenerator<Iterable<SavedValue>, void> {
   using collections = new SavedCollections(file.head);
   const selected = namespaces.record + prefix;
+  let databases = DEFAULT_DATABASES;
   function* valuesIn(entries: readonly BackupEntry[]): Generator<SavedValue, void> {
     for (const [stored, record] of entries) {
+      if (stored === RESERVED_KEY) databases = decodeReserved(record) ?? DEFAULT_DATABASES;
       // The pages of a collection precede its record.
       if (stored.startsWith(namespaces.page)) {
         collections.addPage([stored, record]);
         continue;
       }
-      const key = stored.startsWith(selected) ? redisKeyOf(stored.slice(1)) : null;
+      const key = stored.startsWith(selected) ? redisKeyOf(stored.slice(1), databases) : null;
       if (key !== null) {
         const type = collectionType(record);
         const value = type === undefined ? textOf(rawValue(record)) : collections.open(type, record);

@@ -1,6 +1,6 @@
 /** Checks the permissions of an import on both sides, with commands that change nothing. */
 import { randomUUID } from 'node:crypto';
-import { call, DATABASES, ReplyError, type Send } from '../../api/collections/commands.ts';
+import { call, DATABASES_MAX, ReplyError, type Send } from '../../api/collections/commands.ts';
 import { START } from '../../api/collections/read.ts';
 import { invalid } from '../../common/errors.ts';
 import { KeyNames } from '../key-names.ts';
@@ -40,7 +40,7 @@ export async function requireAllKeys(
 export async function requireWrites(source: Send, kvraft: Send, databases: readonly number[]): Promise<void> {
   for (const database of databases) {
     const [page] = await call(source, database, ['SCAN', START]);
-    const name = (page as [string, string[]])[1].find((each) => isWithinKeyLimit(DATABASES - 1, each));
+    const name = (page as [string, string[]])[1].find((each) => isWithinKeyLimit(DATABASES_MAX - 1, each));
     if (name !== undefined) await kvraft(database, [['RENAMENX', name, name]]);
   }
 }

@@ -1,8 +1,10 @@
 /** Chooses the kind of import, after refusing those that would destroy newer data. */
+import { DATABASES_MAX } from '../../api/collections/commands.ts';
 import { ALREADY_SWITCHED, type ImportStatus } from '../../api/redis/import.ts';
 import { redisOf } from '../../client/collections.ts';
 import type { Client } from '../../client/index.ts';
 import { invalid, messageOf } from '../../common/errors.ts';
+import { DatabaseMap } from '../database-map.ts';
 import { check, type CheckReport } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';
@@ -129,7 +131,7 @@ export async function detachImport(client: Client): Promise<boolean> {
   const kvraft = redisOf(client, new AbortController().signal);
   const { following } = await importStatus(kvraft.send);
   if (following.length === 0) throw invalid('no import is following Redis');
-  const target = new ImportTarget(kvraft, new Selection(following));
+  const target = new ImportTarget(kvraft, new Selection(following, new DatabaseMap(), DATABASES_MAX));
   await target.begin();
   await target.end();
   return target.checkpoint?.isWhole === true;

@@ -1,9 +1,6 @@
 /** Reads INFO. Redis and Valkey have different names for some fields. */
-import { call, DATABASES, type Send } from '../../api/collections/commands.ts';
+import { call, type Send } from '../../api/collections/commands.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
-
-/** The databases of kvraft. */
-export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
 
 export interface DatabaseInfo {
   readonly database: number;

@@ -1,24 +1,26 @@
 /** The databases of an import. All code of the import uses the numbers of Redis, and `translating` converts them for kvraft. */
-import { DATABASES, type Send } from '../../api/collections/commands.ts';
+import { databaseNumbers, DEFAULT_DATABASES, type Send } from '../../api/collections/commands.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { invalid } from '../../common/errors.ts';
 import { DatabaseMap } from '../database-map.ts';
-import { ALL_DATABASES } from './redis-info.ts';
 
 export class Selection {
   /** The databases of Redis that are imported. */
   readonly databases: readonly number[];
   readonly map: DatabaseMap;
   readonly #chosen: readonly number[] | null;
+  readonly #count: number;
 
-  /** `chosen` are the databases that the user has named, or null for all. */
-  constructor(chosen: readonly number[] | null, map = new DatabaseMap()) {
+  /** `chosen` are the databases that the user has named, or null for all. `count` is the number of databases in kvraft. */
+  constructor(chosen: readonly number[] | null, map = new DatabaseMap(), count = DEFAULT_DATABASES) {
+    this.#count = count;
     this.#chosen = chosen;
     this.map = map;
-    this.databases = (chosen ?? ALL_DATABASES).filter((database) => this.obstacleTo(database) === null);
-    for (const database of ALL_DATABASES) {
+    const wanted = chosen ?? [...new Set([...databaseNumbers(count), ...map.sources])];
+    this.databases = wanted.filter((database) => this.obstacleTo(database) === null);
+    for (const database of [...(chosen ?? []), ...map.sources].sort((a, b) => a - b)) {
       const obstacle = this.obstacleTo(database);
-      if (chosen?.includes(database) === true && obstacle !== null)
+      if (this.wants(database) && obstacle !== null)
         throw invalid(`cannot import database ${database}, because ${obstacle}`);
       if (!this.wants(database) && map.targetOf(database) !== database)
         throw invalid(`--map-db names database ${database}, which is not imported`);
@@ -37,7 +39,8 @@ export class Selection {
 
   /** Returns why kvraft has no database for this one, or null. */
   obstacleTo(database: number): string | null {
-    if (database >= DATABASES) return `kvraft has only the databases 0 to ${DATABASES - 1}`;
+    if (this.map.targetOf(database) >= this.#count)
+      return `kvraft has only the databases 0 to ${this.#count - 1} (the setting redisDatabases)`;
     const other = this.map.sourceOf(this.map.targetOf(database));
     return other === database ? null : `--map-db gives its number to database ${other}`;
   }

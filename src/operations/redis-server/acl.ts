@@ -1,5 +1,5 @@
 /** Translates `requirepass`, Redis's ACL rules and `rename-command` to users with key prefixes and denied commands. */
-import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
+import { databasePrefixes, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import { checkedName } from '../../api/wire/access-changes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
@@ -24,7 +24,7 @@ export interface RedisUser {
   readonly hasAllData: boolean;
   /** Whether the user could give itself any permission in Redis. */
   readonly managesUsers: boolean;
-  /** Prefixes in the store. */
+  /** Prefixes in the store, for the default databases. */
   readonly read: readonly string[];
   readonly write: readonly string[];
   readonly deny: readonly string[];
@@ -130,7 +130,9 @@ function userOf(name: string, rules: readonly string[], settings: Settings): Red
   const managesUsers = commands.has(SET_USER.name);
   for (const disabled of disabledIn(settings)) commands.delete(disabled);
   const inDatabases = (prefixes: Set<string>): string[] =>
-    [...prefixes].flatMap((prefix) => DATABASE_PREFIXES.map((database) => database + prefix));
+    [...prefixes].flatMap((prefix) =>
+      databasePrefixes(DEFAULT_DATABASES).map((database) => database + prefix),
+    );
   const deniesAllOf = (container: string): boolean =>
     commandsOf(container)?.some((each) => commands.has(each)) === false;
   const denied = DENIABLE.flatMap(({ name }) => (commands.has(name) ? [] : name)).map((each) => {

@@ -1,5 +1,4 @@
 /** What kvraft does with each directive of Redis 6 to 8 and Valkey. docs/redis-server.md is generated from this table. */
-import { DATABASES } from '../../api/redis/request.ts';
 import { SETTINGS } from '../../api/settings.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { PORT_MAX } from '../../server/config/listeners.ts';
@@ -247,7 +246,11 @@ const data: readonly Row[] = [
       slowLog[name] = integer(value, name === 'slowlog-log-slower-than' ? -1 : 0);
     },
   ),
-  warned('databases', /^([1-9]|1[0-6])$/, `kvraft always has ${DATABASES} databases`),
+  translated(
+    'databases',
+    'the [number of databases](#databases)',
+    (settings, value) => (settings.databases = /^[1-9]\d*$/.test(value) ? Number(value) : 0),
+  ),
   warned('proto-max-bulk-len', /^16mb$/i, 'a value can have 16 MiB'),
   refused(
     'replicaof slaveof',

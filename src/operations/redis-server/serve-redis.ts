@@ -12,6 +12,7 @@ import { connectAsOwner } from '../serve/owner-client.ts';
 import { readDeclarations } from './acl-file.ts';
 import { usersOf, type RedisUser } from './acl.ts';
 import { renamingsOf } from './command-rules.ts';
+import { applyDatabases, inAllDatabases, prepareDatabases } from './databases.ts';
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
 import { checkEnvironment, redisRunningIn } from './surroundings.ts';
@@ -170,11 +171,18 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
     const prepare = async (): Promise<void> => {
       const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
       try {
-        if (plan !== null) await load(plan, volume, client, translation, logger);
+        if (plan !== null) {
+          await prepareDatabases(client, server.release, translation.databases);
+          await load(plan, volume, client, translation, logger);
+        }
+        const count = await applyDatabases(client, server.release, translation.databases, logger);
         await setUsers(
           server,
           client,
-          { users, renamings: renamingsOf(translation) },
+          {
+            users: inAllDatabases(users, count, server.release, logger),
+            renamings: renamingsOf(translation),
+          },
           volume.tokenFile,
           logger,
         );

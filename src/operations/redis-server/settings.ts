@@ -1,4 +1,5 @@
 /** The result of translating the directives. */
+import { DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { Directive } from './syntax.ts';
@@ -26,6 +27,8 @@ export interface Settings {
   renamed: Map<string, string>;
   connectionsMax: number;
   idleSecondsMax: number;
+  /** 0 if the value is invalid. */
+  databases: number;
   outputLimits: RedisSettings['outputLimits'];
   maxmemory: RedisSettings['maxmemory'];
   events: string;
@@ -57,6 +60,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   renamed: new Map(),
   connectionsMax: 0,
   idleSecondsMax: 0,
+  databases: DEFAULT_DATABASES,
   outputLimits: {},
   maxmemory: {},
   events: '',

@@ -35,7 +35,7 @@ const UPGRADE = 'you run kvraft upgrade --finish and restart the server';
 const isDeclared = (role: string): boolean => role.startsWith(ROLE_PREFIX);
 
 /** Until roles can allow commands, the admin role is the only way to grant an administrative one. */
-function isAdministrator({ hasAllData, managesUsers, allow }: RedisUser, release: number): boolean {
+export function isAdministrator({ hasAllData, managesUsers, allow }: RedisUser, release: number): boolean {
   if (supports(release, 'allowedCommands')) return hasAllData && managesUsers;
   return hasAllData && allow.some((command) => portRowsByName.get(command)?.flags.has('admin'));
 }

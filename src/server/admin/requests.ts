@@ -360,7 +360,7 @@ export const adminRequests = {
     needs: 'login',
     shape: fields({ seconds: optional(topSeconds), sort: optional(topOrder), limit: optional(topRows) }),
     async handle(
-      { directory, ask },
+      { directory, ask, service },
       { seconds = SAMPLED_SECONDS, sort = 'rate', limit = TOP_ROWS },
       principal,
     ) {
@@ -368,7 +368,13 @@ export const adminRequests = {
       const user = permissions === null || permissions.mayAll('manage') ? undefined : principal.user;
       const servers = directory.servers.map(({ id }) => id);
       const isVisible = (prefix: string): boolean => permissions?.mayReadSome(prefix) ?? true;
-      const top = await readTop(servers, ask, { seconds, sort, limit, user }, isVisible);
+      const top = await readTop(
+        servers,
+        ask,
+        { seconds, sort, limit, user },
+        isVisible,
+        service.store.reservedDatabases,
+      );
       return mapKeys(top, (key) => ({ key: escapeBytes(key) }));
     },
   }),

@@ -72,7 +72,7 @@ export async function guessRedisLocks(
   permissions: Permissions | null,
 ): Promise<Pick<FoundLock, 'key' | 'record'>[]> {
   const lockOfName = (key: string): Pick<FoundLock, 'key' | 'record'>[] => {
-    if (!LOCK_NAME.test(redisKeyOf(key)?.name ?? '')) return [];
+    if (!LOCK_NAME.test(redisKeyOf(key, machine.reservedDatabases)?.name ?? '')) return [];
     const record = machine.get(key, { keysOnly: true, withHistory: true });
     return record === undefined || record.collection !== undefined ? [] : [{ key, record }];
   };

@@ -1,6 +1,6 @@
 /** Collects the load and the refused clients of all servers. */
 import type { NamedKey, Top } from '../../api/http/top.ts';
-import { databaseOf, nameOffset } from '../../api/redis/request.ts';
+import { databaseOf, DATABASES_MAX, nameOffset } from '../../api/redis/request.ts';
 import { askAll } from '../peers/admin-client.ts';
 import type { LoadQuestion } from '../service/activity/activity.ts';
 import { clientId } from '../service/activity/executed.ts';
@@ -16,15 +16,15 @@ export interface TopAnswer extends LoadReport {
   readonly refusals: readonly RefusedClient[];
 }
 
-export function answerTop({ activity, gate }: KvService, question: LoadQuestion): TopAnswer {
+export function answerTop({ activity, gate, store }: KvService, question: LoadQuestion): TopAnswer {
   const { user } = question;
   const refusals = gate.refusals.clients.recent.filter((row) => user === undefined || row.user === user);
-  return { ...activity.load(question), refusals };
+  return { ...activity.load(question, store.reservedDatabases), refusals };
 }
 
-/** Splits a key of the store into a Redis database and the name there, if it has one. */
-export function namedKey(key: string): NamedKey {
-  const database = databaseOf(key);
+/** Splits a key of the store into a Redis database and the name there, if it is in one of the first `databases`. */
+export function namedKey(key: string, databases = DATABASES_MAX): NamedKey {
+  const database = databaseOf(key, databases);
   return database === null ? { key } : { key: key.slice(nameOffset(database)), database };
 }
 
@@ -34,6 +34,7 @@ export async function readTop(
   ask: (server: number, message: object) => Promise<unknown>,
   question: LoadQuestion,
   isVisible: (prefix: string) => boolean,
+  databases: number,
 ): Promise<Top> {
   const { seconds, sort, limit, user } = question;
   const message = { ask: 'top', seconds, sort, limit: TOP_ROWS_MAX, ...(user !== undefined && { user }) };
@@ -46,7 +47,9 @@ export async function readTop(
     totals.addReport({ ...answer, keys, prefixes });
   }
   const refusals = joinRefusals(responses.flatMap(({ answer }) => answer.refusals)).slice(0, limit);
-  return mapKeys({ seconds, ...totals.report(sort, limit), refusals, silent }, namedKey);
+  return mapKeys({ seconds, ...totals.report(sort, limit), refusals, silent }, (key) =>
+    namedKey(key, databases),
+  );
 }
 
 /** Replaces the `key` of every row that has one. */

@@ -1,7 +1,7 @@
 /** The lengths of the Redis queues that a scrape names. A server cannot tell by itself which keys are queues. */
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
-import { DATABASES } from '../../api/redis/request.ts';
+import { DATABASES_MAX } from '../../api/redis/request.ts';
 import type { Reply } from '../../api/redis/reply.ts';
 import type { QueryField } from '../protocols/http/http-route.ts';
 import { PrometheusText } from './prometheus-text.ts';
@@ -34,7 +34,7 @@ export const queuesField: QueryField<readonly Queue[]> = {
 
 function parseQueue(name: string): Queue {
   const [, database, key] = /^(\d+)\/(.+)$/s.exec(name) ?? [];
-  if (key !== undefined && Number(database) < DATABASES)
+  if (key !== undefined && Number(database) < DATABASES_MAX)
     return { name, database: Number(database), key: encodeUtf8(key) };
   throw invalid('a queue is a database and a key, as in 0/bull:mail:wait');
 }

@@ -165,17 +165,21 @@ export class ReadView {
     return this.#source.machine.redis.scriptCount;
   }
 
-  /** The size of a Redis database, or null if the principal can neither read all of it nor run INFO as an administrator. */
-  redisDatabase(database: number): (DatabaseExpiries & { readonly keys: number }) | null {
+  /** The sizes of the Redis databases that have keys. Unless the principal runs INFO as an administrator, it must be able to read all of one. */
+  redisDatabases(): (DatabaseExpiries & { readonly database: number; readonly keys: number })[] {
     this.#admit(AUTHENTICATED);
     const { machine, originOf } = this.#source;
     const permissions = this.#principal.enforcedPermissions;
-    const { start, end } = rangeOf(databasePrefix(database));
-    if (permissions?.mayRange('read', start, end) === false && !permissions.administers('info')) return null;
-    // The user's permissions do not apply, because a role that denies DBSIZE does not deny INFO.
-    const request = { database, resp: 2, commands: [['dbsize']] } as const;
-    const { reply: keys } = machine.redis.read(request, originOf(this.#principal), this.stampMs, null);
-    return typeof keys === 'number' ? { keys, ...machine.redis.expiriesOf(database, this.stampMs) } : null;
+    return machine.redisDatabasesToVisit.flatMap((database) => {
+      const { start, end } = rangeOf(databasePrefix(database));
+      if (permissions?.mayRange('read', start, end) === false && !permissions.administers('info')) return [];
+      // The user's permissions do not apply, because a role that denies DBSIZE does not deny INFO.
+      const request = { database, resp: 2, commands: [['dbsize']] } as const;
+      const { reply: keys } = machine.redis.read(request, originOf(this.#principal), this.stampMs, null);
+      return typeof keys === 'number' && keys > 0
+        ? { database, keys, ...machine.redis.expiriesOf(database, this.stampMs) }
+        : [];
+    });
   }
 
   /** The permissions of all users if the principal runs this Redis command as an administrator, and otherwise only its own. */

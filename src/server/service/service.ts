@@ -300,6 +300,7 @@ export class Service {
       | 'keyCount'
       | 'release'
       | 'settings'
+      | 'reservedDatabases'
       | 'alarms'
       | 'spaceQuota'
       | 'sessionTtlMs'

@@ -1,5 +1,5 @@
 /** The fields of the requests of `kvraft du` and `kvraft compact`, which the table of requests and the HTTP routes share. */
-import { DATABASES, databasePrefix } from '../../api/redis/request.ts';
+import { databasePrefix, DATABASES_MAX } from '../../api/redis/request.ts';
 import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import {
@@ -23,7 +23,7 @@ const keyPrefix = made(text, (prefix) => {
 export const usageFields = {
   /** One byte per character. With `database`, it is a prefix of the names in that Redis database. */
   prefix: optional(keyPrefix),
-  database: optional(whole(0, DATABASES - 1)),
+  database: optional(whole(0, DATABASES_MAX - 1)),
   depth: optional(whole(0, 16)),
   limit: optional(whole(1, 200)),
   sinceMs: optional(whole(0)),

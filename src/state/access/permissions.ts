@@ -57,14 +57,14 @@ export class Permissions {
   }
 
   may(right: PermissionLevel, key: string): boolean {
-    return this.#ranges[right].some(({ start, end }) => key >= start && (end === null || key < end));
+    const own = lastFrom(this.#ranges[right], key);
+    return own !== undefined && (own.end === null || key < own.end);
   }
 
   /** True if the permission covers every key from `start` to `end` (exclusive, or null for no upper bound). */
   mayRange(right: PermissionLevel, start: string, end: string | null): boolean {
-    return this.#ranges[right].some(
-      (own) => start >= own.start && (own.end === null || (end !== null && end <= own.end)),
-    );
+    const own = lastFrom(this.#ranges[right], start);
+    return own !== undefined && (own.end === null || (end !== null && end <= own.end));
   }
 
   /** True if the permission covers all keys, and therefore also resources that are not keys. */
@@ -105,6 +105,17 @@ export const commandDenial = (user: string, command: string): string =>
 
 export const ALL_PERMISSIONS = new Permissions([{ read: [], write: [], manage: [''] }]);
 export const NO_PERMISSIONS = new Permissions([]);
+
+/** Finds the last of the sorted ranges that starts at or before a key. A user can have one for each of thousands of Redis databases. */
+function lastFrom(ranges: readonly KeyRange[], key: string): KeyRange | undefined {
+  let low = 0;
+  for (let high = ranges.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if ((ranges[middle] as KeyRange).start <= key) low = middle + 1;
+    else high = middle;
+  }
+  return low === 0 ? undefined : ranges[low - 1];
+}
 
 /** Merges ranges into sorted, disjoint ranges that cover the same keys. */
 function joined(ranges: readonly KeyRange[]): KeyRange[] {

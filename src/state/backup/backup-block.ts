@@ -8,13 +8,47 @@
  *
  * Numbers are little-endian.
  */
+import { DATABASES_MAX, DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import type { StateKey } from '../../replication/store/store.ts';
+import { metadataKey } from '../format/metadata.ts';
 import { namespaces } from '../format/namespaces.ts';
 
 const HEADER_BYTES = 6;
 
-/** The entry that lists the Redis databases whose live import has ended, one byte each. Only backups have it. */
+/** The entry that lists the Redis databases whose live import has ended. Only backups have it. */
 export const SWITCHED_KEY: StateKey = `${namespaces.machine}redisSwitched`;
+
+/** Marks the first of the two bytes of a further database in that entry. A default database takes one byte. */
+const FURTHER = 0x80;
+
+export const encodeSwitched = (databases: readonly number[]): Uint8Array =>
+  Uint8Array.from(
+    databases.flatMap((each) => (each < DEFAULT_DATABASES ? each : [FURTHER | (each >> 8), each & 0xff])),
+  );
+
+/** Returns null if the entry is invalid. */
+export function decodeSwitched(bytes: Uint8Array): number[] | null {
+  const databases: number[] = [];
+  for (let at = 0; at < bytes.length;) {
+    const first = bytes[at++] as number;
+    const isFurther = first >= FURTHER;
+    const database = isFurther ? 256 * (first - FURTHER) + (bytes[at++] ?? Infinity) : first;
+    if (database >= DATABASES_MAX || isFurther !== database >= DEFAULT_DATABASES) return null;
+    databases.push(database);
+  }
+  return databases;
+}
+
+/** The first entry of a backup, if the cluster has reserved more than the default databases. It determines which keys are Redis keys. */
+export const RESERVED_KEY: StateKey = metadataKey('reservedDatabases');
+
+/** Returns null if the entry is invalid. */
+export function decodeReserved(bytes: Uint8Array): number | null {
+  const text = Buffer.from(bytes).toString('latin1');
+  return /^[1-9]\d*$/.test(text) && Number(text) > DEFAULT_DATABASES && Number(text) <= DATABASES_MAX
+    ? Number(text)
+    : null;
+}
 
 export type BackupEntry = readonly [key: StateKey, value: Uint8Array];
 

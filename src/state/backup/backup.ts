@@ -3,7 +3,14 @@ import type { RpcBackup } from '../../api/rpc/rpc-replies.ts';
 import type { HeldState, SavedState, StateKey } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
 import { savedOffsets } from '../cluster/clock.ts';
-import { encodeBlock, entryBytes, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';
+import {
+  encodeBlock,
+  encodeSwitched,
+  entryBytes,
+  RESERVED_KEY,
+  SWITCHED_KEY,
+  type BackupEntry,
+} from './backup-block.ts';
 import { decodeLease, leaseKey } from '../leases/leases.ts';
 import { readMetadata } from '../format/metadata.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
@@ -92,6 +99,8 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
   const { flushedThrough } = loadHeader(state);
   const tombstones = savedTombstones(state);
   const offsets = savedOffsets(state);
+  const reserved = state.get(RESERVED_KEY);
+  if (reserved !== undefined) yield [RESERVED_KEY, reserved];
   for (const entry of state.range(prefixRange(namespaces.record))) {
     const isDeleted = isHiddenBy(tombstones, entry[0].slice(1), entry[1]);
     const live = isDeleted ? null : liveRecord(state, entry, flushedThrough, stampMs, offsets);
@@ -110,7 +119,7 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
   const settings = state.get(REPLICATED_SETTINGS_KEY);
   if (settings !== undefined) yield [REPLICATED_SETTINGS_KEY, settings];
   const { switched } = readMetadata<ImportStatus>(state, 'redisImport') ?? NO_IMPORT;
-  if (switched.length > 0) yield [SWITCHED_KEY, Uint8Array.from(switched)];
+  if (switched.length > 0) yield [SWITCHED_KEY, encodeSwitched(switched)];
   return undefined;
 }
 

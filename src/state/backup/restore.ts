@@ -1,5 +1,5 @@
 import { tooNew } from '../../api/operations.ts';
-import { DATABASES } from '../../api/collections/commands.ts';
+import { DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import { withNote, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
@@ -7,7 +7,14 @@ import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import { AWAITING_RESTORE, SETTINGS_KEY, type Access, type AccessSettings } from '../access/access.ts';
 import { isSavedAccess, tokenIdsIn } from '../access/saved-access.ts';
-import { decodeBlock, SWITCHED_KEY, type BackupEntry } from './backup-block.ts';
+import {
+  decodeBlock,
+  decodeReserved,
+  decodeSwitched,
+  RESERVED_KEY,
+  SWITCHED_KEY,
+  type BackupEntry,
+} from './backup-block.ts';
 import type { ArchiveProgress, ManagingCommand, RestoreCommand } from '../commands.ts';
 import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -30,11 +37,11 @@ import { quotaOf, type Quotas } from '../keys/quotas.ts';
 import { releaseOfChanges } from '../../api/settings.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../cluster/settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../pages/pages.ts';
+import type { DatabaseCount } from '../redis/database-count.ts';
 import type { LiveImport } from '../redis/live-import.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
 import type { Reply, RestoreReply } from '../../api/replies.ts';
-import { databaseOf } from '../../api/redis/request.ts';
 import type { StateHash } from '../format/state-hash.ts';
 
 /** The error for reads and writes during a restore. */
@@ -102,6 +109,7 @@ interface RestoredParts {
   readonly settings: Settings;
   readonly redis: RedisState;
   readonly liveImport: LiveImport;
+  readonly databaseCount: DatabaseCount;
   /** Returns the cluster version. */
   readonly release: () => number;
   /** Makes new session and lease ids continue above this number. */
@@ -284,7 +292,8 @@ export class Restore {
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
       else if (key === REPLICATED_SETTINGS_KEY) this.#parts.settings.restore(savedSettings(value) ?? {});
-      else if (key === SWITCHED_KEY) this.#parts.liveImport.restore(value);
+      else if (key === SWITCHED_KEY) this.#parts.liveImport.restore(decodeSwitched(value) ?? []);
+      else if (key === RESERVED_KEY) this.#parts.databaseCount.reserve(decodeReserved(value) ?? 0);
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
       else staged?.push([key, Buffer.from(value).toString('latin1')]);
     }
@@ -298,6 +307,7 @@ export class Restore {
     if (state.next === blocks && !state.isOver) {
       if (state.takesAccess && state.access !== null) this.#parts.access.restored(state.access);
       if (state.staged !== undefined) this.#replaceAccess(state, state.staged);
+      this.#parts.databaseCount.afterRestore();
       this.#metadata.value = { ...state, isOver: true, staged: undefined };
     }
     return this.#reply();
@@ -325,6 +335,7 @@ export class Restore {
     if (state === null || state.isOver) return { status: 'no-restore' };
     this.#parts.removal.flush(stampMs);
     if (state.collection !== undefined) this.#parts.redis.pages.discard(state.collection, Infinity);
+    this.#parts.databaseCount.afterRestore();
     if (state.takesAccess) this.#parts.access.clear();
     if (state.takesQuotas) this.#parts.quotas.clear();
     if (this.origin !== null) this.#origin.value = null;
@@ -350,9 +361,12 @@ export class Restore {
       const saved = savedSettings(record);
       return saved !== null && releaseOfChanges(saved) <= this.#parts.release();
     }
+    const hasFurther = supports(this.#parts.release(), 'databaseCount');
+    if (key === RESERVED_KEY) return hasFurther && decodeReserved(record) !== null;
     if (key === SWITCHED_KEY)
       return (
-        supports(this.#parts.release(), 'liveImport') && record.every((database) => database < DATABASES)
+        supports(this.#parts.release(), 'liveImport') &&
+        decodeSwitched(record)?.every((database) => hasFurther || database < DEFAULT_DATABASES) === true
       );
     const hasRedis = supports(this.#parts.release(), 'redis');
     if (key.startsWith(namespaces.page))
@@ -394,7 +408,7 @@ export class Restore {
   ): void {
     const { keys } = this.#parts;
     const storedEndMs = storedExpiryMs(stored);
-    const lostMs = databaseOf(key) === null ? 0 : ageMs;
+    const lostMs = this.#parts.redis.databaseOf(key) === null ? 0 : ageMs;
     const endMs = storedEndMs === 0 ? 0 : storedEndMs + shiftMs - lostMs;
     const id = collectionId(stored);
     const pages = id === 0 ? null : this.#pages(id);

@@ -1,4 +1,5 @@
 import { isKeyOp, type Op } from '../../api/ops.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import {
   intersectionOf,
   isInRange,
@@ -64,9 +65,10 @@ function rangesOf(op: Op): { readonly right: string; readonly range: KeyRange }[
   if (op.op === 'transaction' && op.transaction !== null) return [...touchedBy(op.transaction)];
   if (op.op !== 'redis' || op.request === null) return [];
   return [
-    ...[...namedKeys(op.request)].map(({ right, key, isPrefix }) => ({
+    ...[...namedKeys(op.request)].map(({ command, right, key, isPrefix }) => ({
       right,
-      range: isPrefix === true ? rangeOf(key) : oneKey(key),
+      range:
+        isPrefix === true ? rangeOf(command.flags.has('all_databases') ? REDIS_PREFIX : key) : oneKey(key),
     })),
     ...(op.request.watched ?? []).map(({ key }) => ({ right: 'read', range: oneKey(key) })),
   ];

@@ -17,6 +17,7 @@ const names = [
   'nearlyFull',
   'redisCompaction',
   'redisImport',
+  'reservedDatabases',
   'restore',
   'restoredFrom',
   'tombstones',

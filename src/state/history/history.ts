@@ -1,3 +1,4 @@
+import { DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import type { ChosenSettings } from '../../api/settings.ts';
 import type { Layer } from '../../base/merge-layers.ts';
 import { supports } from '../../common/releases.ts';
@@ -94,6 +95,8 @@ export class History {
   readonly #lasting: LastingChanges;
   /** Whether every change of a share is brief by the current quotas, including the changes from before them. */
   hasOnlyBriefKeys: (share: Share) => boolean = () => false;
+  /** Returns `RedisState.reservedDatabases`. It never decreases, so a key moves only from the main log to that of Redis keys. */
+  reservedDatabases = (): number => DEFAULT_DATABASES;
   /** Incremented whenever the history is replaced, which invalidates all earlier moments. */
   epoch = 0;
   /** The version of the last change. */
@@ -148,14 +151,25 @@ export class History {
     return this.main.isOn;
   }
 
+  /** Whether a reader needs the log of Redis keys. */
+  needsRedisLog(scope: HistoryScope): boolean {
+    return scope === 'all' || (scope === 'numbered' && this.reservedDatabases() > DEFAULT_DATABASES);
+  }
+
   /** The lowest version for which both the change and the resulting state can be read. */
   oldestVersion(scope: HistoryScope): number {
-    return Math.max((scope === 'all' ? this.redis : this.main).compactedTo, this.firstChange(scope));
+    return Math.max(
+      (this.needsRedisLog(scope) ? this.redis : this.main).compactedTo,
+      this.firstChange(scope),
+    );
   }
 
   /** The version of the first change that watches can resume from. */
   firstChange(scope: HistoryScope): number {
-    return Math.max(this.main.firstChange, scope === 'all' && this.redis.isOn ? this.redis.firstChange : 0);
+    return Math.max(
+      this.main.firstChange,
+      this.needsRedisLog(scope) && this.redis.isOn ? this.redis.firstChange : 0,
+    );
   }
 
   /** Changes before this version will soon be unavailable to watches if many more arrive. */
@@ -181,7 +195,7 @@ export class History {
   append(name: EntryType, key: StateKey, before: Uint8Array | undefined, isBrief = false): void {
     if (!this.isOn) return;
     const type = entryType[name];
-    const log = isInRedisShare(key) && supports(this.#release(), 'historyShares') ? this.redis : this.main;
+    const log = this.#isRedisKey(key) && supports(this.#release(), 'historyShares') ? this.redis : this.main;
     if (!log.isOn) {
       // The main log has all earlier changes of Redis keys, so this one lacks none.
       log.restart(EMPTY_STORE);
@@ -336,13 +350,13 @@ export class History {
   /** Returns the value of a storage key at a moment (empty if it was absent), or null if it has not changed since. */
   find(key: StateKey, { position, redisPosition = 0 }: Moment): Uint8Array | null {
     return (
-      this.main.find(key, position) ?? (isInRedisShare(key) ? this.redis.find(key, redisPosition) : null)
+      this.main.find(key, position) ?? (this.#isRedisKey(key) ? this.redis.find(key, redisPosition) : null)
     );
   }
 
   /** The entries of a storage key up to a moment, newest first. */
   *entriesOf(key: StateKey, { position, redisPosition = 0 }: Moment): Generator<KeyEntry, undefined> {
-    if (this.redis.isOn && isInRedisShare(key)) yield* this.redis.entriesOf(key, redisPosition);
+    if (this.redis.isOn && this.#isRedisKey(key)) yield* this.redis.entriesOf(key, redisPosition);
     yield* this.main.entriesOf(key, position);
     return undefined;
   }
@@ -356,9 +370,9 @@ export class History {
     scope: HistoryScope,
   ): Layer<Uint8Array>[] {
     const layers = this.main.removed(start, end, reverse, moment.position);
-    return scope === 'main'
-      ? layers
-      : [...layers, ...this.redis.removed(start, end, reverse, moment.redisPosition ?? 0)];
+    return this.needsRedisLog(scope)
+      ? [...layers, ...this.redis.removed(start, end, reverse, moment.redisPosition ?? 0)]
+      : layers;
   }
 
   /** Yields the entries after the cursor's version in order, and advances the cursor past each before yielding it. See `mergeLogs`. */
@@ -387,6 +401,10 @@ export class History {
     this.main.load(state);
     this.redis.load(state);
     this.#continueAt(state);
+  }
+
+  #isRedisKey(key: StateKey): boolean {
+    return isInRedisShare(key, this.reservedDatabases());
   }
 
   #continueAt({ version, goneThroughMs }: StartState): void {

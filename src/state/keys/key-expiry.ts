@@ -1,4 +1,3 @@
-import { databaseOf } from '../../api/redis/request.ts';
 import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { namespaces } from '../format/namespaces.ts';
@@ -11,6 +10,7 @@ import {
   type TimeBase,
   type TimeOffsets,
 } from '../format/records.ts';
+import type { DatabaseObserver } from './key-observer.ts';
 
 /** The namespace of the index for each `timeBase`. */
 export const EXPIRY_NAMESPACES: readonly [StateKey, StateKey, StateKey, StateKey] = [
@@ -28,9 +28,11 @@ const BASES = Object.values(timeBase);
  */
 export class KeyExpiry {
   readonly #clock: ClusterClock;
+  readonly #redis: DatabaseObserver;
   readonly #indexes: readonly ExpiryIndex[];
 
-  constructor(storage: StateStorage, clock: ClusterClock) {
+  constructor(storage: StateStorage, clock: ClusterClock, redis: DatabaseObserver) {
+    this.#redis = redis;
     this.#clock = clock;
     this.#indexes = EXPIRY_NAMESPACES.map((namespace) => new ExpiryIndex(storage, namespace));
   }
@@ -43,7 +45,7 @@ export class KeyExpiry {
   /** Makes the TTL in a new record of a Redis key count downtime, whichever protocol has set it. */
   chooseBase(key: string, record: Uint8Array): void {
     if (storedExpiryMs(record) === 0 || recordTimeBase(record) !== timeBase.log) return;
-    if (this.#clock.epochMs !== null && databaseOf(key) !== null)
+    if (this.#clock.epochMs !== null && this.#redis.databaseOf(key) !== null)
       rebaseExpiry(record, timeBase.elapsed, this.#clock.offsets);
   }
 

@@ -24,6 +24,8 @@ export interface DatabaseObserver {
   /** False until `turnOn`. */
   readonly isOn: boolean;
   readonly observer: KeyObserver | null;
+  /** The database that a key of the store belongs to, or null. */
+  databaseOf(key: string): number | null;
   /** Starts counting, or starts again. `records` are the unflushed ones that are already stored under the Redis prefix. */
   turnOn(
     versions: { readonly version: number; readonly flushedThrough: number },

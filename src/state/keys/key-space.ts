@@ -154,7 +154,7 @@ export class KeySpace {
       version === this.#version && this.#skipsHidden ? this.#hidden : null,
     );
     this.clock = clock;
-    this.expiry = new KeyExpiry(storage, clock);
+    this.expiry = new KeyExpiry(storage, clock, redis);
     this.tombstones = new RangeTombstones(storage, hash, history);
     this.uses = new KeyUses(quotas, () => this.#version, USES_SHARE * requestBytes);
   }

@@ -1,4 +1,4 @@
-import { databaseOf } from '../../api/redis/request.ts';
+import { databaseOf, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { parseExpiryKey } from '../format/expiry.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -62,7 +62,7 @@ export class ExpiryMigration {
   /** Returns the number of bytes that it has read. */
   #migrate(key: string): number {
     const keys = this.#keys;
-    const record = databaseOf(key) === null ? undefined : keys.stored(key);
+    const record = databaseOf(key, DEFAULT_DATABASES) === null ? undefined : keys.stored(key);
     if (record === undefined || !keys.isVisible(record, key)) return record?.length ?? 0;
     const migrated = changeRecord(record, { timeBase: timeBase.elapsed });
     keys.beginTransaction(0);

@@ -411,6 +411,16 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.redis.keyCount(database);
   }
 
+  /** See `RedisState.databasesToVisit`. */
+  get redisDatabasesToVisit(): number[] {
+    return this.#parts.redis.databasesToVisit(this.settings.redisDatabases);
+  }
+
+  /** See `RedisState.reservedDatabases`. */
+  get reservedDatabases(): number {
+    return this.#parts.redis.reservedDatabases;
+  }
+
   /** The number of keys that `range` would return, or null if finding it out needs a scan. */
   get readableCount(): number | null {
     return this.#parts.keys.readableCount;

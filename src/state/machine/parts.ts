@@ -25,6 +25,7 @@ import type { KvOptions } from '../options.ts';
 import { Quotas } from '../keys/quotas.ts';
 import { BatchCache } from '../redis/batch-cache.ts';
 import { ChangeLimit } from '../redis/change-limit.ts';
+import { DatabaseCount } from '../redis/database-count.ts';
 import { RedisExecutor } from '../redis/executor.ts';
 import { LiveImport } from '../redis/live-import.ts';
 import { WORKING_SET_SHARE } from '../redis/request-memory.ts';
@@ -73,6 +74,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
       Math.min(options.workingSetBytes, WORKING_SET_SHARE * settings.values.redisRequestMemoryBytesMax),
     unwrittenPageBytesMax: options.unwrittenPageBytesMax,
   });
+  history.reservedDatabases = () => redis.reservedDatabases;
   const records = new PagedValues(storage, history);
   redis.pages.history = {
     keep: (key) => history.append('page', key, storage.lazyGet(key)),
@@ -108,12 +110,14 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const expiryMigration = new ExpiryMigration(storage, hash, keys);
   const state = { ...base, keys, past, known, withheld, removal, atomicRemoval, expiryMigration };
   const cache = new BatchCache(redis.pages);
+  const liveImport = new LiveImport(state);
+  const databaseCount = new DatabaseCount({ ...state, liveImport });
   const txn: Txn = new Txn({
     ...state,
+    prepareDatabases: (count) => databaseCount.prepare(count),
     runRedis: (request) => redisExecutor.run(request),
     redisScope: cache,
   });
-  const liveImport = new LiveImport(state);
   const redisExecutor = new RedisExecutor({
     liveImport,
     storage,
@@ -134,7 +138,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     sessions.raise(above);
     leases.raise(above);
   };
-  const restore = new Restore({ ...state, liveImport, raiseIds });
+  const restore = new Restore({ ...state, liveImport, databaseCount, raiseIds });
   // A restore and an import promise an exact copy.
   quotas.isProtected = (prefix) =>
     restore.isInFlight ||

@@ -1,7 +1,6 @@
 /** Reads the arguments of Redis commands, with the errors that Redis gives. */
 import { parseDouble, parseInt64, parseInteger } from '../../api/redis/numbers.ts';
 import { RedisError } from '../../api/redis/reply.ts';
-import { DATABASES } from '../../api/redis/request.ts';
 
 /** A command's name and arguments. The arity has been checked, so the first few are typed as present. */
 export type Args = readonly [string, string, string, string, string, string, ...string[]];
@@ -46,11 +45,13 @@ export const signedCount = (text: string | undefined): number =>
 export const float = (text: string | undefined, message = NOT_A_FLOAT): number =>
   parseDouble(text ?? syntaxError()) ?? fail(message);
 
-export function databaseIndex(text: string | undefined): number {
+export const NO_SUCH_DATABASE = 'DB index is out of range';
+
+export function databaseIndex(text: string | undefined, databases: number): number {
   const index = integer(text);
   if (index < -(2 ** 31) || index >= 2 ** 31)
     fail('value is out of range, value must between -2147483648 and 2147483647');
-  return index < 0 || index >= DATABASES ? fail('DB index is out of range') : index;
+  return index < 0 || index >= databases ? fail(NO_SUCH_DATABASE) : index;
 }
 
 /** Converts the timeout of a blocking command from seconds to milliseconds. 0 means no timeout. */

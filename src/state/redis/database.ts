@@ -23,7 +23,7 @@ import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
 import { Collection, type RemovedPages } from './collection.ts';
 import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
-import { databasePrefix, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
+import { databasePrefix, REDIS_PREFIX, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../format/stand-in.ts';
 import type { RequestCursors } from './cursors/request.ts';
@@ -108,7 +108,8 @@ export const wrongType = (): RedisError =>
   new RedisError('WRONGTYPE Operation against a key holding the wrong kind of value');
 
 /** A larger database is flushed with a range tombstone. */
-const FLUSHED_SINGLY_MAX = 1_000;
+export const FLUSHED_SINGLY_MAX = 1_000;
+const NONE_FLUSHED: ReadonlySet<string> = new Set();
 
 /** A resumable local scan stops after this many hidden records, which take a few milliseconds. */
 const HIDDEN_PER_SCAN_MAX = 4_096;
@@ -129,8 +130,6 @@ export class Database {
   resp: RespVersion;
   /** The keys that the request has used, in the order of first use. */
   readonly slots: Slot[] = [];
-  /** The prefixes of the large databases that have been flushed. Their stored keys no longer count. */
-  readonly flushed: string[] = [];
   /** Changes to the rows of `RedisState`, where undefined removes one. */
   changedRows: Map<string, string | undefined> | null = null;
   /** What the scripts of a local read need from the log (`KeepCommand`). */
@@ -153,6 +152,7 @@ export class Database {
   /** True for the writes of a live import, whose keys stay until the source deletes them. */
   isImport = false;
   readonly #known: KnownSlots<Slot>;
+  #flushed: Set<string> | null = null;
   #prng: Prng | undefined;
   /**
    * The sizes of the databases that the request has asked for, and the keys that it may have created. Both are kept up to date from their
@@ -180,6 +180,16 @@ export class Database {
 
   get prefix(): string {
     return databasePrefix(this.index);
+  }
+
+  /** The number of databases. */
+  get databases(): number {
+    return this.work.settings.redisDatabases;
+  }
+
+  /** The prefixes of the large databases that have been flushed. Their stored keys no longer count. */
+  get flushed(): ReadonlySet<string> {
+    return this.#flushed ?? NONE_FLUSHED;
   }
 
   /** The wall-clock time, which stands still during a request. */
@@ -360,13 +370,13 @@ export class Database {
     return true;
   }
 
-  /** Deletes all keys of the selected database. */
-  flush(): void {
+  /** Deletes all keys of the selected database. With more than `singlyMax` of them, it uses a range tombstone. */
+  flush(singlyMax = FLUSHED_SINGLY_MAX): void {
     const { prefix, size } = this;
     this.context.state.observer?.hidden(rangeOf(prefix));
     const keys: string[] = [];
-    if (size > FLUSHED_SINGLY_MAX || (size > 0 && this.context.mayHaveDeletedIn(rangeOf(prefix)))) {
-      if (!this.flushed.includes(prefix)) this.flushed.push(prefix);
+    if (size > singlyMax || (size > 0 && this.context.mayHaveDeletedIn(rangeOf(prefix)))) {
+      (this.#flushed ??= new Set()).add(prefix);
       for (const { key } of this.slots) if (key.startsWith(prefix)) keys.push(key.slice(prefix.length));
     } else this.scan('', '', (key) => keys.push(key) > 0);
     for (const key of keys) this.delete(key, null);
@@ -375,7 +385,7 @@ export class Database {
 
   /** Whether a key of the store is in one of the `flushed` databases. */
   isFlushed(key: string): boolean {
-    return this.flushed.length > 0 && this.flushed.some((prefix) => key.startsWith(prefix));
+    return this.#flushed?.has(key.slice(0, key.indexOf('/', REDIS_PREFIX.length) + 1)) === true;
   }
 
   /** Throws if a string or an element of this size cannot be stored, and otherwise charges for the bytes to copy. */

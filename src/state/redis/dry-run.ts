@@ -1,5 +1,5 @@
 /** Predicts whether a user is allowed to run a command, for ACL DRYRUN, ACL LOG and `redis.acl_check_cmd`. */
-import { DATABASE_PREFIXES } from '../../api/redis/request.ts';
+import { databasePrefix, databasePrefixes } from '../../api/redis/request.ts';
 import { RELEASE, supports } from '../../common/releases.ts';
 import type { Permissions } from '../access/permissions.ts';
 import { rangeOf } from '../../api/transaction.ts';
@@ -45,17 +45,24 @@ function portRowOf(args: readonly string[], release: number): CommandRow {
   );
 }
 
-/** `prefix` is that of the selected database, and `command` is undefined for a command of the port. Returns null if it is allowed. A script passes the cluster version. */
+/** The selected database, and the number of databases. */
+interface Selected {
+  readonly index: number;
+  readonly databases: number;
+}
+
+/** `command` is undefined for a command of the port. Returns null if it is allowed. A script passes the cluster version. */
 export function denialOf(
   permissions: Permissions,
-  prefix: string,
+  selected: Selected,
   command: Command | undefined,
   args: readonly string[],
   release = RELEASE,
 ): Denial | null {
+  const prefix = databasePrefix(selected.index);
   const row = command ?? portRowOf(args, release);
   const right = command === undefined || command.access === 'read' ? 'read' : 'write';
-  if (permissions.denies(row.name) || !meetsRequirement(permissions, prefix, row, right))
+  if (permissions.denies(row.name) || !meetsRequirement(permissions, selected, row, right))
     return { reason: 'command', object: row.name };
   const may = (needed: 'read' | 'write', key: string): boolean =>
     permissions.may(needed, key) && permissions.may('read', key);
@@ -69,13 +76,14 @@ export function denialOf(
 
 function meetsRequirement(
   permissions: Permissions,
-  prefix: string,
+  { index, databases }: Selected,
   { name, flags }: CommandRow,
   right: 'read' | 'write',
 ): boolean {
   const mayAllOf = (start: string): boolean => permissions.mayRange(right, start, rangeOf(start).end);
   if (flags.has('manage')) return permissions.administers(name);
-  if (flags.has('all_databases')) return DATABASE_PREFIXES.every(mayAllOf);
-  if (flags.has('database')) return mayAllOf(prefix);
+  if (flags.has('all_databases'))
+    return permissions.mayAll(right) || databasePrefixes(databases).every(mayAllOf);
+  if (flags.has('database')) return mayAllOf(databasePrefix(index));
   return !flags.has('any_key') || permissions.mayAny('read');
 }

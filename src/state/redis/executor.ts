@@ -5,7 +5,7 @@ import { releaseOf, supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import type { AccessView } from '../access/access.ts';
 import type { Permissions } from '../access/permissions.ts';
-import { rangeOf } from '../../api/transaction.ts';
+import { rangeOf, type KeyRange } from '../../api/transaction.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -30,6 +30,7 @@ import type { Settings } from '../cluster/settings.ts';
 import { put } from '../txn/run-op.ts';
 import type { Txn } from '../txn/txn.ts';
 import { Aborted, LimitExceeded, TooManyChanges } from './aborted.ts';
+import { NO_SUCH_DATABASE } from './arguments.ts';
 import type { BatchCache } from './batch-cache.ts';
 import type { ChangeLimit } from './change-limit.ts';
 import { runCommand } from './command.ts';
@@ -54,6 +55,7 @@ import {
 } from '../../api/redis/reply.ts';
 import {
   databasePrefix,
+  DEFAULT_DATABASES,
   NO_ORIGIN,
   REDIS_PREFIX,
   type Blocked,
@@ -63,6 +65,7 @@ import {
   type WatchedKey,
 } from '../../api/redis/request.ts';
 import type { DatabaseExpiries } from './expiry-totals.ts';
+import { joinedRanges } from './flush-all.ts';
 import { MEMORY } from './request-memory.ts';
 import type { KeyStatistics, RedisState, StoredScript } from './state.ts';
 import { findCommandAt, tooNewCommand, unknownCommand } from './table.ts';
@@ -162,6 +165,9 @@ export class RedisExecutor {
     const { txn, keys, state, cache, clock, access, liveImport, changeLimit } = this.#parts;
     if (request.tag !== undefined && state.observer !== null)
       return state.observer.executing(request.tag, () => this.run({ ...request, tag: undefined }));
+    // Earlier releases cannot decode such a request.
+    if (request.database >= DEFAULT_DATABASES && !supports(this.#parts.release(), 'databaseCount'))
+      return failed('not-applied');
     const work = this.#work;
     if (work.isEntryFull) return failed('deferred');
     keys.turnOnRedis();
@@ -382,7 +388,7 @@ export class RedisExecutor {
     const { txn, state } = this.#parts;
     const args = commands[0] ?? [];
     const ttlMs = watched === undefined && state.onEvent === null ? plainSetTtlMs(args) : null;
-    if (ttlMs === null) return null;
+    if (ttlMs === null || database >= this.#work.settings.redisDatabases) return null;
     const [name, text] = [args[1] as string, args[2] as string];
     const key = databasePrefix(database) + name;
     const fits =
@@ -416,12 +422,12 @@ export class RedisExecutor {
   #commit(db: Database | null, success: OpResult): OpResult {
     const { txn, state, cache, clock } = this.#parts;
     const changed = db?.slots.filter(needsWrite) ?? [];
-    const flushed = db?.flushed ?? [];
+    const flushed = db === null || db.flushed.size === 0 ? [] : this.#flushedRanges(db);
     txn.begin('steps', [], changed.length + flushed.length > 1);
     // A record that stayed behind a tombstone would later take the pages of a collection that was moved away from it.
     for (const { key, record } of flushed.length > 0 ? changed : [])
       if (record !== undefined && db?.isFlushed(key) === true) txn.delete(key);
-    for (const prefix of flushed) txn.hideRange(rangeOf(prefix));
+    for (const range of flushed) txn.hideRange(range);
     for (const slot of changed) {
       // The transaction only buffers these writes, so the store sees no progress.
       if (changed.length > PULSED_KEYS_MIN) this.#pulse();
@@ -443,6 +449,12 @@ export class RedisExecutor {
     if (db.cursors !== null) state.cursors.keep(db.cursors.fields);
     for (const action of db.afterCommit) action();
     return result;
+  }
+
+  #flushedRanges({ flushed, databases }: Database): KeyRange[] {
+    return databases > DEFAULT_DATABASES
+      ? joinedRanges(flushed, this.#parts.keys)
+      : Array.from(flushed, rangeOf);
   }
 
   #recordOf(
@@ -486,6 +498,8 @@ function execute(
   abort: (error: TypeError) => Aborted,
 ): Reply | Aborted {
   const { commands, watched } = request;
+  // The number of databases can have been lowered since the client selected this one.
+  if (db.index >= db.databases) return new Aborted(`ERR ${NO_SUCH_DATABASE}`);
   try {
     db.work.memory.keep(argumentMemoryOf(commands));
     const reply = isImport(request, db.context.release)

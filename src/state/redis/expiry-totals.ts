@@ -2,7 +2,7 @@
  * How many keys of each database expire, and when on average, for INFO. No command depends on these totals, so they are not
  * part of the state hash. A state that was saved without them is counted in the background.
  */
-import { DATABASES } from '../../api/redis/request.ts';
+import { databaseNumbers, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import {
   recordTimeBase,
   storedExpiryMs,
@@ -21,48 +21,65 @@ const BASES = Object.values(timeBase);
 const FIELDS = 3;
 const LOW_PART = 2 ** 24;
 
-const offsetOf = (database: number, base: number): number => FIELDS * (database * BASES.length + base);
+const ROW_LENGTH = FIELDS * BASES.length;
+const EMPTY_ROW = new Float64Array(ROW_LENGTH);
 
 export class ExpiryTotals {
-  readonly #totals = new Float64Array(offsetOf(DATABASES, 0));
+  /** By database. One without a row has no expiring keys. */
+  readonly #rows = new Map<number, Float64Array>();
   /** The first key that the totals do not cover yet, or null if they cover all. */
   uncountedFrom: string | null;
 
   constructor(uncountedFrom: string | null, saved = '[]') {
     this.uncountedFrom = uncountedFrom;
-    this.#totals.set(JSON.parse(saved) as number[]);
+    const numbers = JSON.parse(saved) as number[];
+    for (let at = 0, row = 0; at < numbers.length; row++) {
+      const database = row < DEFAULT_DATABASES ? row : (numbers[at++] as number);
+      this.#rows.set(database, Float64Array.from(numbers.slice(at, (at += ROW_LENGTH))));
+    }
   }
 
+  /** The rows of all default databases, and then each further row after the number of its database. */
   get saved(): string {
-    return JSON.stringify([...this.#totals]);
+    const rowOf = (database: number): number[] => [...(this.#rows.get(database) ?? EMPTY_ROW)];
+    const further = [...this.#rows.keys()]
+      .filter((database) => database >= DEFAULT_DATABASES)
+      .sort((a, b) => a - b);
+    return JSON.stringify([
+      ...databaseNumbers(DEFAULT_DATABASES).flatMap(rowOf),
+      ...further.flatMap((database) => [database, ...rowOf(database)]),
+    ]);
   }
 
   /** Adds a record, or subtracts it if `sign` is -1. */
   count(database: number, key: string, record: Uint8Array, sign: 1 | -1): void {
     const atMs = storedExpiryMs(record);
     if (atMs === 0 || (this.uncountedFrom !== null && key >= this.uncountedFrom)) return;
-    const at = offsetOf(database, recordTimeBase(record));
+    let row = this.#rows.get(database);
+    if (row === undefined) this.#rows.set(database, (row = new Float64Array(ROW_LENGTH)));
+    const at = FIELDS * recordTimeBase(record);
     const high = Math.floor(atMs / LOW_PART);
-    this.#add(at, sign);
-    this.#add(at + 1, sign * high);
-    this.#add(at + 2, sign * (atMs - high * LOW_PART));
+    add(row, at, sign);
+    add(row, at + 1, sign * high);
+    add(row, at + 2, sign * (atMs - high * LOW_PART));
   }
 
   clear(database: number): void {
-    this.#totals.fill(0, offsetOf(database, 0), offsetOf(database + 1, 0));
+    this.#rows.delete(database);
   }
 
   of(database: number, stampMs: number, offsets: TimeOffsets): DatabaseExpiries {
+    const row = this.#rows.get(database) ?? EMPTY_ROW;
     let [expiring, remainingMs] = [0, 0];
     for (const base of BASES) {
-      const [count = 0, high = 0, low = 0] = this.#totals.subarray(offsetOf(database, base));
+      const [count = 0, high = 0, low = 0] = row.subarray(FIELDS * base);
       expiring += count;
       remainingMs += high * LOW_PART + low - count * (stampMs + timeOffsetOf(base, offsets));
     }
     return { expiring, averageTtlMs: expiring === 0 ? 0 : Math.max(0, Math.round(remainingMs / expiring)) };
   }
+}
 
-  #add(at: number, amount: number): void {
-    this.#totals[at] = (this.#totals[at] as number) + amount;
-  }
+function add(row: Float64Array, at: number, amount: number): void {
+  row[at] = (row[at] as number) + amount;
 }

@@ -55,7 +55,7 @@ type Effect =
 
 /** When the port accepts a command, and how it runs it. */
 type PortFlag =
-  /** It replies at once and depends on no earlier reply, so it need not wait for the writes before it. */
+  /** It replies at once and depends on no earlier reply, so it need not wait for the writes before it. A task that it returns does. */
   | 'instant'
   /** It runs as an `EagerStep`. */
   | 'eager'

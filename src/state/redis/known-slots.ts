@@ -1,3 +1,10 @@
+import { databasePrefix, DEFAULT_DATABASES } from '../../api/redis/request.ts';
+
+/** All further databases share one map, so that a high number allocates no long array. */
+const mapOf = (database: number): number => Math.min(database, DEFAULT_DATABASES);
+const nameOf = (database: number, key: string): string =>
+  database < DEFAULT_DATABASES ? key : databasePrefix(database) + key;
+
 /**
  * The slots (`database.ts`) by their database and key. Consecutive requests of a batch share them.
  *
@@ -8,11 +15,13 @@ export class KnownSlots<Slot> {
   #firstDatabase = -1;
   #firstKey = '';
   #first: Slot | undefined = undefined;
-  /** Indexed by the database. */
+  /** Indexed by `mapOf`. */
   readonly #others: (Map<string, Slot> | undefined)[] = [];
 
   get(database: number, key: string): Slot | undefined {
-    return this.#isFirst(database, key) ? this.#first : this.#others[database]?.get(key);
+    return this.#isFirst(database, key)
+      ? this.#first
+      : this.#others[mapOf(database)]?.get(nameOf(database, key));
   }
 
   set(database: number, key: string, slot: Slot): void {
@@ -21,12 +30,12 @@ export class KnownSlots<Slot> {
       this.#firstKey = key;
     }
     if (this.#isFirst(database, key)) this.#first = slot;
-    else (this.#others[database] ??= new Map()).set(key, slot);
+    else (this.#others[mapOf(database)] ??= new Map()).set(nameOf(database, key), slot);
   }
 
   delete(database: number, key: string): void {
     if (this.#isFirst(database, key)) this.#first = undefined;
-    else this.#others[database]?.delete(key);
+    else this.#others[mapOf(database)]?.delete(nameOf(database, key));
   }
 
   #isFirst(database: number, key: string): boolean {

@@ -7,7 +7,7 @@ import {
   type ImportStatus,
 } from '../../api/redis/import.ts';
 import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
-import { databaseOf, databasePrefix } from '../../api/redis/request.ts';
+import { databasePrefix } from '../../api/redis/request.ts';
 import type { Commands } from '../../api/collections/commands.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { rangeOf } from '../../api/transaction.ts';
@@ -100,8 +100,12 @@ export class LiveImport {
   /** Aborts a request of a client that has changed the imported databases, or one of the importer that has changed others. */
   checkWrites(db: Database): void {
     const { following } = this.#saved;
-    const isRefused = (key: string): boolean => following.includes(databaseOf(key) as number) !== db.isImport;
-    if (!db.flushed.some(isRefused) && !db.slots.some(({ key, isChanged }) => isChanged && isRefused(key)))
+    const isRefused = (key: string): boolean =>
+      following.includes(db.context.state.databaseOf(key) as number) !== db.isImport;
+    if (
+      ![...db.flushed].some(isRefused) &&
+      !db.slots.some(({ key, isChanged }) => isChanged && isRefused(key))
+    )
       return;
     throw new Aborted(
       db.isImport
@@ -149,7 +153,7 @@ export class LiveImport {
 
   #begin(db: Database, token: string, args: readonly string[]): Reply {
     const startsOver = args[0] === START_OVER;
-    const following = distinct(args.slice(startsOver ? 1 : 0).map((arg) => databaseIndex(arg)));
+    const following = distinct(args.slice(startsOver ? 1 : 0).map((arg) => databaseIndex(arg, db.databases)));
     const [saved, { keys }] = [this.#saved, this.#parts];
     if (following.length === 0) syntaxError();
     requireAccess(db, following);
@@ -195,6 +199,7 @@ export class LiveImport {
 const distinct = (databases: readonly number[]): number[] => [...new Set(databases)].sort((a, b) => a - b);
 
 function requireAccess(db: Database, databases: readonly number[]): void {
+  if (db.context.permissions === null && db.accesses === null) return;
   for (const database of databases)
     for (const right of ['read', 'write'] as const) db.within(database, () => db.requireAll(right));
 }

@@ -7,6 +7,7 @@ import type { SavedState, StateKey, StateStorage } from '../../replication/store
 import type { KeyRange } from '../../api/access-change.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import { epochOfRequest } from '../legacy/request-clock.ts';
+import { MetadataEntry } from '../format/metadata.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { collectionId, contentBytes, recordVersion } from '../format/records.ts';
 import type { DatabaseObserver, KeyObserver } from '../keys/key-observer.ts';
@@ -17,14 +18,15 @@ import { StoredCursors } from './cursors/stored.ts';
 import { ExpiryTotals } from './expiry-totals.ts';
 import { PubSub } from './pubsub.ts';
 import {
+  databaseNumbers,
   databaseOf,
   databasePrefix,
-  DATABASES,
+  DEFAULT_DATABASES,
   REDIS_PREFIX,
   type RequestOrigin,
 } from '../../api/redis/request.ts';
 
-/** The counters in the order of `counters`, the versions of `#created`, and optionally the `expiries`. */
+/** The `#fixedCounters`, the versions of `#created`, optionally the `expiries`, and then any `#furtherCounters`. */
 const HEADER_KEY: StateKey = `${namespaces.machine}redis`;
 
 const BUCKETS = 4_096;
@@ -48,6 +50,14 @@ export interface StoredScript {
   readonly digest: string;
 }
 
+interface DatabaseCounters {
+  keys: number;
+  /** Records up to this version may still be stored, but are not among the `keys`. */
+  flushedThrough: number;
+  /** Including hidden ones. Counted only in further databases. */
+  records: number;
+}
+
 export class RedisState implements DatabaseObserver {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
@@ -57,8 +67,9 @@ export class RedisState implements DatabaseObserver {
   /** The wall-clock time at log time 0 according to the requests, or 0. It counts only until the first clock command. */
   #epochMs = 0;
   #removalDueMs = 0;
-  /** Records up to version `flushedThrough` may still be stored, but are not among the `keys`. */
-  #databases: { keys: number; flushedThrough: number }[] = [];
+  readonly #reserved: MetadataEntry<number>;
+  /** The default databases, and the further ones that have records. Empty until `turnOn`. */
+  readonly #databases = new Map<number, DatabaseCounters>();
   /** The version at which a key was last created, by the key's hash. WATCH needs it for a key that came and went. */
   #created = new Float64Array(0);
   #createdSum = 0;
@@ -78,6 +89,7 @@ export class RedisState implements DatabaseObserver {
   constructor(storage: PageStorage, hash: StateHash, options?: PageOptions) {
     this.#storage = storage;
     this.#hash = hash;
+    this.#reserved = new MetadataEntry(storage, hash, 'reservedDatabases');
     this.pages = new PageStore(storage, hash, options);
     this.pubsub = new PubSub(storage, hash);
     this.cursors = new StoredCursors(storage, hash);
@@ -93,7 +105,9 @@ export class RedisState implements DatabaseObserver {
     records: Iterable<readonly [key: string, record: Uint8Array]>,
   ): void {
     this.isOn = true;
-    this.#databases = Array.from({ length: DATABASES }, () => ({ keys: 0, flushedThrough }));
+    this.#databases.clear();
+    for (const index of databaseNumbers(DEFAULT_DATABASES))
+      this.#databases.set(index, { keys: 0, flushedThrough, records: 0 });
     this.#created = new Float64Array(BUCKETS).fill(version);
     this.#createdSum = 0;
     this.expiries = new ExpiryTotals(null);
@@ -113,9 +127,29 @@ export class RedisState implements DatabaseObserver {
     return (this.#epochMs = this.epochFor(origin));
   }
 
+  /** The highest number of databases that the cluster has ever had, and at least the default. Keys with their prefixes are Redis keys. */
+  get reservedDatabases(): number {
+    return this.#reserved.value ?? DEFAULT_DATABASES;
+  }
+
+  /** Only `DatabaseCount` raises this. */
+  set reservedDatabases(count: number) {
+    this.#reserved.value = count;
+  }
+
+  databaseOf(key: string): number | null {
+    return databaseOf(key, this.reservedDatabases);
+  }
+
   /** Null while the keys are not counted. */
   keyCount(database: number): number | null {
-    return this.#databases[database]?.keys ?? null;
+    return this.isOn ? (this.#databases.get(database)?.keys ?? 0) : null;
+  }
+
+  /** The first `count` databases in order, without the further ones that are empty. */
+  databasesToVisit(count: number): number[] {
+    const further = this.#further.flatMap(([index, { keys }]) => (index < count && keys > 0 ? index : []));
+    return [...databaseNumbers(Math.min(count, DEFAULT_DATABASES)), ...further];
   }
 
   /** Adds up to `limit` of the `records`, which start at `expiries.uncountedFrom`, to the totals. */
@@ -124,8 +158,8 @@ export class RedisState implements DatabaseObserver {
     let left = limit;
     for (const [key, record] of records) {
       if (left-- === 0) return void (this.expiries.uncountedFrom = key);
-      const index = databaseOf(key) ?? DATABASES;
-      if (recordVersion(record) > (this.#databases[index]?.flushedThrough ?? Infinity))
+      const index = this.databaseOf(key);
+      if (index !== null && recordVersion(record) > (this.#databases.get(index)?.flushedThrough ?? Infinity))
         this.expiries.count(index, key, record, 1);
     }
   }
@@ -150,7 +184,7 @@ export class RedisState implements DatabaseObserver {
   }
 
   flushed(version: number, range: KeyRange = rangeOf('')): void {
-    for (const [index, database] of this.#databases.entries()) {
+    for (const [index, database] of this.#databases) {
       const { start, end } = rangeOf(databasePrefix(index));
       const isCovered = range.start <= start && (range.end === null || range.end >= (end as string));
       if (!isCovered) continue;
@@ -160,7 +194,7 @@ export class RedisState implements DatabaseObserver {
   }
 
   removed(key: string, event: 'expired' | 'evicted'): void {
-    const database = databaseOf(key);
+    const database = this.databaseOf(key);
     if (database === null) return;
     this.keyStatistics[event]++;
     this.onEvent?.({
@@ -193,22 +227,21 @@ export class RedisState implements DatabaseObserver {
 
   /** The numbers that the state hash covers. */
   get counters(): readonly number[] {
-    if (!this.isOn) return [];
-    const { lastId, discardedCount } = this.pages;
-    const databases = this.#databases.flatMap(({ keys, flushedThrough }) => [keys, flushedThrough]);
-    return [this.#epochMs, this.#removalDueMs, lastId, discardedCount, this.#createdSum, ...databases];
+    return this.isOn ? [...this.#fixedCounters, ...this.#furtherCounters] : [];
   }
 
   save(withExpiries: boolean): void {
     if (!this.isOn) return;
-    const numbers = [...this.counters, ...this.#created].map(encodeNumber).join('');
-    const expiries =
-      withExpiries && this.expiries.uncountedFrom === null ? encodeText(this.expiries.saved) : '';
-    this.#storage.put(HEADER_KEY, bytesOf(numbers + expiries));
+    const numbers = [...this.#fixedCounters, ...this.#created].map(encodeNumber).join('');
+    const expiries = withExpiries && this.expiries.uncountedFrom === null ? this.expiries.saved : '';
+    const further = this.#furtherCounters.map(encodeNumber).join('');
+    const rest = expiries === '' && further === '' ? '' : encodeText(expiries) + further;
+    this.#storage.put(HEADER_KEY, bytesOf(numbers + rest));
   }
 
   load(): void {
     this.scripts.clear();
+    this.#reserved.load();
     this.pubsub.load();
     this.cursors.load();
     this.pages.dropCache();
@@ -221,19 +254,51 @@ export class RedisState implements DatabaseObserver {
     this.pages.lastId = next();
     this.pages.discardedCount = next();
     this.#createdSum = next();
-    this.#databases = Array.from({ length: this.isOn ? DATABASES : 0 }, () => ({
-      keys: next(),
-      flushedThrough: next(),
-    }));
+    this.#databases.clear();
+    for (const index of databaseNumbers(this.isOn ? DEFAULT_DATABASES : 0))
+      this.#databases.set(index, { keys: next(), flushedThrough: next(), records: 0 });
     this.#created = Float64Array.from({ length: this.isOn ? BUCKETS : 0 }, next);
-    this.expiries =
-      reader?.isAtEnd === true ? new ExpiryTotals(REDIS_PREFIX) : new ExpiryTotals(null, reader?.text());
+    const expiries = reader?.isAtEnd === true ? '' : reader?.text();
+    this.expiries = expiries === '' ? new ExpiryTotals(REDIS_PREFIX) : new ExpiryTotals(null, expiries);
+    while (reader?.isAtEnd === false)
+      this.#databases.set(next(), { keys: next(), flushedThrough: next(), records: next() });
+  }
+
+  /** The databases after the default ones that have records, in order. */
+  get #further(): (readonly [index: number, counters: DatabaseCounters])[] {
+    return [...this.#databases].filter(([index]) => index >= DEFAULT_DATABASES).sort(([a], [b]) => a - b);
+  }
+
+  get #fixedCounters(): number[] {
+    const { lastId, discardedCount } = this.pages;
+    const databases = [...this.#databases.values()]
+      .slice(0, DEFAULT_DATABASES)
+      .flatMap(({ keys, flushedThrough }) => [keys, flushedThrough]);
+    return [this.#epochMs, this.#removalDueMs, lastId, discardedCount, this.#createdSum, ...databases];
+  }
+
+  get #furtherCounters(): number[] {
+    return this.#further.flatMap(([index, { keys, flushedThrough, records }]) => [
+      index,
+      keys,
+      flushedThrough,
+      records,
+    ]);
   }
 
   #count(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): void {
-    const index = databaseOf(key) ?? DATABASES;
-    const database = this.#databases[index];
-    if (database === undefined) return;
+    const index = this.databaseOf(key);
+    if (index === null) return;
+    let database = this.#databases.get(index);
+    if (database === undefined)
+      this.#databases.set(index, (database = { keys: 0, flushedThrough: 0, records: 0 }));
+    if (index >= DEFAULT_DATABASES) {
+      database.records += Number(record !== undefined) - Number(old !== undefined);
+      if (database.records === 0) {
+        this.#databases.delete(index);
+        return this.expiries.clear(index);
+      }
+    }
     const wasCounted = old !== undefined && recordVersion(old) > database.flushedThrough;
     database.keys += Number(record !== undefined) - Number(wasCounted);
     if (wasCounted) this.expiries.count(index, key, old, -1);

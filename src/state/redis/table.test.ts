@@ -70,7 +70,9 @@ test('at cluster version 5, scripts see the permissions of that release for the 
   const denied = (reason: string): string =>
     names
       .filter(
-        (name) => denialOf(nothing, 'redis/0/', undefined, [...name.split('|'), 'a'], 5)?.reason === reason,
+        (name) =>
+          denialOf(nothing, { index: 0, databases: 16 }, undefined, [...name.split('|'), 'a'], 5)?.reason ===
+          reason,
       )
       .join(' ');
   assert.deepEqual(['command', 'key', 'channel'].map(denied), [

@@ -1,8 +1,8 @@
 /** The table of the Redis commands that the state machine runs. `port-commands.ts` has those that concern a connection or a server. */
-import type { KvraftError } from '../../common/errors.ts';
+import { invalid, type KvraftError } from '../../common/errors.ts';
 import { RELEASE, releaseOf, supports } from '../../common/releases.ts';
 import { upgradeRequired } from '../../api/operations.ts';
-import { arityError, option } from './arguments.ts';
+import { arityError, NO_SUCH_DATABASE, option } from './arguments.ts';
 import { channelsOf, containerOf, containersOf, hasArity, keysOf, rightOf, type Command } from './command.ts';
 import { bitCommands } from './commands/bits.ts';
 import { dumpCommands } from './commands/dump.ts';
@@ -25,7 +25,13 @@ import { stringCommands } from './commands/strings.ts';
 import { parseInteger } from '../../api/redis/numbers.ts';
 import { channelKey } from './pubsub.ts';
 import { RedisError } from '../../api/redis/reply.ts';
-import { DATABASE_PREFIXES, DATABASES, databasePrefix, type RedisRequest } from '../../api/redis/request.ts';
+import {
+  databasePrefix,
+  databasePrefixes,
+  DATABASES_MAX,
+  DEFAULT_DATABASES,
+  type RedisRequest,
+} from '../../api/redis/request.ts';
 import type { Permissions } from '../access/permissions.ts';
 
 /** By the group names of the Redis documentation. */
@@ -90,9 +96,10 @@ export function findCommandAt(release: number, args: readonly string[]): Command
   return release === RELEASE || missingRelease(args, release) === null ? findCommand(args) : null;
 }
 
-/** Returns the error for a request with a command that the cluster version does not have yet, or null. */
-export function tooNewCommand({ commands }: RedisRequest, release: number): KvraftError | null {
+/** Returns the error for a request with a command or a database that the cluster version does not have yet, or null. */
+export function tooNewCommand({ database, commands }: RedisRequest, release: number): KvraftError | null {
   if (release === RELEASE) return null;
+  if (database >= DEFAULT_DATABASES && !supports(release, 'databaseCount')) return invalid(NO_SUCH_DATABASE);
   for (const args of commands) {
     const needed = missingRelease(args, release);
     if (needed !== null) return upgradeRequired(option(args[0]).toUpperCase(), needed, release);
@@ -150,24 +157,32 @@ export interface NamedKey {
 }
 
 /** The prefix of the database that a SELECT names, or null if there is no such database. */
-function selectedPrefix(args: readonly string[]): string | null {
+function selectedPrefix(args: readonly string[], databases: number): string | null {
   const selected = parseInteger(args[1] ?? '') ?? -1;
-  return selected >= 0 && selected < DATABASES ? databasePrefix(selected) : null;
+  return selected >= 0 && selected < databases ? databasePrefix(selected) : null;
 }
 
-/** The keys that a request names. Scripts, scans and SORT can reach others, which the state machine checks. */
-export function* namedKeys({ database, commands }: RedisRequest): Generator<NamedKey, undefined> {
+/**
+ * The keys that a request names. Scripts, scans and SORT can reach others, and FLUSHALL further databases, which the state machine checks.
+ * Without the number of `databases`, this assumes that each SELECT in a block succeeds.
+ */
+export function* namedKeys(
+  { database, commands }: RedisRequest,
+  databases = DATABASES_MAX,
+): Generator<NamedKey, undefined> {
   let prefix = databasePrefix(database);
   for (const args of commands) {
     const command = findCommand(args);
     if (command === null || command instanceof RedisError) continue;
     const { flags } = command;
-    if (flags.has('selects')) prefix = selectedPrefix(args) ?? prefix;
+    if (flags.has('selects')) prefix = selectedPrefix(args, databases) ?? prefix;
     if (command.keys.channels !== undefined)
       for (const channel of channelsOf(command, args))
         yield { command, right: 'write', key: channelKey(channel) };
     if (command.access !== 'read' && flags.has('database'))
-      for (const key of flags.has('all_databases') ? DATABASE_PREFIXES : [prefix])
+      for (const key of flags.has('all_databases')
+        ? databasePrefixes(Math.min(databases, DEFAULT_DATABASES))
+        : [prefix])
         yield { command, right: 'write', key, isPrefix: true };
     for (const [position, key] of keysOf(command, args).entries())
       yield { command, right: rightOf(command, position), key: prefix + key };
@@ -176,11 +191,14 @@ export function* namedKeys({ database, commands }: RedisRequest): Generator<Name
 }
 
 /** The key prefixes within which the commands of a request list keys. */
-export function* scannedPrefixes({ database, commands }: RedisRequest): Generator<string, undefined> {
+export function* scannedPrefixes(
+  { database, commands }: RedisRequest,
+  databases: number,
+): Generator<string, undefined> {
   let prefix = databasePrefix(database);
   for (const args of commands) {
     const command = rowOf(args);
-    if (command?.flags.has('selects') === true) prefix = selectedPrefix(args) ?? prefix;
+    if (command?.flags.has('selects') === true) prefix = selectedPrefix(args, databases) ?? prefix;
     else if (command?.keys.listedPrefix !== undefined) yield prefix + command.keys.listedPrefix(args);
   }
   return undefined;

@@ -24,6 +24,7 @@ import {
   valueBytes,
   type RecordView,
 } from '../format/records.ts';
+import { DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import { failed, type OpResult } from '../../api/replies.ts';
 import type { Txn } from './txn.ts';
 
@@ -217,8 +218,10 @@ export const runRedis = (txn: Txn, { request }: ops.RedisOp): OpResult =>
 export function runAccess(txn: Txn, { change }: ops.AccessOp): OpResult {
   if (change === null) return failed('not-applied');
   if (change.action === 'set-alarm') return { status: txn.alarms.change(change), version: 0 };
-  const { quotas, access, settings } = txn.unbuffered();
+  const { quotas, access, settings, prepareDatabases } = txn.unbuffered();
   if (change.action === 'set-settings') {
+    const count = change.settings.redisDatabases;
+    if (count !== undefined && !prepareDatabases(count ?? DEFAULT_DATABASES)) return failed('exists');
     settings.change(change.settings);
     return { status: 'ok', version: 0 };
   }

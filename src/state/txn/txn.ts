@@ -48,6 +48,8 @@ interface TxnState {
   readonly atomicRemoval: AtomicRemoval;
   readonly access: Access;
   readonly settings: Settings;
+  /** See `DatabaseCount.prepare`. */
+  readonly prepareDatabases: (count: number) => boolean;
   /** Passed in, so that the client, which imports the table of operations, does not load the Redis commands. */
   readonly runRedis: (request: RedisRequest) => OpResult;
   readonly redisScope: RedisScope;
@@ -343,7 +345,10 @@ export class Txn {
    * Returns the state other than keys. Changes to it take effect immediately, so they cannot be part of an
    * atomic batch.
    */
-  unbuffered(): Pick<TxnState, 'leases' | 'removal' | 'atomicRemoval' | 'access' | 'quotas' | 'settings'> {
+  unbuffered(): Pick<
+    TxnState,
+    'leases' | 'removal' | 'atomicRemoval' | 'access' | 'quotas' | 'settings' | 'prepareDatabases'
+  > {
     this.#keys.hasNewDeadlines = true;
     return this.#state;
   }

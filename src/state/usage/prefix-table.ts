@@ -60,11 +60,14 @@ export class PrefixTable {
   errorBytes = 0;
   /** True if such a row was a prefix. */
   hasLostHistory = false;
+  /** The number of Redis databases whose prefixes are reserved. */
+  readonly databases: number;
   readonly #depth: number;
   #rows = 0;
   #chars = 0;
 
-  constructor(prefix: string, depth: number) {
+  constructor(prefix: string, depth: number, databases: number) {
+    this.databases = databases;
     this.root = new UsageRow(prefix, 'prefix');
     this.#depth = depth;
   }
@@ -73,7 +76,7 @@ export class PrefixTable {
   add(key: string, counts: UsageCounts, weight: number, deservesRow: boolean): void {
     let row = this.root;
     row.add(counts, weight);
-    const nameAt = nameOffset(databaseOf(key));
+    const nameAt = nameOffset(databaseOf(key, this.databases));
     if (nameAt > row.key.length) (row = this.#child(row, key, nameAt, 'database')).add(counts, weight);
     for (let level = 0; level < this.#depth; level++) {
       const end = levelEnd(key, row.key.length);

@@ -16,6 +16,7 @@ export type UsageReport = Omit<KeyUsage, 'answeredBy' | 'at' | 'isPartial'>;
 
 export function reportOf(scan: UsageScan, limit: number): UsageReport {
   const { table, growth, recent } = scan;
+  const { databases } = table;
   const ranking = (measure: (row: UsageRow) => number): UsageRow[] => rankingOf(table.root, measure);
   const certain = (bytes: number): number => (bytes > table.errorBytes ? bytes : 0);
   const lately = ranking((row) => certain(row.recentGrowthBytes));
@@ -26,14 +27,14 @@ export function reportOf(scan: UsageScan, limit: number): UsageReport {
     ...lately,
   ]);
   const listed = (rows: Iterable<UsageRow>): PrefixUsage[] =>
-    [...rows].slice(0, limit).map((row) => usageOf(row, 0));
+    [...rows].slice(0, limit).map((row) => usageOf(row, 0, databases));
   return {
-    prefix: nameOf(table.root.key),
+    prefix: nameOf(table.root.key, databases),
     total: countsOf(table.root),
-    prefixes: treeOf(table.root, limit),
+    prefixes: treeOf(table.root, limit, databases),
     growing: listed(growing),
     history: listed(ranking((row) => row.historyBytes)),
-    largestKeys: scan.largest.map(({ key, ...size }) => ({ ...nameOf(key), ...size })),
+    largestKeys: scan.largest.map(({ key, ...size }) => ({ ...nameOf(key, databases), ...size })),
     growthMs: growth.agoMs,
     recentMs: recent.agoMs,
     isApproximate: table.hasLostHistory || scan.hasMissedHistory,
@@ -41,7 +42,7 @@ export function reportOf(scan: UsageScan, limit: number): UsageReport {
 }
 
 /** The `limit` largest prefixes, each followed by those that it contains. A prefix with only one prefix in it is left out. */
-function treeOf(root: UsageRow, limit: number): PrefixUsage[] {
+function treeOf(root: UsageRow, limit: number, databases: number): PrefixUsage[] {
   const largestIn = (row: UsageRow): UsageRow[] =>
     [...(row.prefixes?.values() ?? [])]
       .filter(({ keys }) => keys > 0)
@@ -64,7 +65,7 @@ function treeOf(root: UsageRow, limit: number): PrefixUsage[] {
   const list = (rows: readonly UsageRow[], level: number): PrefixUsage[] =>
     rows.flatMap((row) => {
       const children = chosen.get(row);
-      return children === undefined ? [] : [usageOf(row, level), ...list(children, level + 1)];
+      return children === undefined ? [] : [usageOf(row, level, databases), ...list(children, level + 1)];
     });
   return list(top, 0);
 }
@@ -89,8 +90,8 @@ function rankingOf(root: UsageRow, measure: (row: UsageRow) => number): UsageRow
   return ranked.sort((a, b) => measure(b) - measure(a));
 }
 
-const usageOf = (row: UsageRow, level: number): PrefixUsage => ({
-  ...nameOf(row.key),
+const usageOf = (row: UsageRow, level: number, databases: number): PrefixUsage => ({
+  ...nameOf(row.key, databases),
   ...countsOf(row),
   isKey: row.kind === 'key',
   level,
@@ -101,8 +102,8 @@ function countsOf(row: UsageRow): UsageCounts {
   return { keys, bytes, historyBytes, growthKeys, growthBytes, recentGrowthBytes };
 }
 
-function nameOf(key: string): UsageName {
-  const database = databaseOf(key);
+function nameOf(key: string, databases: number): UsageName {
+  const database = databaseOf(key, databases);
   const bytes = bytesOf(
     withoutSessionId(key.length > SHOWN_BYTES_MAX ? `${key.slice(0, SHOWN_BYTES_MAX)}...` : key),
   );

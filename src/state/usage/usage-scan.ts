@@ -97,8 +97,8 @@ export class UsageScan {
     this.#epoch = history.epoch;
     this.#limit = query.limit;
     this.#ranges = [...query.ranges];
-    this.#logs = scope === 'all' ? [history.main, history.redis] : [history.main];
-    this.table = new PrefixTable(query.prefix, query.depth);
+    this.#logs = history.needsRedisLog(scope) ? [history.main, history.redis] : [history.main];
+    this.table = new PrefixTable(query.prefix, query.depth, history.reservedDatabases());
     const baseline = (agoMs: number): Baseline => {
       if (!history.isOn) return { version: Infinity, agoMs: 0 };
       const oldest = history.oldestVersion(scope);

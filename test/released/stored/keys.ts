@@ -1,4 +1,3 @@
-import { DATABASES } from '#dist/api/redis/request.js';
 import { DEFAULT_SETTINGS, type StateSettingName } from '#dist/api/settings.js';
 import { supports } from '#dist/common/releases.js';
 import { parseSortableNumber } from '#dist/state/format/binary.js';
@@ -96,11 +95,13 @@ function describeMetadata(machine: KvStateMachine, timeMs: number): object {
   const settings = Object.entries(machine.settings).filter(
     ([name, value]) => name in machine.chosenSettings && value !== DEFAULT_SETTINGS[name as StateSettingName],
   );
-  const expiries = Array.from({ length: DATABASES }, (_, database) => {
-    const { expiring, averageTtlMs } = machine.redis.expiriesOf(database, timeMs);
-    // The records of release 4 have no average TTL for the databases of an active import.
-    return { database, expiring, ...(!importedDatabases.includes(database) && { averageTtlMs }) };
-  }).filter(({ expiring }) => expiring > 0);
+  const expiries = machine.redisDatabasesToVisit
+    .map((database) => {
+      const { expiring, averageTtlMs } = machine.redis.expiriesOf(database, timeMs);
+      // The records of release 4 have no average TTL for the databases of an active import.
+      return { database, expiring, ...(!importedDatabases.includes(database) && { averageTtlMs }) };
+    })
+    .filter(({ expiring }) => expiring > 0);
   return {
     epochMs,
     downtimeMs,

@@ -61,7 +61,7 @@ test('what kvraft cannot represent is reported, and the next key is read', () =>
     [`\x07\x01j${module}`, ['moduleValue of type ReJSON-RL skipped']],
     [`\xf7${module}`, ['moduleData ReJSON-RL']],
     [`\xf5${string('#!lua name=lib\ncode')}`, ['functions lib']],
-    [`\xfe\x10${KEY}\xfe\0`, ['database k skipped']],
+    [`\xfe${length(10_000)}${KEY}\xfe\0`, ['database above 9999 skipped']],
     [recordOf('\0\0', 'n'.repeat(9_000)), ['longKey nnnnnnnnn skipped']],
     [recordOf(`\x01\x03\x01a${compressedRun(64_000)}\x01b`), ['largeValue k skipped']],
     [recordOf(`\x16\x02\x01a\x01x${time(1_000)}\x01b\x01y${time(1_001)}`), ['0/k@ b,y', 'fieldTtl k'], 80],

@@ -1,7 +1,7 @@
 /** Parses an RDB file as it arrives. It holds one chunk, one element or node, and the pending entries of one consumer group at a time. */
 import { bufferOf } from '../../../base/buffer-of.ts';
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
-import { DATABASES } from '../../collections/commands.ts';
+import { DATABASES_MAX } from '../../collections/commands.ts';
 import { isPartFull, rowBytes, type Row } from '../../collections/read.ts';
 import { limits } from '../../../common/limits.ts';
 import { databasePrefix } from '../request.ts';
@@ -20,7 +20,14 @@ import {
   versionOfFile,
 } from './format.ts';
 import { Input, type Reading } from './input.ts';
-import { limitedBytes, type LossKind, type RdbItem, type ValueSink, type ValueType } from './items.ts';
+import {
+  limitedBytes,
+  missingDatabase,
+  type LossKind,
+  type RdbItem,
+  type ValueSink,
+  type ValueType,
+} from './items.ts';
 import { encodingOf, readModuleName, readTemplate, skipModuleData } from './value-reader.ts';
 
 export class RdbReader {
@@ -169,7 +176,7 @@ class KeySink implements ValueSink {
 
   setName(name: string): void {
     this.#name = name;
-    if (this.database >= DATABASES) this.skip('database');
+    if (this.database >= DATABASES_MAX) this.#skipped ??= missingDatabase(DATABASES_MAX);
     else if (databasePrefix(this.database).length + name.length > limits.keyBytesCeiling)
       this.skip('longKey');
   }

@@ -8,7 +8,7 @@
  *     "consumer", group, name, time seen, time active or -1       followed by its pending entries
  *     "delivered", group, consumer, id, time, deliveries
  */
-import { DATABASES, type CollectionType, type RedisKey } from '../../collections/commands.ts';
+import type { CollectionType, RedisKey } from '../../collections/commands.ts';
 import type { Part, Row } from '../../collections/read.ts';
 import { RdbError } from './format.ts';
 
@@ -47,7 +47,7 @@ export interface AuxField {
 export const LOSSES = {
   moduleValue: 'values of modules',
   array: 'sparse arrays',
-  database: `keys in databases above ${DATABASES - 1}`,
+  database: 'keys in databases',
   longKey: 'keys with names above 8 KiB',
   largeValue: 'keys with a string, element or entry above 16 MiB',
   unreadable: 'keys with an unreadable value',
@@ -62,6 +62,10 @@ export const LOSSES = {
 } as const;
 
 export type LossKind = keyof typeof LOSSES;
+
+/** Why a key is lost if there are only `count` databases. */
+export const missingDatabase = (count: number) =>
+  ({ what: 'database', detail: `above ${count - 1}` }) as const;
 
 export interface Loss {
   readonly kind: 'loss';

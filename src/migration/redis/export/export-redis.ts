@@ -1,12 +1,10 @@
 /** `kvraft export redis`: the steps of an export, and what it reports. See docs/adr/0050-export-to-redis.md. */
-import { DATABASES } from '../../../api/collections/commands.ts';
 import { ClusterFeed } from '../../../backup/archive/cluster-feed.ts';
 import { reconnecting, type Connector } from '../../../backup/servers.ts';
 import type { Client } from '../../../client/index.ts';
-import { invalid, messageOf } from '../../../common/errors.ts';
+import { messageOf } from '../../../common/errors.ts';
 import type { Reporter } from '../../../common/reporter.ts';
 import type { RedisConnection } from '../redis-connection.ts';
-import { ALL_DATABASES } from '../redis-info.ts';
 import { Refusal, replacedCluster } from './failures.ts';
 import { ExportFollower, type FollowOptions } from './follower.ts';
 import { copyAll } from './full-copy.ts';
@@ -33,9 +31,7 @@ export async function exportRedis(
   options: RedisExportOptions,
   run: ExportRun,
 ): Promise<void> {
-  const databases = options.db ?? (connection.database === null ? ALL_DATABASES : [connection.database]);
-  if (databases.some((database) => database >= DATABASES))
-    throw invalid(`kvraft has only the databases 0 to ${DATABASES - 1}`);
+  const databases = options.db ?? (connection.database === null ? null : [connection.database]);
   const target = new Target(connection, databases, options.shared === true, run.reporter);
   try {
     await exportTo(target, options, run);

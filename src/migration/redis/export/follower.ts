@@ -7,7 +7,7 @@ import { ChangeTracker } from './changes/change-tracker.ts';
 import { ComparisonNeeded, Refusal, replacedCluster, TargetFailure } from './failures.ts';
 import { copyAll, type CopyOptions } from './full-copy.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
-import { refuseImport } from './safeguards.ts';
+import { checkDatabases } from './safeguards.ts';
 import { Status } from './status.ts';
 import type { Target } from './target.ts';
 
@@ -121,7 +121,7 @@ export class ExportFollower {
       if (mirror.fault !== null) this.#status.fail(mirror.fault);
     }
     this.#status.writtenMs = performance.now();
-    await refuseImport(mirror, this.#target);
+    await checkDatabases(mirror, this.#target);
     if (this.#hasCopied) this.#status.fault = 'Redis may be inconsistent while all keys are compared';
     await copyAll(mirror, this.#target, this.#options);
     if (!this.#hasCopied)
@@ -135,7 +135,7 @@ export class ExportFollower {
   async #step(mirror: Mirror, changes: ChangeTracker): Promise<void> {
     const status = this.#status;
     await mirror.advance(changes);
-    await refuseImport(mirror, this.#target);
+    await checkDatabases(mirror, this.#target);
     if (changes.hasWrites) status.writtenMs = performance.now();
     if (
       changes.keys.size > 0 ||

@@ -46,7 +46,9 @@ export async function surveyTarget(target: Target, { overwrite }: RedisExportOpt
     throw invalid('kvraft import redis is still reading this Redis: stop it first');
   const seen = await target.observe();
   const keys = keyCount(info, target.databases) - (seen.stored === null ? 0 : 1);
-  if (keys > 0 && !overwrite && seen.stored?.databases !== target.databases.join())
+  const resumes =
+    seen.stored !== null && (target.awaitsCount || seen.stored.databases === target.databases.join());
+  if (keys > 0 && !overwrite && !resumes)
     throw invalid(
       `Redis already has ${counted(keys, 'key')}: use --overwrite to replace its data with that of kvraft, or kvraft import redis to copy it to kvraft`,
     );
@@ -89,7 +91,7 @@ export async function refuseMistakes(
   mirror: Mirror,
   options: RedisExportOptions,
 ): Promise<void> {
-  await refuseImport(mirror, target);
+  await checkDatabases(mirror, target);
   // The applications can have fallen back to Redis while the export waited for kvraft.
   const survey = await surveyTarget(target, options);
   await requireDatabases(target, mirror);
@@ -106,8 +108,14 @@ export async function refuseMistakes(
   await pause(surveyedMs + QUIET_MS - performance.now());
 }
 
+/** Call this whenever the mirror has advanced. */
+export function checkDatabases(mirror: Mirror, target: Target): Promise<void> {
+  target.adoptCount(mirror.machine.settings.redisDatabases);
+  return refuseImport(mirror, target);
+}
+
 /** The data of an unfinished import is incomplete or old, and the two commands could copy each other's writes. */
-export async function refuseImport({ machine }: Mirror, { databases }: Target): Promise<void> {
+async function refuseImport({ machine }: Mirror, { databases }: Target): Promise<void> {
   const { following } = await importStatus(sendTo(machine, Date.now()));
   if (following.some((database) => databases.includes(database)))
     throw new Refusal(

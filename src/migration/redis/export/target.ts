@@ -5,13 +5,15 @@
 import { randomUUID } from 'node:crypto';
 import {
   call,
+  databaseNumbers,
+  DEFAULT_DATABASES,
   ReplyError,
   type Commands,
   type RedisKey,
   type RedisReply,
   type Send,
 } from '../../../api/collections/commands.ts';
-import { KvraftError } from '../../../common/errors.ts';
+import { invalid, KvraftError } from '../../../common/errors.ts';
 import type { Reporter } from '../../../common/reporter.ts';
 import { NotMaster, MasterCheck } from '../master-check.ts';
 import type { RedisConnection } from '../redis-connection.ts';
@@ -45,7 +47,9 @@ type Progress = ClusterPosition & Pick<ExportCheckpoint, 'state'>;
 export class Target {
   readonly address: string;
   /** In ascending order. */
-  readonly databases: readonly number[];
+  databases: readonly number[];
+  /** True while an export of all databases does not know their number yet, and `databases` has only the default ones. */
+  awaitsCount: boolean;
   /** What the last successful transaction has recorded, or null before the first. */
   progress: Progress | null = null;
   /** The write commands that are accounted for, or null before `observe`. */
@@ -53,6 +57,7 @@ export class Target {
   isRedis6 = false;
   readonly #connection: RedisConnection;
   readonly #master: MasterCheck;
+  readonly #wantsAll: boolean;
   readonly #isShared: boolean;
   readonly #home: number;
   readonly #owner = randomUUID();
@@ -64,19 +69,30 @@ export class Target {
   #group: { commands: Commands; readonly replies: Promise<readonly RedisReply[]> } | null = null;
   #writing: Promise<unknown> = Promise.resolve();
 
-  /** With `isShared`, other clients are allowed to write. */
+  /** `databases` is null for all. With `isShared`, other clients are allowed to write. */
   constructor(
     connection: RedisConnection,
-    databases: readonly number[],
+    databases: readonly number[] | null,
     isShared: boolean,
     reporter: Reporter,
   ) {
     this.address = connection.address;
-    this.databases = databases.toSorted((a, b) => a - b);
+    this.databases = databases?.toSorted((a, b) => a - b) ?? databaseNumbers(DEFAULT_DATABASES);
+    this.#wantsAll = this.awaitsCount = databases === null;
     this.#connection = connection;
     this.#master = new MasterCheck(connection, reporter);
     this.#isShared = isShared;
-    this.#home = Math.min(...databases);
+    this.#home = Math.min(...this.databases);
+  }
+
+  /** Takes the number of databases in the state to export. Throws if that lacks a chosen one, or has changed during an export of all. */
+  adoptCount(count: number): void {
+    if (this.awaitsCount) this.databases = databaseNumbers(count);
+    this.awaitsCount = false;
+    if (this.#wantsAll && count !== this.databases.length)
+      throw new Refusal('the setting redisDatabases has changed: run the export again with --overwrite');
+    if ((this.databases.at(-1) ?? 0) >= count)
+      throw invalid(`kvraft has only the databases 0 to ${count - 1}`);
   }
 
   readonly isExported = ({ database, name }: RedisKey): boolean =>

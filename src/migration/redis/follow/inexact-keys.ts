@@ -7,7 +7,7 @@ import { inParts, type Row } from '../../../api/collections/read.ts';
 import { CollectionWriter } from '../../../api/collections/write.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
 import { decodePayload } from '../../../api/redis/rdb/payload.ts';
-import { databaseOf, databasePrefix } from '../../../api/redis/request.ts';
+import { databaseOf, databasePrefix, DATABASES_MAX } from '../../../api/redis/request.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
 import type { RedisAccess } from '../../../client/collections.ts';
 import type { Reporter } from '../../../common/reporter.ts';
@@ -39,7 +39,7 @@ export class InexactKeys {
   /** Oldest first. */
   *[Symbol.iterator](): Generator<RedisKey, void> {
     for (const key of this.#keys) {
-      const database = databaseOf(key) as number;
+      const database = databaseOf(key, DATABASES_MAX) as number;
       yield { database, name: key.slice(databasePrefix(database).length) };
     }
   }

@@ -2,7 +2,7 @@
 import { asText, textOf } from '../../../base/byte-strings.ts';
 import {
   answerJson,
-  DATABASES,
+  DATABASES_MAX,
   fromJson,
   parseAnswer,
   ReplyError,
@@ -10,6 +10,7 @@ import {
 import { invalid, KvraftError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
+import { NO_SUCH_DATABASE } from '../../../state/redis/arguments.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import { failureOf } from '../../../api/wire/op-failures.ts';
 import type { Admission } from '../../listeners/admission.ts';
@@ -58,7 +59,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
     query: { consistency },
     body: {
       shape: record({
-        db: optional(whole(0, DATABASES - 1)),
+        db: optional(whole(0, DATABASES_MAX - 1)),
         commands: list(list(argument, Infinity), limits.httpBatchOpsMax),
         ifVersion: optional(version),
       }),
@@ -85,7 +86,7 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
           request,
         );
       if (query.consistency) throw invalid('consistency=stale requires read-only commands without ifVersion');
-      const op = { op: 'redis', request: guarded(request, ifVersion) } as const;
+      const op = { op: 'redis', request: guarded(store, request, ifVersion) } as const;
       write(store, exchange, [op], ([result]) => {
         if (result.value !== undefined) answer(store, textOf(result.value), exchange);
         else exchange.fail(failureOf(op, result) as KvraftError);
@@ -94,9 +95,9 @@ export const redisRoute = (store: RedisStore): HttpRoute =>
   });
 
 /** The condition applies to a key that the commands name, so the policy checks that the user can read it. */
-function guarded(request: RedisRequest, version: number | undefined): RedisRequest {
+function guarded({ service }: RedisStore, request: RedisRequest, version: number | undefined): RedisRequest {
   if (version === undefined) return request;
-  const [first] = namedKeys(request);
+  const [first] = namedKeys(request, service.store.settings.redisDatabases);
   if (first === undefined) throw invalid('ifVersion requires a command with a key');
   return { ...request, watched: [{ key: first.key, version, existed: true }] };
 }
@@ -130,7 +131,10 @@ function answer(store: RedisStore, encoded: string, exchange: HttpExchange): voi
   if (encoded.length > WHOLE_BYTES_MAX) return streamAnswer(store, encoded, exchange);
   const replies = parseAnswer(encoded);
   if (replies === null) exchange.fail(new KvraftError('VERSION_MISMATCH', 'the key has changed'));
-  else if (replies instanceof ReplyError) exchange.fail(new KvraftError('TOO_LARGE', replies.message));
+  else if (replies instanceof ReplyError)
+    exchange.fail(
+      replies.message.endsWith(NO_SUCH_DATABASE) ? replies : new KvraftError('TOO_LARGE', replies.message),
+    );
   else exchange.answerJson({ replies: answerJson(replies) });
 }
 

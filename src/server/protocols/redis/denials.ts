@@ -41,8 +41,8 @@ export function logIfDenied(client: RedisClient, request: RedisRequest | null, r
   const commands = request?.commands ?? [client.lastCommand.split('|')];
   const [, command] = COMMAND_DENIAL.exec(reply.slice(0, 1_024)) ?? [];
   let denial: Denial | null = command === undefined ? null : { reason: 'command', object: command };
-  for (const args of commands)
-    denial ??= denialOf(permissions, databasePrefix(request?.database ?? client.db), rowOf(args), args);
+  const selected = { index: request?.database ?? client.db, databases: client.databases };
+  for (const args of commands) denial ??= denialOf(permissions, selected, rowOf(args), args);
   denial ??= namedIn(reply.slice(0, 1_024)) ?? {
     reason: 'command',
     object: request?.commands[0]?.[0]?.toLowerCase() ?? client.lastCommand,

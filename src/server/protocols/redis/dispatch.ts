@@ -14,7 +14,7 @@ import {
 import { portRowGroups, type PortCommandName } from '../../../state/redis/port-commands.ts';
 import { clientsHandlers } from './commands/clients.ts';
 import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
-import { connectionHandlers, select } from './commands/connection.ts';
+import { connectionHandlers } from './commands/connection.ts';
 import { aclHandlers } from './commands/acl.ts';
 import { diagnosisHandlers, feedMonitors } from './commands/diagnosis.ts';
 import { describeAll, type Descriptions } from './commands/descriptions.ts';
@@ -173,7 +173,8 @@ function planCommand(client: RedisClient, args: Args): Step {
   if (!isPortCommand(command)) return planData(client, command, args);
   if (command.flags.has('eager')) return new EagerStep(() => command.run(client, args), commandBytes(args));
   if (!command.flags.has('instant')) return () => command.run(client, args);
-  return encodeReply(command.run(client, args) as Reply, client.resp);
+  const result = command.run(client, args);
+  return typeof result === 'function' ? () => result : encodeReply(result as Reply, client.resp);
 }
 
 /** Audits a command that a role of the client's user denies, and returns its error. Returns null for any other command. */
@@ -371,7 +372,7 @@ function merge(
         return typeof answer === 'function' ? answer(next) : next(answer);
       }
       const reply = replies.slice(at, (at = replyEnd(replies, at)));
-      if (command.flags.has('selects')) select(client, args);
+      if (command.flags.has('selects') && reply.startsWith('+')) client.db = Number(args[1]);
       text += command.flags.has('cursor') ? shortenCursor(client, args, reply) : reply;
     }
     replyWithCursors(client, text, done);

@@ -151,6 +151,11 @@ export class RedisClient {
     return this.principal.enforcedPermissions?.administers(command) !== false;
   }
 
+  /** The number of databases, as far as this server has applied the log. */
+  get databases(): number {
+    return this.setup.service.store.settings.redisDatabases;
+  }
+
   /** The deadline of a request that starts now. */
   get deadlineMs(): number {
     return this.setup.clock.monotonicMs() + this.setup.settings.requestTimeoutMs;

@@ -29,6 +29,21 @@ test('pipelined reads, writes and port commands take effect and reply in order',
   );
 });
 
+test('a lagging server does not refuse a database that the cluster has gained', async (t) => {
+  const { open, cluster } = await redisStage(t, 3);
+  const leader = await cluster.leader();
+  const lagging = (leader + 1) % 3;
+  const [db, redis] = [await cluster.client({ servers: [leader] }), await open(lagging)];
+  await redis.expect(['SET k zero', '+OK']);
+  cluster.partition([leader, (leader + 2) % 3]);
+  await db.settings.set('redisDatabases', 32);
+  // The commands of one write are planned together, so SELECT has been planned when PING is answered.
+  redis.send('PING', 'SELECT 20', 'GET k');
+  assert.equal(await redis.next(), '+PONG');
+  cluster.heal();
+  assert.deepEqual([await redis.next(), await redis.next()], ['+OK', '$-1']);
+});
+
 test('a pipeline whose replies exceed a log entry and the output buffer is answered completely', async (t) => {
   const redis = await (await redisStage(t)).open();
   const value = 'v'.repeat(500_000);

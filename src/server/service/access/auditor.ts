@@ -21,8 +21,11 @@ interface Sender {
 export class Auditor {
   readonly #audit: Audit;
   readonly #clock: Clock;
+  readonly #databases: () => number;
 
-  constructor(audit: Audit, clock: Clock) {
+  /** `databases` returns the number of Redis databases. */
+  constructor(audit: Audit, clock: Clock, databases: () => number) {
+    this.#databases = databases;
     this.#audit = audit;
     this.#clock = clock;
   }
@@ -55,7 +58,7 @@ export class Auditor {
   /** Records the keys that a Redis request used without naming them, as scripts and scans do. Each key gets one entry. */
   recordAccesses(sender: Sender, request: RedisRequest, accesses: readonly KeyAccess[]): void {
     const recorded = new Map<string, string>();
-    for (const { key, right } of namedKeys(request))
+    for (const { key, right } of namedKeys(request, this.#databases()))
       if (recorded.get(key) !== 'write') recorded.set(key, right);
     const action = request.watched === undefined ? (request.commands[0]?.[0] ?? '').toLowerCase() : 'exec';
     const writesFirst = ['write', 'read'].flatMap((wanted) =>
@@ -125,7 +128,7 @@ export class Auditor {
   }
 
   #recordRedis(sender: Sender, request: RedisRequest, allowed: boolean): void {
-    for (const named of namedKeys(request))
+    for (const named of namedKeys(request, this.#databases()))
       if (this.#concerns(named)) this.#add(sender, named.command.name, named.key, allowed);
   }
 

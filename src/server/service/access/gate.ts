@@ -21,7 +21,7 @@ import type { TokenUses } from './token-uses.ts';
 export interface GateSetup {
   /** Receives the refusals for a limit. Default: none. */
   readonly logger?: Logger;
-  readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas'>;
+  readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas' | 'settings'>;
   readonly clock: Clock;
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
   /** Absent if there is no audit log. */
@@ -54,7 +54,9 @@ export class Gate implements PrincipalHost {
     this.#setup = setup;
     this.tokenUses = setup.tokenUses;
     this.#verifier = new PasswordVerifier(setup.clock, setup.passwords);
-    this.auditor = setup.audit ? new Auditor(setup.audit, setup.clock) : null;
+    this.auditor = setup.audit
+      ? new Auditor(setup.audit, setup.clock, () => setup.machine.settings.redisDatabases)
+      : null;
     this.leaseHolders = new LeaseHolders(setup.clock, (lease) => setup.machine.lease(lease) !== undefined);
   }
 

@@ -35,7 +35,10 @@ type WriteRequest = Extract<AccessRequest, { readonly type: 'write' }>;
 type OtherOp = Exclude<StateOp, { readonly op: 'redis' }>;
 
 export interface PolicySetup {
-  readonly machine: Pick<KvStateMachine, 'access' | 'quotas' | 'release' | 'lease' | 'leaseKeys'>;
+  readonly machine: Pick<
+    KvStateMachine,
+    'access' | 'quotas' | 'release' | 'settings' | 'lease' | 'leaseKeys'
+  >;
   readonly rates: RequestRates;
   /** Null without an audit log. */
   readonly auditor: Auditor | null;
@@ -88,7 +91,7 @@ export class Policy {
     const tooMany = machine.quotas.isEmpty
       ? null
       : ((runsScript(request) ? rates.debtRefusal(principal.peer) : null) ??
-        rates.refusal(countedBy(request, principal.enforcedPermissions)));
+        rates.refusal(countedBy(request, principal.enforcedPermissions, this.#databases)));
     if (tooMany === null) auditor?.record(principal, request, true);
     else if (isFinal) principal.refused('rateQuota', describe(request));
     return tooMany;
@@ -100,7 +103,7 @@ export class Policy {
     const keys = new Set(
       accesses.flatMap(({ key, isPrefix, isAllowed }) => (isAllowed && !isPrefix ? key : [])),
     );
-    for (const { key } of namedKeys(request)) keys.delete(key);
+    for (const { key } of namedKeys(request, this.#databases)) keys.delete(key);
     const ranges = accesses.flatMap(({ key, isPrefix, isAllowed }) =>
       isAllowed && isPrefix ? rangeOf(key) : [],
     );
@@ -135,7 +138,7 @@ export class Policy {
       return this.#writeDenial(principal, permissions, request) ?? invalidChange(request.ops);
     const command = request.type === 'redis' ? firstDenied(request.request, permissions) : null;
     if (command !== null) return new DeniedCommand(principal.user, command);
-    const missing = missingFor(request, permissions);
+    const missing = missingFor(request, permissions, this.#databases);
     return missing === null ? null : denied(principal.user, missing);
   }
 
@@ -161,6 +164,10 @@ export class Policy {
   readonly #isOnUnknownLease = (op: Op): op is LeaseOp<'lease-keep-alive'> | LeaseOp<'lease-revoke'> =>
     (op.op === 'lease-keep-alive' || op.op === 'lease-revoke') &&
     this.#setup.machine.lease(op.lease) === undefined;
+
+  get #databases(): number {
+    return this.#setup.machine.settings.redisDatabases;
+  }
 
   #writeDenial(
     principal: Principal,
@@ -191,7 +198,7 @@ export class Policy {
 
   /** Describes the action that the permissions do not allow, or returns null if the operation is allowed. */
   #missingFor(op: Op, principal: Principal, permissions: Permissions): string | null {
-    if (op.op === 'redis') return op.request && missingForRedis(op.request, permissions);
+    if (op.op === 'redis') return op.request && missingForRedis(op.request, permissions, this.#databases);
     if (!isKeyOp(op)) return this.#allows(op, principal, permissions) ? null : actionOf(op);
     const { right } = rowOf(op);
     if (!permissions.may(right, op.key)) return onKey(right, op.key);
@@ -257,8 +264,12 @@ const leasesOfPuts = (transaction: TransactionRequest): number[] =>
   putsOf(transaction).flatMap(({ lease }) => lease || []);
 
 /** Describes the action that the permissions do not allow, or returns null if the request is allowed. */
-function missingFor(request: Exclude<AccessRequest, WriteRequest>, permissions: Permissions): string | null {
-  if (request.type === 'redis') return missingForRedis(request.request, permissions);
+function missingFor(
+  request: Exclude<AccessRequest, WriteRequest>,
+  permissions: Permissions,
+  databases: number,
+): string | null {
+  if (request.type === 'redis') return missingForRedis(request.request, permissions, databases);
   if (request.type === 'admin') return missingForAdmin(request, permissions);
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
     if (request.right === undefined || permissions.mayAny(request.right)) return null;
@@ -288,8 +299,8 @@ function missingForAdmin(
 }
 
 /** Most Redis writes reveal something about the old value, so they need both permissions. */
-function missingForRedis(request: RedisRequest, permissions: Permissions): string | null {
-  for (const { right, key, isPrefix } of namedKeys(request)) {
+function missingForRedis(request: RedisRequest, permissions: Permissions, databases: number): string | null {
+  for (const { right, key, isPrefix } of namedKeys(request, databases)) {
     if (isPrefix && !permissions.mayRange(right, key, prefixEnd(key))) return onRange(right, rangeOf(key));
     if (!permissions.may(right, key)) return onKey(right, key);
     if (!permissions.may('read', key)) return onKey('read', key);
@@ -336,9 +347,10 @@ const switchesTo = (on: boolean, op: Op): boolean =>
 function* countedBy(
   request: AccessRequest,
   permissions: Permissions | null,
+  databases: number,
 ): Generator<string | readonly KeyRange[]> {
   if (request.type === 'keys') yield* request.keys;
-  else if (request.type === 'redis') yield* countedByRedis(request.request, permissions);
+  else if (request.type === 'redis') yield* countedByRedis(request.request, permissions, databases);
   else if (request.type === 'range') {
     const { range, isPartial = false } = request;
     yield (
@@ -352,7 +364,8 @@ function* countedBy(
         written ??= new Set(request.ops.flatMap((op) => (isKeyOp(op) && op.op !== 'check' ? [op.key] : [])));
         if (!written.has(op.key)) yield op.key;
       } else if (isKeyOp(op)) yield op.key;
-      else if (op.op === 'redis' && op.request !== null) yield* countedByRedis(op.request, permissions);
+      else if (op.op === 'redis' && op.request !== null)
+        yield* countedByRedis(op.request, permissions, databases);
       else if (op.op === 'transaction' && op.transaction !== null)
         for (const { range } of touchedBy(op.transaction)) yield onlyKeyOf(range) ?? [range];
     }
@@ -372,9 +385,10 @@ function describe(request: AccessRequest, index = 0): Refused {
 function* countedByRedis(
   request: RedisRequest,
   permissions: Permissions | null,
+  databases: number,
 ): Generator<string | readonly KeyRange[]> {
-  for (const { key } of namedKeys(request)) yield key;
-  for (const start of scannedPrefixes(request)) {
+  for (const { key } of namedKeys(request, databases)) yield key;
+  for (const start of scannedPrefixes(request, databases)) {
     const range = rangeOf(start);
     yield permissions?.partsOf('read', range) ?? [range];
   }

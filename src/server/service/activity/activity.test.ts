@@ -76,7 +76,7 @@ test('a Redis read that goes through the log counts as a read', () => {
   activity.times.begin();
   activity.wrote(caller('app'), ops, results, 0);
   time.nowMs = 1_000;
-  const { keys } = activity.load({ seconds: 1, sort: 'rate', limit: 10 });
+  const { keys } = activity.load({ seconds: 1, sort: 'rate', limit: 10 }, 16);
   assert.deepEqual(
     keys.map(({ key, writesPerSecond }) => `${key.slice('redis/0/'.length)} ${writesPerSecond}`),
     ['get 0', 'eval_ro 0', 'set 1', 'eval 1', 'block 1'],

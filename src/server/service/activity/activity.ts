@@ -162,11 +162,13 @@ export class Activity implements Subjects {
     this.#record(caller, command, '', false, this.#clock.monotonicMs(), 0, 0);
   }
 
-  load({ seconds, sort, limit, user }: LoadQuestion): LoadReport {
+  /** `databases` is the number of Redis databases whose prefixes are reserved. */
+  load({ seconds, sort, limit, user }: LoadQuestion, databases: number): LoadReport {
     const totals = new LoadTotals();
     for (const samples of [this.#light, this.#heavy]) {
       samples.forEach(this.#clock.monotonicMs() - seconds * 1_000, (sample, weight) => {
-        if (user === undefined || sample.client.user === user) totals.addSample(sample, weight / seconds);
+        if (user === undefined || sample.client.user === user)
+          totals.addSample(sample, weight / seconds, databases);
       });
     }
     return totals.report(sort, limit);

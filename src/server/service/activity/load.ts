@@ -57,9 +57,9 @@ class Rows<Name extends object> {
 }
 
 /** The prefixes that end at the first separators of a key's name. */
-function prefixesOf(key: string): string[] {
+function prefixesOf(key: string, databases: number): string[] {
   const prefixes: string[] = [];
-  let at = nameOffset(databaseOf(key));
+  let at = nameOffset(databaseOf(key, databases));
   // A leading separator, as in etcd's keys, separates nothing.
   while (++at < key.length && prefixes.length < PREFIX_LEVELS)
     if (key[at] === ':' || key[at] === '/') prefixes.push(key.slice(0, at + 1));
@@ -74,7 +74,11 @@ export class LoadTotals {
   readonly #clients = new Rows<ClientIdentity>();
 
   /** A request counts once for each of its keys and prefixes, and its time and bytes are divided among its keys. */
-  addSample({ client, command, script, keys, isWrite, durationMs, bytes }: Sample, perSecond: number): void {
+  addSample(
+    { client, command, script, keys, isWrite, durationMs, bytes }: Sample,
+    perSecond: number,
+    databases: number,
+  ): void {
     const loadOf = (share: number): Load => ({
       perSecond,
       writesPerSecond: isWrite ? perSecond : 0,
@@ -88,7 +92,8 @@ export class LoadTotals {
     const keyCounts = new Map<string, number>();
     for (const key of keys) {
       this.#keys.add(key, { key }, loadOf(1 / keys.length));
-      for (const prefix of prefixesOf(key)) keyCounts.set(prefix, (keyCounts.get(prefix) ?? 0) + 1);
+      for (const prefix of prefixesOf(key, databases))
+        keyCounts.set(prefix, (keyCounts.get(prefix) ?? 0) + 1);
     }
     for (const [key, count] of keyCounts) this.#prefixes.add(key, { key }, loadOf(count / keys.length));
   }

@@ -7,7 +7,7 @@ import type { Waiters } from './waiters.ts';
 /** A poll with more arguments goes through the log, so that looking up its keys twice delays no other client. */
 const ARGUMENTS_MAX = 256;
 
-type Machine = Pick<KvStateMachine, 'redis' | 'prefetch'>;
+type Machine = Pick<KvStateMachine, 'redis' | 'prefetch' | 'settings'>;
 
 /** The first attempt of a blocking command, while it waits for its read barrier. */
 interface BlockingPoll {
@@ -73,7 +73,7 @@ export class Polls {
     if (this.#blocking.size === 0) return;
     for (const op of ops) {
       if (op.op !== 'redis' || op.request === null) continue;
-      for (const { key } of namedKeys(op.request))
+      for (const { key } of namedKeys(op.request, this.#machine.settings.redisDatabases))
         for (const poll of this.#blocking.get(key) ?? []) {
           if (poll.arrivedMs >= arrivedMs) break;
           this.#remove(poll);

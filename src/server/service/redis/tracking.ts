@@ -150,7 +150,7 @@ export class Tracking implements KeyObserver {
   }
 
   changed(key: string, hasExpired: boolean): void {
-    if (databaseOf(key) === null) return;
+    if (databaseOf(key, this.#hub.machine.reservedDatabases) === null) return;
     const writer = hasExpired ? undefined : this.#current?.tracker;
     const skipped = writer?.options.isNoLoop === true ? writer : null;
     for (const tracker of this.#table.take(key)) if (tracker !== skipped) this.#invalidate(key, tracker);

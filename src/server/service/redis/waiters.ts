@@ -106,7 +106,7 @@ export class Waiters {
    */
   wakeBefore(request: RedisRequest): 'taking' | 'waiting' | null {
     let found: 'taking' | 'waiting' | null = null;
-    for (const { key } of namedKeys(request)) {
+    for (const { key } of namedKeys(request, this.#hub.machine.settings.redisDatabases)) {
       const waiters = this.#queues.get(key)?.waiters;
       if (waiters === undefined) continue;
       if (this.#serve(key, waiters)) found = 'taking';
@@ -120,13 +120,13 @@ export class Waiters {
    * one round of replication. Call this after submitting the writes. Returns true if it has started an attempt.
    */
   wakeAfter(ops: readonly WriteOp[]): boolean {
-    const { redis, quotas } = this.#hub.machine;
+    const { redis, quotas, settings } = this.#hub.machine;
     // An attempt that finds nothing would use up a rate quota.
     if (!quotas.isEmpty) return false;
     let hasWoken = false;
     for (const op of ops) {
       if (op.op !== 'redis' || op.request === null) continue;
-      for (const { command, key } of namedKeys(op.request)) {
+      for (const { command, key } of namedKeys(op.request, settings.redisDatabases)) {
         const [first] = this.#queues.get(key)?.waiters ?? [];
         if (first === undefined || this.#triedAt.get(first) === null || !command.flags.has('fills_queue'))
           continue;

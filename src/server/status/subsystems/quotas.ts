@@ -1,6 +1,6 @@
 /** Storage quotas. A user sees only those that `kvraft quota list` shows to the same user. */
 import type { QuotaLimits } from '../../../api/access-change.ts';
-import { redisKeyOf } from '../../../api/collections/commands.ts';
+import { DEFAULT_DATABASES, redisKeyOf } from '../../../api/collections/commands.ts';
 import { REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { shellWord } from '../../../base/shell-word.ts';
@@ -9,6 +9,7 @@ import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { perCluster } from '../facts.ts';
 import type { ReplicationFields } from '../member-status.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
+import type { RedisFields } from './redis.ts';
 import { ADD_SPACE, otherFiles, type SpaceFields } from './space.ts';
 
 export interface QuotaFields {
@@ -69,10 +70,10 @@ export function diskLimitedCache(
 }
 
 /** The command that changes only the byte limit of a cache. `quota set` drops the limits that it is not given. */
-function lowerLimit(cache: Cache | undefined, bytes: number): string {
+function lowerLimit(cache: Cache | undefined, bytes: number, databases = DEFAULT_DATABASES): string {
   const size = `--bytes ${bytesText(Math.floor(bytes)).replace(' ', '')}`;
   if (cache === undefined) return `quota set <prefix> ${size} --evict <policy>`;
-  const { database, name = cache.prefix } = redisKeyOf(cache.prefix) ?? {};
+  const { database, name = cache.prefix } = redisKeyOf(cache.prefix, databases) ?? {};
   const { keys, requests, evict } = cache.limits;
   const text = decodeUtf8(name);
   const word = /^-|[\p{C}`\ufffd]/u.test(text) ? '<prefix>' : shellWord(text);
@@ -137,7 +138,8 @@ export const problems = {
     meaning: 'Keys that cannot be evicted use more than 90% of a [storage quota](quotas.md).',
     find: (facts) =>
       (facts.newest?.nearlyUsedQuotas ?? []).map(({ prefix, unit, used, limit, evicts }) => {
-        const { database, name = prefix } = redisKeyOf(prefix) ?? {};
+        const { database, name = prefix } =
+          redisKeyOf(prefix, facts.newest?.redisDatabases ?? DEFAULT_DATABASES) ?? {};
         const keys = name === '' ? 'all keys' : `the prefix ${JSON.stringify(decodeUtf8(name))}`;
         const [scope, db] =
           database === undefined
@@ -164,13 +166,13 @@ export const problems = {
     rank: 345,
     meaning:
       'In the last ten minutes, a [cache](quotas.md#caches) has evicted keys because the disks were low on space.',
-    find: perCluster(({ cacheBytesOnDiskMax: bytes, diskLimitedCaches }, { command, running }) =>
+    find: perCluster(({ cacheBytesOnDiskMax: bytes, diskLimitedCaches }, { command, running, newest }) =>
       bytes === undefined
         ? null
         : {
             summary: `a cache has evicted keys before its quota was reached, because the disks had space for only about ${bytesText(bytes)} of it`,
-            nextStep: `${ADD_SPACE}${otherFiles(running)}; or lower its limit with ${command(lowerLimit(diskLimitedCaches?.[0], ADVISED_SHARE * bytes))}; ${command('du')} shows the servers' other data, and this warning ends ten minutes after the last such eviction`,
+            nextStep: `${ADD_SPACE}${otherFiles(running)}; or lower its limit with ${command(lowerLimit(diskLimitedCaches?.[0], ADVISED_SHARE * bytes, newest?.redisDatabases))}; ${command('du')} shows the servers' other data, and this warning ends ten minutes after the last such eviction`,
           },
     ),
   },
-} satisfies Problems<ReplicationFields & QuotaFields & SpaceFields>;
+} satisfies Problems<RedisFields & ReplicationFields & QuotaFields & SpaceFields>;

@@ -2,11 +2,13 @@
 import { databasePrefix } from '../../../api/redis/request.ts';
 import { MS_PER_S } from '../../metrics/prometheus-text.ts';
 import { listed, perCluster } from '../facts.ts';
-import type { Fields, Metrics, Problems } from '../subsystem.ts';
+import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 
 export interface RedisFields {
   /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
   readonly importedDatabases?: readonly number[];
+  /** The number of Redis databases. Absent before version 0.6.0. */
+  readonly redisDatabases?: number;
 }
 
 export const fields: Fields<RedisFields> = {
@@ -15,6 +17,7 @@ export const fields: Fields<RedisFields> = {
     othersSee: (databases, permissions) =>
       databases.filter((index) => permissions.mayReadSome(databasePrefix(index))),
   },
+  redisDatabases: { read: ({ machine }) => machine.settings.redisDatabases, othersSee: all },
 };
 
 export const metrics: Metrics = (to, { service, machine }) => {

@@ -17,12 +17,12 @@ import { RequestCursors } from '../cursors/request.ts';
 import type { Database } from '../database.ts';
 import { allKeys, listedKeys, NO_KEYS, oneKey, subcommandKey, twoKeys } from '../key-spec.ts';
 import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
+import { flushAll } from '../flush-all.ts';
 import { literalPrefix } from '../glob.ts';
 import { MEMORY } from '../request-memory.ts';
 import { randomKey } from '../random-key.ts';
 import { INT64_MAX, INT64_MIN } from '../../../api/redis/numbers.ts';
 import { OK, status, type Reply } from '../../../api/redis/reply.ts';
-import { DATABASES } from '../../../api/redis/request.ts';
 import { matches, scanOptions } from './scanning.ts';
 
 /** The approximate size of a record's header, for MEMORY USAGE. */
@@ -71,10 +71,10 @@ export const keyCommands: readonly Command[] = [
   ),
   read('dbsize', 1, 'fast database', NO_KEYS, dbsize),
   write('flushdb', -1, 'slow database @dangerous', 'waived', NO_KEYS, (db, args) =>
-    flush(db, args, [db.index]),
+    flush(db, args, flushSelected),
   ),
   write('flushall', -1, 'slow database all_databases @dangerous', 'waived', NO_KEYS, (db, args) =>
-    flush(db, args, [...new Array<0>(DATABASES).keys()]),
+    flush(db, args, flushAll),
   ),
   read('select', 2, 'fast selects', NO_KEYS, select),
   read('ping', -1, 'fast', NO_KEYS, ping),
@@ -94,7 +94,7 @@ function exists(db: Database, [, ...keys]: Args): Reply {
 }
 
 function select(db: Database, [, index]: Args): Reply {
-  db.index = databaseIndex(index);
+  db.index = databaseIndex(index, db.databases);
   return OK;
 }
 
@@ -143,7 +143,7 @@ function copy(db: Database, args: Args): Reply {
   let replaces = false;
   for (let at = 3; at < args.length; at++) {
     if (choice(args[at], 'replace', 'db') === 0) replaces = true;
-    else index = databaseIndex(args[++at]);
+    else index = databaseIndex(args[++at], db.databases);
   }
   if (from === to && index === db.index) fail(SAME_OBJECTS);
   if ((existsIn(db, index, to) && !replaces) || db.typeOf(from) === null) return 0;
@@ -153,7 +153,7 @@ function copy(db: Database, args: Args): Reply {
 }
 
 function move(db: Database, [, key, target]: Args): Reply {
-  const index = databaseIndex(target);
+  const index = databaseIndex(target, db.databases);
   if (index === db.index) fail(SAME_OBJECTS);
   if (existsIn(db, index, key) || db.typeOf(key) === null) return 0;
   transfer(db, key, index, key, false);
@@ -276,12 +276,16 @@ function scan(db: Database, args: Args): Reply {
   return [cursors !== null && db.isInScript ? cursors.issue(args[1], next, db.index) : next, keys];
 }
 
-function flush(db: Database, args: Args, indexes: readonly number[]): Reply {
+function flush(db: Database, args: Args, run: (db: Database) => void): Reply {
   if (args.length > 2) syntaxError();
   if (args.length === 2) choice(args[1], 'sync', 'async');
-  for (const index of indexes) db.within(index, () => db.requireAll('write'));
-  for (const index of indexes) db.within(index, () => db.flush());
+  run(db);
   return OK;
+}
+
+function flushSelected(db: Database): void {
+  db.requireAll('write');
+  db.flush();
 }
 
 function ping(_db: Database, args: Args): Reply {

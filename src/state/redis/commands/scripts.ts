@@ -1,4 +1,5 @@
 /** EVAL, its variants and SCRIPT. Every server runs a script when it applies the log, unless it is read-only; see `lua/engine.ts`. */
+import { DEFAULT_DATABASES } from '../../../api/redis/request.ts';
 import { supports } from '../../../common/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
 import { keysOf, logged, read, rightOf, runCommand, type Command } from '../command.ts';
@@ -131,15 +132,15 @@ function refuse(args: readonly string[], found: ReturnType<Table['find']>): neve
 function isAllowed(db: Database, command: Command | undefined, args: readonly string[]): boolean | null {
   const { permissions, release } = db.context;
   const name = option(args[0]);
+  if (db.databases > DEFAULT_DATABASES && command?.flags.has('all_databases') === true)
+    db.work.charge(COST.element * db.databases);
   const isKnown =
     command === undefined
       ? NOT_IN_SCRIPTS.has(name) ||
         OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
         (name === 'bgsave' && supports(release, 'serverCommandsInScripts'))
       : supports(release, command.feature);
-  return isKnown
-    ? permissions === null || denialOf(permissions, db.prefix, command, args, release) === null
-    : null;
+  return isKnown ? permissions === null || denialOf(permissions, db, command, args, release) === null : null;
 }
 
 function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {

@@ -1,4 +1,5 @@
 import { computed, signal } from '@preact/signals';
+import { DEFAULT_DATABASES } from '../../../api/collections/commands.ts';
 import type { ClusterState, DownServer, ServerEndpoints, ServerState } from '../../../api/http/cluster.ts';
 import { whileVisible } from '../shell/visible.ts';
 import { callJson, isReached, ApiError } from './request.ts';
@@ -25,6 +26,9 @@ export const ownState = computed(() => {
   const own = cluster.value?.servers.find(({ id }) => id === cluster.value?.answeredBy);
   return own?.up === true ? own : null;
 });
+
+/** The number of Redis databases. */
+export const databaseCount = computed(() => ownState.value?.redisDatabases ?? DEFAULT_DATABASES);
 
 async function readCluster(signal?: AbortSignal): Promise<void> {
   try {

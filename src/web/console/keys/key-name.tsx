@@ -1,10 +1,10 @@
 /** Shows keys under the names that applications use, and lets the user choose a Redis database. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { DATABASES } from '../../../api/collections/commands.ts';
+import { databaseNumbers } from '../../../api/collections/commands.ts';
 import { withoutSessionId } from '../../../api/session-keys.ts';
 import { Badge, Button, Notice } from '../../ui/index.ts';
-import { ownState } from '../api/cluster.ts';
+import { databaseCount, ownState } from '../api/cluster.ts';
 import { linkTo } from '../shell/route.ts';
 import { escapedOf, rawOf, textOfKey } from './key-text.ts';
 import { databasesWithOnly, namedOf, titleOfDatabase } from './redis-names.ts';
@@ -68,7 +68,7 @@ export const DatabaseSelect = ({ database, none = 'No database', onChange }: Dat
       onChange={({ currentTarget: { value } }) => onChange(value === '' ? undefined : Number(value))}
     >
       <option value="">{none}</option>
-      {Array.from({ length: DATABASES }, (_, each) => (
+      {[...new Set([...databaseNumbers(databaseCount.value), database ?? 0])].map((each) => (
         <option key={each} value={each}>
           {titleOfDatabase(each)}
         </option>

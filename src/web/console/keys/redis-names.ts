@@ -2,8 +2,9 @@
  * Redis clients call a key `sess:abc` that the store calls `redis/0/sess:abc`. URLs and requests have the store's name, and the
  * console shows the client's name with its database.
  */
-import { redisKeyOf } from '../../../api/collections/commands.ts';
+import { DEFAULT_DATABASES, redisKeyOf } from '../../../api/collections/commands.ts';
 import type { NamedKey } from '../../../api/http/top.ts';
+import { databaseCount } from '../api/cluster.ts';
 import { read } from '../api/keys.ts';
 import { escapedOf, rawOf, textOfKey } from './key-text.ts';
 
@@ -15,7 +16,7 @@ export const prefixOfDatabase = (database: number | undefined): string =>
 
 /** Splits a percent-encoded key or prefix of the store into its Redis database, if it has one, and its name there. */
 export function namedOf(key: string): NamedKey {
-  const redis = redisKeyOf(rawOf(key));
+  const redis = redisKeyOf(rawOf(key), Math.max(databaseCount.value, DEFAULT_DATABASES));
   return redis === null ? { key } : { key: escapedOf(redis.name), database: redis.database };
 }
 

@@ -95,7 +95,7 @@ function dryRun(
   if (command === undefined || (command.subcommands.length > 0 && args.length > 1))
     return error(`ERR Command '${given[0]}' not found`);
   if (!hasArity(command, args)) return arityError(command.name);
-  const denial = denialOf(permissions, databasePrefix(client.db), rowOf(args), args);
+  const denial = denialOf(permissions, { index: client.db, databases: client.databases }, rowOf(args), args);
   if (denial === null) return OK;
   const { reason, object } = denial;
   return `User ${user} has no permissions to ${reason === 'command' ? 'run' : 'access'} the '${object}' ${reason}`;

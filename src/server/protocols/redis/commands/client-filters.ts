@@ -5,7 +5,6 @@
 import { decodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { RedisError } from '../../../../api/redis/reply.ts';
-import { DATABASES } from '../../../../api/redis/request.ts';
 import { option } from '../../../../state/redis/arguments.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
 import { DEFAULT_USER, type RedisClient } from '../redis-client.ts';
@@ -73,11 +72,11 @@ const negatable: Readonly<Record<string, ParseFilter>> = {
       isAdministrator && value !== DEFAULT_USER && !setup.service.gate.access.users.has(decodeUtf8(value));
     return isUnknown ? error(`ERR No such user '${value}'`) : equals('user')(value);
   },
-  db(value, label) {
+  db(value, label, { databases }) {
     const index = parseInteger(value);
     if (index === null) return error(`ERR ${label} is not an integer or out of range`);
-    if (index < 0 || index >= DATABASES)
-      return error(`ERR ${label} number should be between 0 and ${DATABASES - 1}`);
+    if (index < 0 || index >= databases)
+      return error(`ERR ${label} number should be between 0 and ${databases - 1}`);
     return equals('db')(value);
   },
   flags(value, label) {

@@ -3,6 +3,7 @@ import { decodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseToken } from '../../../../common/token.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, RedisError, status, type Reply } from '../../../../api/redis/reply.ts';
+import { DATABASES_MAX } from '../../../../api/redis/request.ts';
 import { arityError, databaseIndex } from '../../../../state/redis/arguments.ts';
 import {
   DEFAULT_USER,
@@ -164,9 +165,16 @@ function ping(client: RedisClient, args: readonly string[]): Reply {
   return client.isSubscribed && client.resp === 2 ? ['pong', message ?? ''] : (message ?? PONG);
 }
 
-export function select(client: RedisClient, [, index = '']: readonly string[]): Reply {
+/** Many clients continue in their database if SELECT fails, so a lagging server confirms that there is no such database. */
+function select(client: RedisClient, [, index = '']: readonly string[]): ResultOrTask {
+  const wanted = parseInteger(index) ?? -1;
+  const needsBarrier = wanted >= client.databases && wanted < DATABASES_MAX;
+  return needsBarrier ? client.read(() => selectLocally(client, index)) : selectLocally(client, index);
+}
+
+function selectLocally(client: RedisClient, index: string): Reply {
   try {
-    client.db = databaseIndex(index);
+    client.db = databaseIndex(index, client.databases);
     return OK;
   } catch (refusal) {
     if (refusal instanceof RedisError) return refusal;

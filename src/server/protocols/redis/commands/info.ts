@@ -1,6 +1,5 @@
 /** INFO reports only values that are true of kvraft. `test/third-party/redis/omitted-fields.ts` has the reasons for the others. */
 import type { Reply } from '../../../../api/redis/reply.ts';
-import { DATABASES } from '../../../../api/redis/request.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
@@ -141,11 +140,8 @@ function describeCalls({ received, rejected, failed, durationMs }: CommandStatis
 /** Omits the databases that are empty, or that the user cannot read completely. */
 function keyspaceInfo(view: ReadView): Fields {
   const lines: Record<string, string> = {};
-  for (let database = 0; database < DATABASES; database++) {
-    const size = view.redisDatabase(database);
-    if (size !== null && size.keys > 0)
-      lines[`db${database}`] = `keys=${size.keys},expires=${size.expiring},avg_ttl=${size.averageTtlMs}`;
-  }
+  for (const { database, keys, expiring, averageTtlMs } of view.redisDatabases())
+    lines[`db${database}`] = `keys=${keys},expires=${expiring},avg_ttl=${averageTtlMs}`;
   return lines;
 }
 

@@ -1,5 +1,5 @@
 /** The commands that describe and configure the server. They report only values that are true of kvraft. */
-import { capacityError, type AccessChange, type QuotaLimits } from '../../../../api/access-change.ts';
+import { type AccessChange, type QuotaLimits } from '../../../../api/access-change.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
@@ -10,7 +10,7 @@ import {
   SETTINGS,
   type SettingName,
 } from '../../../../api/settings.ts';
-import { DATABASES } from '../../../../api/redis/request.ts';
+import { accessFailure } from '../../../../api/wire/access-changes.ts';
 import { limits } from '../../../../common/limits.ts';
 import { supports } from '../../../../common/releases.ts';
 import type { SlowLogSettings } from '../../../service/kv-service.ts';
@@ -39,7 +39,8 @@ const withOldNames = (fields: Fields): Fields =>
 
 /** The parameters that have a fixed value. */
 const fixedParameters = ({ setup }: RedisClient): Fields => ({
-  ...{ databases: DATABASES, port: setup.cluster.own().port, maxclients: setup.admission.connectionsMax },
+  databases: setup.service.store.settings.redisDatabases,
+  ...{ port: setup.cluster.own().port, maxclients: setup.admission.connectionsMax },
   'proto-max-bulk-len': setup.settings.redisValueBytesMax,
   ...{ appendonly: 'yes', appendfsync: 'always', save: '', 'cluster-enabled': 'no' },
   ...{ 'no-appendfsync-on-rewrite': 'no', daemonize: 'no', unixsocket: '', 'protected-mode': 'no' },
@@ -152,8 +153,8 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
         deadlineMs,
         (outcome) => {
           if (!outcome.ok) return done(outcome.error);
-          const isFull = outcome.results[0]?.status === 'too-large';
-          return isFull ? done(capacityError(change)) : next();
+          const status = outcome.results[0]?.status;
+          return status === 'too-large' || status === 'exists' ? done(accessFailure(change, status)) : next();
         },
         principal,
         { isGranted: true },

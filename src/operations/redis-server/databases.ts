@@ -1,0 +1,118 @@
+/** Applies the directive `databases`. Earlier versions started whatever its value, so what cannot be applied gives a warning. */
+import {
+  databaseNumbers,
+  databasePrefix,
+  databasePrefixes,
+  DATABASES_MAX,
+  DEFAULT_DATABASES,
+} from '../../api/redis/request.ts';
+import type { Logger } from '../../base/logger.ts';
+import { redisOf } from '../../client/collections.ts';
+import { databaseCount } from '../../client/databases.ts';
+import type { Client } from '../../client/index.ts';
+import { hasCode } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { supports } from '../../common/releases.ts';
+import { databaseSizes } from '../../migration/redis/import-target.ts';
+import type { RedisUser } from './acl.ts';
+import { isAdministrator } from './users.ts';
+
+interface Outcome {
+  readonly count: number;
+  readonly warning: string | null;
+}
+
+/** The roles of the configuration leave the others to `kvraft role set`. */
+const DECLARED_ROLES_MAX = limits.rolesMax / 2;
+
+/** Adds databases before a load. It removes none, because the files can have keys in any default database. */
+export async function prepareDatabases(client: Client, release: number, wanted: number): Promise<void> {
+  if (wanted > DEFAULT_DATABASES) await setDatabases(client, release, wanted);
+}
+
+/** Resolves with the number of databases that the server has now. */
+export async function applyDatabases(
+  client: Client,
+  release: number,
+  wanted: number,
+  logger: Logger,
+): Promise<number> {
+  const { count, warning } = await setDatabases(client, release, wanted);
+  if (warning !== null) logger.warn({}, warning);
+  return count;
+}
+
+/** Repeats the users' prefixes in the further databases, as far as their roles can hold them. */
+export function inAllDatabases(
+  users: readonly RedisUser[],
+  count: number,
+  release: number,
+  logger: Logger,
+): RedisUser[] {
+  const first = databasePrefix(0);
+  const namesOf = (prefixes: readonly string[]): string[] =>
+    prefixes.flatMap((prefix) => (prefix.startsWith(first) ? prefix.slice(first.length) : []));
+  // One role of each user can be needed for renamed commands.
+  const roles = Math.min(limits.userRolesMax - 1, Math.floor(DECLARED_ROLES_MAX / users.length));
+  const fittingOf = (prefixes: readonly string[]): number => {
+    const [{ length }, free] = [
+      namesOf(prefixes),
+      Math.max(0, roles * limits.rolePrefixesMax - prefixes.length),
+    ];
+    return length === 0 ? count : DEFAULT_DATABASES + Math.floor(free / length);
+  };
+  return users.map((user) => {
+    if (isAdministrator(user, release)) return user;
+    const fitting = Math.min(count, fittingOf(user.read), fittingOf(user.write));
+    if (fitting < count)
+      logger.warn(
+        {},
+        `the user ${user.name} can use only the databases 0 to ${fitting - 1}: for more, reduce the number of its key patterns, or of the users`,
+      );
+    const further = databasePrefixes(fitting).slice(DEFAULT_DATABASES);
+    const extended = (prefixes: readonly string[]): string[] => [
+      ...prefixes,
+      ...namesOf(prefixes).flatMap((name) => further.map((database) => database + name)),
+    ];
+    return { ...user, read: extended(user.read), write: extended(user.write) };
+  });
+}
+
+/** It writes only if the number differs, because a server with a full disk must start. */
+async function setDatabases(client: Client, release: number, wanted: number): Promise<Outcome> {
+  const current = await databaseCount(client);
+  const outcome = (count: number, reason: string): Outcome => ({
+    count,
+    warning:
+      count === wanted ? null : `databases is ${wanted}, but the server has ${count}, because ${reason}`,
+  });
+  if (wanted === 0) return { count: current, warning: 'ignoring databases: expected a positive number' };
+  if (!supports(release, 'databaseCount'))
+    return outcome(current, 'its upgrade is incomplete: run kvraft upgrade --finish, and restart the server');
+  const isLowered = wanted < current;
+  const count = isLowered ? await lowestCount(client, wanted, current) : Math.min(wanted, DATABASES_MAX);
+  try {
+    if (count !== current) await client.settings.set('redisDatabases', count);
+  } catch (error) {
+    if (!hasCode(error, 'EXISTS')) throw error;
+    return outcome(
+      current,
+      isLowered
+        ? 'a live import writes to the others: complete it, and restart the server'
+        : `keys of other protocols have the prefix of a new database, such as redis/${current}/: move or delete them, and restart the server`,
+    );
+  }
+  return outcome(
+    count,
+    isLowered
+      ? `database ${count - 1} has keys: raise databases, or flush that database and restart the server`
+      : 'that is the limit',
+  );
+}
+
+/** The lowest number from `wanted` on that hides no key. */
+async function lowestCount(client: Client, wanted: number, current: number): Promise<number> {
+  const { send } = redisOf(client, new AbortController().signal);
+  const sizes = await databaseSizes(send, databaseNumbers(current).slice(wanted));
+  return wanted + 1 + sizes.findLastIndex((size) => size > 0);
+}
