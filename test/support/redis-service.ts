@@ -9,7 +9,7 @@ import type { TestContext } from 'node:test';
 import { Redis, type RedisOptions } from 'ioredis';
 import { commandIn, type CommandResult } from './command.ts';
 import { freePorts } from './ports.ts';
-import { until } from './processes.ts';
+import { executableOf, until } from './processes.ts';
 import { programFile, type ProgramName } from './programs.ts';
 import { root } from './root.ts';
 
@@ -19,8 +19,11 @@ export const PATIENCE_MS = 180_000;
 export interface Started {
   /** The output so far. */
   readonly log: string;
+  /** The exit code or the fatal signal, or null while the process runs. */
+  readonly exit: string | null;
   /** Resolves with true once the server accepts clients, or with false if it exits first. */
   ready(): Promise<boolean>;
+  signal(signal: NodeJS.Signals): void;
   stop(signal?: NodeJS.Signals): Promise<void>;
 }
 
@@ -46,15 +49,19 @@ export function launch(
     get log() {
       return log;
     },
+    get exit() {
+      return child.signalCode ?? child.exitCode?.toString() ?? null;
+    },
     async ready() {
       await until('the server is ready', async () => hasExited || /Ready to accept/.test(log), PATIENCE_MS);
       return !hasExited;
     },
+    signal: (signal) => void child.kill(signal),
     stop,
   };
 }
 
-export const KVRAFT = [process.execPath, join(root, 'bin', 'kvraft.js')];
+export const KVRAFT = [process.execPath, executableOf(process.env['KVRAFT_TEST_BUILD'] ?? root)];
 
 const directories: string[] = [];
 process.on('exit', () => directories.forEach((path) => rmSync(path, { recursive: true, force: true })));

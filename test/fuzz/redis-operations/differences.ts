@@ -1,0 +1,150 @@
+/**
+ * The accepted differences between operating `kvraft redis-server` and Valkey. This is the only list of them: the documentation shows
+ * the same texts. The tester fails on any other difference, and on a listed one that it no longer finds.
+ */
+import { matchesGlob } from '#dist/state/redis/glob.js';
+
+/** What was compared. The subject of a difference is a command, a parameter, a field or an action. */
+export type Kind =
+  | 'missing command'
+  | 'reply'
+  | 'missing parameter'
+  | 'default'
+  | 'directive'
+  | `${'refused' | 'ignored' | 'accepted'} CONFIG SET`
+  | 'INFO'
+  | 'login'
+  | 'exit'
+  | 'files'
+  | 'snapshot'
+  | 'question'
+  | 'start'
+  | 'data';
+
+export interface Difference {
+  readonly text: string;
+  /** The subjects, separated by white space. A `*` stands for any text. */
+  readonly cases: Readonly<Partial<Record<Kind, string>>>;
+}
+
+export const differences: Readonly<Record<string, Difference>> = {
+  Durability: {
+    text: 'kvraft syncs every write to its own files, and reports that as `appendonly yes` with `appendfsync always`. It keeps the writes that Redis would lose in a crash or with `SHUTDOWN NOSAVE`.',
+    cases: { default: 'appendonly appendfsync', INFO: 'aof_enabled', reply: 'waitaof', data: 'SIGKILL' },
+  },
+  'Deleted files': {
+    text: 'Deleting a snapshot does not delete the data.',
+    cases: { data: 'deleted-snapshot' },
+  },
+  Snapshots: {
+    text: 'Only SAVE and BGSAVE write a snapshot: `save` rules and a stop do not, and INFO counts no unsaved changes. SHUTDOWN and `redis-cli --rdb` fail, CONFIG GET omits the location of the snapshot, and putting the latest snapshot back has no effect.',
+    cases: {
+      'missing parameter': 'dir dbfilename',
+      default: 'save',
+      directive: 'save dbfilename',
+      'ignored CONFIG SET': 'save',
+      INFO: 'unsaved-changes',
+      exit: 'SHUTDOWN*',
+      snapshot: 'save-rule --rdb SIGINT SIGTERM',
+      data: 'restore-after-flush',
+    },
+  },
+  'Append-only files': {
+    text: 'BGREWRITEAOF is missing, and CONFIG GET omits the names of the append-only files.',
+    cases: { 'missing command': 'bgrewriteaof', 'missing parameter': 'appenddirname appendfilename' },
+  },
+  'Key patterns': {
+    text: "A user's key and channel patterns must be prefixes. The server refuses to start with others.",
+    cases: { start: 'patterns' },
+  },
+  Signals: {
+    text: 'SIGHUP stops the server like SIGTERM, and SIGUSR2 kills it. Redis survives both.',
+    cases: { exit: 'SIGHUP SIGUSR2' },
+  },
+  'Replication and Cluster': {
+    text: 'kvraft replicates by itself, so it lacks the commands for that, and the parameters are absent or fixed.',
+    cases: {
+      'missing command':
+        'replicaof slaveof replconf psync failover migrate restore-asking clusterscan client|import-source',
+      reply: 'cluster|keyslot',
+      'missing parameter':
+        'cluster-* slot-* replica* slave* master* primary* min-*-max-lag dual-* propagation-* import-mode bind-source-addr',
+      'refused CONFIG SET':
+        'cluster-* slot-* replica-* slave-* master* primary* min-* dual-* propagation-* import-mode bind-source-addr',
+      default: '*-read-only *-serve-stale-data',
+    },
+  },
+  'Data commands': {
+    text: 'Functions, modules, the expiry of hash fields, SWAPDB, DELIFEQ and MSETEX are missing.',
+    cases: {
+      'missing command':
+        'fcall* function|* module|* h*expire* h*ttl hpersist hgetdel h?etex swapdb delifeq msetex',
+    },
+  },
+  'Diagnostic commands': {
+    text: 'DEBUG, COMMANDLOG, CLIENT PAUSE, the reports of MEMORY and a few other tools for the internals of Redis are missing. COMMAND DOCS needs the names of commands.',
+    cases: {
+      'missing command':
+        'debug commandlog|* client|*pause memory|* latency|graph lolwut pfdebug pfselftest script|debug script|show',
+      reply: 'command|docs',
+      'missing parameter': 'commandlog-*',
+      'refused CONFIG SET': 'commandlog-*',
+    },
+  },
+  'Changes at run time': {
+    text: 'Users, passwords, TLS and the limit on clients change only with a restart, and CONFIG REWRITE is missing. CONFIG GET omits secrets and most details of TLS and sockets.',
+    cases: {
+      'missing command': 'acl|setuser acl|deluser acl|load acl|save config|rewrite',
+      'missing parameter': 'requirepass tls-* unixsocket* enable-protected-configs rdma-* socket-mark-id',
+      'refused CONFIG SET': 'requirepass tls-* protected-mode maxclients rdma-port',
+      default: 'aclfile tls-auth-clients',
+    },
+  },
+  Process: {
+    text: 'CONFIG GET and CONFIG SET lack the parameters for the process and the log of Redis.',
+    cases: {
+      'missing parameter':
+        '*cpulist always-show-logo availability-zone crash-* disable-thp extended-* hide-* ignore-warnings locale-* log* oom-* pidfile *proc-title* shutdown-* supervised syslog-*',
+      'refused CONFIG SET':
+        'availability-zone crash-* extended-* hide-* ignore-warnings locale-* log* oom-* proc-title-* shutdown-*',
+    },
+  },
+  Tuning: {
+    text: 'The parameters that tune the internals and files of Redis have no effect. CONFIG GET omits most of them until CONFIG SET gives them a value, which it does not validate.',
+    cases: {
+      'missing parameter':
+        '*-max-listpack-* *-max-ziplist-* set-max-* list-compress-* hash-seed hll-* stream-* active* lazyfree-* jemalloc-* hz lfu-* maxmemory-samples maxmemory-eviction-* prefetch-* max-new-* tcp-backlog mptcp repl-* aof-* auto-aof-* rdb* sanitize-* stop-writes-*',
+      'accepted CONFIG SET': 'tcp-backlog mptcp repl-mptcp rdbchecksum',
+    },
+  },
+  'Fixed behavior': {
+    text: 'CONFIG SET logs a warning and changes nothing for the syncs, the threads, keep-alives, latency tracking and the time limit of scripts.',
+    cases: {
+      'ignored CONFIG SET':
+        'appendfsync no-appendfsync-* activedefrag io-threads tcp-keepalive latency-tracking lua-time-limit busy-reply-*',
+      'missing parameter': 'lua-time-limit busy-reply-*',
+      default: 'tcp-keepalive',
+    },
+  },
+  Limits: {
+    text: 'kvraft has [its own limits](limits.md#redis) and defaults for clients, and records latency spikes by default.',
+    cases: {
+      default: 'client-*-buffer-limit maxclients proto-max-bulk-len latency-monitor-threshold',
+      'missing parameter': 'maxmemory-clients',
+      'refused CONFIG SET': 'acllog-max-len client-query-buffer-limit maxmemory-clients proto-max-bulk-len',
+      'ignored CONFIG SET': 'client-output-buffer-limit',
+    },
+  },
+};
+
+export const listedCases = Object.values(differences).flatMap(({ cases }) =>
+  Object.entries(cases).flatMap(([kind, subjects]) =>
+    subjects.split(/\s+/).map((pattern) => ({
+      name: `${kind}: ${pattern}`,
+      covers: (found: Kind, subject: string): boolean => found === kind && matchesGlob(pattern, subject),
+    })),
+  ),
+);
+
+export const isListed = (kind: Kind, subject: string): boolean =>
+  listedCases.some(({ covers }) => covers(kind, subject));

@@ -1,0 +1,60 @@
+/** Valkey and `kvraft redis-server` side by side. What differs between them is recorded by its kind and its subject. */
+import type { TestContext } from 'node:test';
+import { isDeepStrictEqual } from 'node:util';
+import { until } from '../../support/processes.ts';
+import { isListed, type Kind } from './differences.ts';
+import { Side } from './side.ts';
+
+/** How long kvraft can take to do what Valkey has done by itself. A listed difference is not worth that wait. */
+const CATCH_UP_MS = { unlisted: 15_000, listed: 1_000 };
+
+export interface Finding {
+  readonly kind: Kind;
+  /** One word, such as the name of a command. */
+  readonly subject: string;
+  readonly valkey: unknown;
+  readonly kvraft: unknown;
+}
+
+type Probe<T> = (side: Side) => T | Promise<T>;
+
+export class Pair {
+  readonly valkey: Side;
+  readonly kvraft: Side;
+  readonly findings: Finding[] = [];
+
+  private constructor(valkey: Side, kvraft: Side) {
+    this.valkey = valkey;
+    this.kvraft = kvraft;
+  }
+
+  static async create(t: TestContext): Promise<Pair> {
+    return new Pair(await Side.create(t, 'valkey-server'), await Side.create(t, 'kvraft'));
+  }
+
+  both<T>(act: Probe<T>): Promise<[valkey: T, kvraft: T]> {
+    return Promise.all([act(this.valkey), act(this.kvraft)]);
+  }
+
+  /** Returns true if the two are equal. */
+  record(kind: Kind, subject: string, [valkey, kvraft]: readonly [unknown, unknown]): boolean {
+    const isSame = isDeepStrictEqual(valkey, kvraft);
+    if (!isSame) this.findings.push({ kind, subject, valkey, kvraft });
+    return isSame;
+  }
+
+  async compare(kind: Kind, subject: string, probe: Probe<unknown>): Promise<boolean> {
+    return this.record(kind, subject, await this.both(probe));
+  }
+
+  /** Like `compare`, for what Valkey has already done, and kvraft may still be doing. */
+  async compareEventually(kind: Kind, subject: string, probe: Probe<unknown>): Promise<boolean> {
+    const expected = await probe(this.valkey);
+    const endMs = performance.now() + CATCH_UP_MS[isListed(kind, subject) ? 'listed' : 'unlisted'];
+    const isOver = async (): Promise<{ actual: unknown } | null> => {
+      const actual = await probe(this.kvraft);
+      return isDeepStrictEqual(actual, expected) || performance.now() > endMs ? { actual } : null;
+    };
+    return this.record(kind, subject, [expected, (await until(subject, isOver, Infinity)).actual]);
+  }
+}
