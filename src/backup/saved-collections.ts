@@ -5,7 +5,7 @@ import { KvraftError } from '../common/errors.ts';
 import { RELEASE } from '../common/releases.ts';
 import type { BackupEntry } from '../state/backup/backup-block.ts';
 import type { Args } from '../state/redis/arguments.ts';
-import { Collection } from '../state/redis/collection.ts';
+import type { Collection } from '../state/redis/collection.ts';
 import type { Command } from '../state/redis/command.ts';
 import { hashCommands } from '../state/redis/commands/hashes.ts';
 import { listCommands } from '../state/redis/commands/lists.ts';
@@ -15,7 +15,7 @@ import { streamInfoCommands } from '../state/redis/commands/stream-info.ts';
 import { streamCommands } from '../state/redis/commands/streams.ts';
 import { NO_OFFSETS } from '../state/format/records.ts';
 import { Database } from '../state/redis/database.ts';
-import { DEFAULT_SETTINGS } from '../api/settings.ts';
+import { openCollection } from '../state/redis/saved-pages.ts';
 import { Malformed } from '../api/redis/encoding.ts';
 import { encodeReply, type Reply } from '../api/redis/reply.ts';
 import { RedisState } from '../state/redis/state.ts';
@@ -39,13 +39,6 @@ const byName = new Map(rows.map((row) => [row.name.toUpperCase(), row]));
 
 const run = (db: Database, args: readonly string[]): Reply =>
   ((byName.get(args[0] ?? '') ?? byName.get(`${args[0]}|${args[1]}`)) as Command).run(db, args as Args);
-
-const UNLIMITED = {
-  ...DEFAULT_SETTINGS,
-  redisWorkMsBase: Infinity,
-  redisWorkMsMax: Infinity,
-  redisReplyBytesMax: Infinity,
-};
 
 /** The pages of one batch of collections at a time. They are in a temporary file, because a collection can be larger than memory. */
 export class SavedCollections implements Disposable {
@@ -82,9 +75,7 @@ export class SavedCollections implements Disposable {
 
   /** Decodes a record for reading without the limits of a request. Its pages must not have been dropped. */
   open(type: CollectionType, record: Uint8Array): Collection {
-    const work = new Work(() => undefined);
-    work.begin(UNLIMITED, []);
-    return new Collection(type, this.#state.pages, work, record);
+    return openCollection(type, this.#state.pages, record);
   }
 
   /** Runs commands on a record, whatever key they name. Its pages must not have been dropped. */

@@ -13,6 +13,7 @@ import {
 } from '../../api/collections/commands.ts';
 import type { Op } from '../../api/ops.ts';
 import { IMPORT } from '../../api/redis/import.ts';
+import type { KeyPart } from '../../api/redis/rdb/items.ts';
 import type { OpResult, Reply } from '../../api/replies.ts';
 import { SETTINGS, type SettingChanges } from '../../api/settings.ts';
 import { TemporaryState } from '../../backup/archive/temporary-state.ts';
@@ -24,7 +25,7 @@ import { RELEASE } from '../../common/releases.ts';
 import { decodeBlock } from '../../state/backup/backup-block.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
 import { encodeCommand } from '../../state/commands.ts';
-import { savedParts, type SavedPart } from '../rdb/saved-parts.ts';
+import { savedParts } from '../rdb/saved-parts.ts';
 
 const TOKEN = 'replay';
 
@@ -85,7 +86,7 @@ export class TemporaryRedis implements AsyncDisposable {
   };
 
   /** Yields all keys, except those that had expired when the databases were opened. */
-  async *parts(): AsyncGenerator<SavedPart[], void> {
+  async *parts(): AsyncGenerator<KeyPart[], void> {
     const state = this.#state;
     await state.checkpoint();
     const backup = new StateBackup(state.store.holdState(), 1);

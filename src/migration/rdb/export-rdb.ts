@@ -1,22 +1,17 @@
 /** `kvraft export --format rdb`: converts the Redis keys of a backup, so that the file is one consistent state. */
-import { RdbWriter } from '../../api/redis/rdb/file-writer.ts';
 import { VERSION } from '../../api/redis/rdb/format.ts';
-import { dependsOnForm, type ListpackForm } from '../../api/redis/rdb/packed.ts';
 import { atSomeServer, preferredServers, type Connector } from '../../backup/servers.ts';
 import type { Chunks } from '../../backup/storage/storage.ts';
 import { takeBackup } from '../../backup/take.ts';
 import type { FileTarget } from '../../backup/target.ts';
-import { decodeUtf8 } from '../../base/byte-strings.ts';
 import type { Client } from '../../client/index.ts';
-import { invalid, KvraftError } from '../../common/errors.ts';
+import { KvraftError } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
-import { outlineOf } from '../../state/redis/value-rows.ts';
+import { lossOfVersion, RdbEncoder, versionNeededBy, type RdbFormat } from '../../state/redis/rdb-encoder.ts';
 import { SavedState } from '../saved-state.ts';
-import { savedParts, savedValues, type SavedPart } from './saved-parts.ts';
+import { savedValues } from './saved-parts.ts';
 
-export interface RdbExportOptions {
-  readonly rdbVersion?: string;
-  readonly rdbListpacks?: ListpackForm;
+export interface RdbExportOptions extends RdbFormat {
   readonly stale?: true;
 }
 
@@ -52,10 +47,8 @@ export async function exportRdb(
   const location = await withProgress('exporting', reporter, (progress) =>
     target.write(chunksOf(run, { keys, version }, progress)),
   );
-  if (version < needed) {
-    const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';
-    reporter.warn(`RDB version ${version} lacks ${lost}the time at which each consumer was last active`);
-  }
+  const loss = lossOfVersion(version, needed);
+  if (loss !== null) reporter.warn(loss);
   return { keys, version, location };
 }
 
@@ -92,7 +85,7 @@ async function survey({ state, prefix, signal }: Run): Promise<Contents> {
     stopIfAborted(signal);
     for (const { value } of values) {
       keys++;
-      version = Math.max(version, outlineOf(value).version);
+      version = Math.max(version, versionNeededBy(value));
     }
   }
   return { keys, version };
@@ -103,25 +96,19 @@ async function* chunksOf(
   { keys, version }: Contents,
   progress: Progress,
 ): Chunks {
-  const writer = new RdbWriter(version, Date.now(), options.rdbListpacks);
+  const encoder = new RdbEncoder(version, Date.now(), options.rdbListpacks);
   let done = 0;
-  for await (const parts of savedParts(await state.open(), prefix)) {
-    stopIfAborted(signal);
-    if (options.rdbListpacks === undefined) parts.forEach(requirePortable);
-    yield writer.write(parts);
-    progress.update((done += parts.filter(({ hasMore }) => !hasMore).length), keys);
+  for await (const values of savedValues(await state.open(), prefix)) {
+    for (const value of values) {
+      for (const chunk of encoder.add(value)) {
+        stopIfAborted(signal);
+        yield chunk;
+      }
+      done++;
+    }
+    progress.update(done, keys);
   }
-  yield writer.end();
-}
-
-/** A server that does not validate the file would load the wrong form, and fail only when it reads the entry. */
-function requirePortable({ type, name, rows }: SavedPart): void {
-  if (type !== 'stream' || !rows.some((row) => row.some(dependsOnForm))) return;
-  throw invalid(
-    `versions of Redis encode an entry of the stream ${JSON.stringify(decodeUtf8(name))} differently: ` +
-      'add --rdb-listpacks padded for Redis up to 7.2, or --rdb-listpacks compact for Redis 8.8, Valkey 9.1 and later; ' +
-      'for another version, use the one that its redis-check-rdb accepts',
-  );
+  yield encoder.end();
 }
 
 function stopIfAborted(signal: AbortSignal): void {

@@ -1,17 +1,16 @@
 /** Reads the Redis keys of a backup in the form that an RDB file is parsed into. */
-import type { OutlinedPart } from '../../api/redis/rdb/file-writer.ts';
+import type { KeyPart } from '../../api/redis/rdb/items.ts';
 import { textOf } from '../../base/byte-strings.ts';
-import { DEFAULT_DATABASES, redisKeyOf, type RedisKey } from '../../api/collections/commands.ts';
+import { DEFAULT_DATABASES, redisKeyOf } from '../../api/collections/commands.ts';
 import { isPartFull, rowBytes, type Row } from '../../api/collections/read.ts';
 import { decodeReserved, RESERVED_KEY, type BackupEntry } from '../../state/backup/backup-block.ts';
 import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { collectionType, rawValue, storedExpiryMs } from '../../state/format/records.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
 import type { Collection } from '../../state/redis/collection.ts';
-import { outlineOf, rowsOf } from '../../state/redis/value-rows.ts';
+import { wallTimeAt, type SavedValue } from '../../state/redis/rdb-encoder.ts';
+import { rowsOf } from '../../state/redis/value-rows.ts';
 import { SavedCollections } from '../../backup/saved-collections.ts';
-
-export type SavedPart = OutlinedPart;
 
 /** A backup, such as a `BackupFile`. */
 export interface SavedBlocks {
@@ -21,13 +20,10 @@ export interface SavedBlocks {
 
 const BATCH_BYTES = 256 * 1024;
 
-export interface SavedValue extends RedisKey {
-  readonly expiresAtMs: number | null;
-  /** A collection can be read only until the next value is requested. */
-  readonly value: string | Collection;
-}
-
-/** Yields the Redis keys of each block. `prefix` is a byte string that selects keys by their names in the store. */
+/**
+ * Yields the Redis keys of each block. A collection can be read only until the next value is requested. `prefix` is a byte string that
+ * selects keys by their names in the store.
+ */
 export async function* savedValues(
   file: SavedBlocks,
   prefix: string,
@@ -46,7 +42,7 @@ export async function* savedValues(
       const key = stored.startsWith(selected) ? redisKeyOf(stored.slice(1), databases) : null;
       if (key !== null) {
         const type = collectionType(record);
-        const value = type === undefined ? textOf(rawValue(record)) : collections.open(type, record);
+        const value = type === undefined ? rawValue(record) : collections.open(type, record);
         yield { database: key.database, name: key.name, expiresAtMs: expiryOf(record, file.head), value };
       }
       if (collections.bytes > 0) collections.dropPages();
@@ -57,16 +53,14 @@ export async function* savedValues(
 
 function expiryOf(record: Uint8Array, head: BackupHead): number | null {
   const atMs = storedExpiryMs(record);
-  return atMs === 0
-    ? null
-    : Math.min(Math.round(atMs - head.logTimeMs + wallTimeOf(head)), Number.MAX_SAFE_INTEGER);
+  return atMs === 0 ? null : wallTimeAt(atMs, head.logTimeMs, wallTimeOf(head));
 }
 
 /** Like `savedValues`, in batches of parts that stay valid. */
-export async function* savedParts(file: SavedBlocks, prefix = ''): AsyncGenerator<SavedPart[], void> {
-  const batch: SavedPart[] = [];
+export async function* savedParts(file: SavedBlocks): AsyncGenerator<KeyPart[], void> {
+  const batch: KeyPart[] = [];
   let batchBytes = 0;
-  for await (const values of savedValues(file, prefix))
+  for await (const values of savedValues(file, ''))
     for (const value of values)
       for (const [part, bytes] of partsOf(value)) {
         batch.push(part);
@@ -82,22 +76,21 @@ function* partsOf({
   name,
   expiresAtMs,
   value,
-}: SavedValue): Generator<readonly [SavedPart, bytes: number], void> {
-  const outline = outlineOf(value);
+}: SavedValue): Generator<readonly [KeyPart, bytes: number], void> {
+  const contents = value instanceof Uint8Array ? textOf(value) : value;
   let rows: Row[] = [];
   let [bytes, isFirst] = [0, true];
-  const part = (hasMore: boolean): SavedPart => ({
+  const part = (hasMore: boolean): KeyPart => ({
     kind: 'key',
     database,
     name,
-    type: outline.type,
+    type: typeof contents === 'string' ? 'string' : contents.type,
     expiresAtMs,
-    outline,
     rows,
     isFirst,
     hasMore,
   });
-  for (const row of rowsOf(value)) {
+  for (const row of rowsOf(contents)) {
     const size = rowBytes(row);
     if (isPartFull(rows.length, bytes + size)) {
       yield [part(true), bytes];

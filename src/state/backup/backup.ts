@@ -1,6 +1,6 @@
 import { NO_IMPORT, type ImportStatus } from '../../api/redis/import.ts';
 import type { RpcBackup } from '../../api/rpc/rpc-replies.ts';
-import type { HeldState, SavedState, StateKey } from '../../replication/store/store.ts';
+import type { HeldState, SavedState } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
 import { savedOffsets } from '../cluster/clock.ts';
 import {
@@ -11,23 +11,18 @@ import {
   SWITCHED_KEY,
   type BackupEntry,
 } from './backup-block.ts';
-import { decodeLease, leaseKey } from '../leases/leases.ts';
+import { liveRecords, type LiveRecord } from './live-records.ts';
 import { readMetadata } from '../format/metadata.ts';
-import { namespaces, prefixRange } from '../format/namespaces.ts';
 import { quotaEntries } from '../keys/quotas.ts';
 import { REPLICATED_SETTINGS_KEY } from '../cluster/settings.ts';
-import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
 import {
   changeRecord,
   isPagedString,
-  recordExpiresAtMs,
   recordLease,
   recordTimeBase,
-  recordVersion,
   timeBase,
   unpaged,
   withPages,
-  type TimeOffsets,
 } from '../format/records.ts';
 import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
@@ -96,22 +91,18 @@ export class StateBackup {
  * describe its members.
  */
 function* takenEntries(state: SavedState, stampMs: number): Generator<Step, undefined> {
-  const { flushedThrough } = loadHeader(state);
-  const tombstones = savedTombstones(state);
-  const offsets = savedOffsets(state);
   const reserved = state.get(RESERVED_KEY);
   if (reserved !== undefined) yield [RESERVED_KEY, reserved];
-  for (const entry of state.range(prefixRange(namespaces.record))) {
-    const isDeleted = isHiddenBy(tombstones, entry[0].slice(1), entry[1]);
-    const live = isDeleted ? null : liveRecord(state, entry, flushedThrough, stampMs, offsets);
-    if (live === null) {
-      yield entry[1].length;
+  for (const live of liveRecords(state, stampMs)) {
+    if (typeof live === 'number') {
+      yield live;
       continue;
     }
-    if (isPagedString(live[1])) yield [live[0], withValue(state, live[1])];
+    const record = withEndInLogTime(live);
+    if (isPagedString(record)) yield [live.key, withValue(state, record)];
     else {
-      yield* livePages(state, live[1]);
-      yield live;
+      yield* livePages(state, record);
+      yield [live.key, record];
     }
   }
   yield* accessEntries(state);
@@ -127,27 +118,8 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
 const withValue = (state: SavedState, record: Uint8Array): Uint8Array =>
   unpaged(withPages(new Uint8Array(record), () => joinPages(record, (key) => state.get(key))));
 
-/**
- * Returns null for a key that is flushed or expired but still stored. A leased key expires no later than its lease. All expiry times
- * in a backup are in log time.
- */
-function liveRecord(
-  state: SavedState,
-  [key, record]: readonly [StateKey, Uint8Array],
-  flushedThrough: number,
-  stampMs: number,
-  offsets: TimeOffsets,
-): BackupEntry | null {
-  if (recordVersion(record) < flushedThrough) return null;
-  const ownEndMs = recordExpiresAtMs(record, offsets) || Infinity;
-  const lease = recordLease(record);
-  const endMs = lease === 0 ? ownEndMs : Math.min(ownEndMs, leaseEndMs(state, lease));
-  if (endMs <= stampMs) return null;
-  const isUnchanged = lease === 0 && recordTimeBase(record) === timeBase.log;
-  return [key, isUnchanged ? record : changeRecord(record, { expiresAtMs: endMs })];
-}
-
-function leaseEndMs(state: SavedState, lease: number): number {
-  const stored = state.get(leaseKey(lease));
-  return (stored === undefined ? null : decodeLease(stored))?.expiresAtMs ?? 0;
+/** All expiry times in a backup are in log time, and a leased key expires no later than its lease. */
+function withEndInLogTime({ record, endMs }: LiveRecord): Uint8Array {
+  const isUnchanged = recordLease(record) === 0 && recordTimeBase(record) === timeBase.log;
+  return isUnchanged ? record : changeRecord(record, { expiresAtMs: endMs });
 }

@@ -1,5 +1,6 @@
-/** Reads the pages of a saved state, for backups and `kvraft check-store`. */
+/** Reads the pages of a saved state, for backups, dumps and `kvraft check-store`. */
 import { Malformed } from '../../api/redis/encoding.ts';
+import { DEFAULT_SETTINGS } from '../../api/settings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { SavedState, StateKey } from '../../replication/store/store.ts';
 import { collectionId, collectionType, type CollectionType } from '../format/records.ts';
@@ -13,6 +14,21 @@ import { Work } from './work.ts';
 
 /** Decoding a record reads no page. */
 const NO_PAGES = /* @__PURE__ */ new PageStore(new MemoryStorage(), new StateHash());
+
+const UNLIMITED = {
+  ...DEFAULT_SETTINGS,
+  redisWorkMsBase: Infinity,
+  redisWorkMsMax: Infinity,
+  redisReplyBytesMax: Infinity,
+  redisRequestMemoryBytesMax: Infinity,
+};
+
+/** Decodes a record for reading without the limits of a request. */
+export function openCollection(type: CollectionType, pages: PageStore, record: Uint8Array): Collection {
+  const work = new Work(() => undefined);
+  work.begin(UNLIMITED, []);
+  return new Collection(type, pages, work, record);
+}
 
 /** The pages that the record of a collection refers to, or null if it is malformed. */
 export function rootPagesOf(record: Uint8Array): number[] | null {

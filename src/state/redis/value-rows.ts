@@ -1,11 +1,12 @@
 /** Reads a stored value as the rows of the RDB codec (`api/redis/rdb/items.ts`). */
 import { VERSION } from '../../api/redis/rdb/format.ts';
 import type { Outline } from '../../api/redis/rdb/items.ts';
+import type { PendingGroup } from '../../api/redis/rdb/value-writer.ts';
 import { scoreText, type Row } from '../../api/collections/read.ts';
 import type { Collection } from './collection.ts';
 import { Dictionary } from './dictionary.ts';
 import { SortedSet } from './sorted-set.ts';
-import { formatId, ID_MAX, Stream, type Consumer, type Group } from './stream.ts';
+import { formatId, ID_MAX, Stream, type Consumer, type Delivery, type Group } from './stream.ts';
 
 /** The number of elements that are read at once, and their size if all are of average size. */
 const CHUNK = { rows: 256, bytes: 256 * 1024 } as const;
@@ -59,19 +60,60 @@ function elementRows(collection: Collection, from: number, to: number): Row[] {
 function* streamRows(stream: Stream): Generator<Row, void> {
   yield ['stream', formatId(stream.lastId), String(stream.entriesAdded), formatId(stream.maxDeletedId)];
   for (const group of stream.groups()) {
-    yield ['group', group.name, formatId(group.lastId), String(group.entriesRead)];
-    for (const consumer of stream.consumers(group)) yield* consumerRows(stream, group, consumer);
+    yield groupRow(group);
+    for (const consumer of stream.consumers(group)) {
+      yield consumerRow(group, consumer);
+      for (const { id, atMs, count } of deliveries(stream, group, consumer))
+        yield ['delivered', group.name, consumer.name, formatId(id), String(atMs), String(count)];
+    }
   }
 }
 
-function* consumerRows(stream: Stream, group: Group, consumer: Consumer): Generator<Row, void> {
-  yield ['consumer', group.name, consumer.name, String(consumer.seenMs), String(consumer.activeMs)];
+/** The groups of a stream. Their pending entries are read as they are needed. */
+export function groupsOf(stream: Stream): PendingGroup[] {
+  const pendingOf = (group: Group, consumer?: Consumer): PendingGroup['pending'] => ({
+    length: stream.pendingCount(group, consumer),
+    [Symbol.iterator]: () => deliveries(stream, group, consumer),
+  });
+  return stream.groups().map((group) => ({
+    row: groupRow(group),
+    pending: pendingOf(group),
+    consumers: {
+      length: stream.consumerCount(group),
+      *[Symbol.iterator]() {
+        for (const consumer of stream.consumers(group))
+          yield { row: consumerRow(group, consumer), pending: pendingOf(group, consumer) };
+      },
+    },
+  }));
+}
+
+const groupRow = ({ name, lastId, entriesRead }: Group): Row => [
+  'group',
+  name,
+  formatId(lastId),
+  String(entriesRead),
+];
+
+const consumerRow = (group: Group, { name, seenMs, activeMs }: Consumer): Row => [
+  'consumer',
+  group.name,
+  name,
+  String(seenMs),
+  String(activeMs),
+];
+
+function* deliveries(
+  stream: Stream,
+  group: Group,
+  consumer: Consumer | undefined,
+): Generator<Delivery, void> {
   for (let next = 0n, hasMore = true; hasMore;) {
-    const deliveries = stream.pending(group, consumer, next, ID_MAX, CHUNK.rows);
-    for (const { id, atMs, count } of deliveries) {
-      yield ['delivered', group.name, consumer.name, formatId(id), String(atMs), String(count)];
-      next = id + 1n;
+    const chunk = stream.pending(group, consumer, next, ID_MAX, CHUNK.rows);
+    for (const delivery of chunk) {
+      yield delivery;
+      next = delivery.id + 1n;
     }
-    hasMore = deliveries.length === CHUNK.rows;
+    hasMore = chunk.length === CHUNK.rows;
   }
 }

@@ -1,7 +1,8 @@
 import { readChunks } from '../../common/state-files.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import { namespaces } from '../format/namespaces.ts';
-import { decodeReference, fileName, isReference, verified } from '../format/reference.ts';
+import { decodeReference, fileName, isReference, LOCATION_BYTES, verified } from '../format/reference.ts';
+import { StandIn, type ValueReader } from '../format/stand-in.ts';
 import type { SavedQueue } from './retained-values.ts';
 import type { SavedFile } from './value-file.ts';
 
@@ -37,14 +38,25 @@ export function getSaved(state: Pick<SavedState, 'get'>): SavedValues {
 }
 
 /** Returns a view of a saved state that has the values in place of their references. Reads throw `STORE_DAMAGED`. */
-export function withValues(state: SavedState): SavedState {
+export const withValues = (state: SavedState): SavedState =>
+  resolving(state, (stored, read) => read(decodeReference(stored)));
+
+/** Like `withValues`, but reads a value from its file only when more than its head is needed. */
+export const withStandIns = (state: SavedState): SavedState =>
+  resolving(state, (stored, read) => new StandIn(decodeReference(stored), stored, LOCATION_BYTES, read));
+
+function resolving(
+  state: SavedState,
+  resolve: (stored: Uint8Array, read: ValueReader) => Uint8Array,
+): SavedState {
   const saved = getSaved(state);
-  const valueOf = (key: StateKey, stored: Uint8Array): Uint8Array => {
-    if (!isReference(stored) || !saved.namespaces.includes(key.charAt(0))) return stored;
-    const reference = decodeReference(stored);
+  const read: ValueReader = (reference, part) => {
     const range = [fileName(reference.file), reference.offset, reference.bytes] as const;
-    return verified(reference, state.readFile?.(...range) ?? readChunks(state, ...range));
+    const value = verified(reference, state.readFile?.(...range) ?? readChunks(state, ...range));
+    return part === undefined ? value : value.subarray(...part);
   };
+  const valueOf = (key: StateKey, stored: Uint8Array): Uint8Array =>
+    isReference(stored) && saved.namespaces.includes(key.charAt(0)) ? resolve(stored, read) : stored;
   return {
     get(key) {
       const stored = state.get(key);

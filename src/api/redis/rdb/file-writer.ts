@@ -1,57 +1,47 @@
 /** Writes an RDB file in chunks. */
+import type { RedisKey } from '../../collections/commands.ts';
 import { Crc64 } from './crc64.ts';
 import { OPCODE } from './format.ts';
-import type { KeyPart, Outline } from './items.ts';
+import type { Outline } from './items.ts';
 import { Output } from './output.ts';
 import type { ListpackForm } from './packed.ts';
-import { beginValue, typeCodeOf, type ValueWriter } from './value-writer.ts';
-
-export interface OutlinedPart extends KeyPart {
-  readonly outline: Outline;
-}
+import { typeCodeOf } from './value-writer.ts';
 
 export class RdbWriter {
-  readonly #version: number;
-  readonly #output = new Output();
+  /** Receives the value after each key. */
+  readonly output = new Output();
   readonly #checksum = new Crc64();
   #database = -1;
-  #value: ValueWriter | null = null;
 
-  /** A stream loses the fields that `version` does not have. */
   constructor(version: number, createdAtMs: number, listpackForm: ListpackForm = 'padded') {
-    this.#output.listpackForm = listpackForm;
-    this.#version = version;
-    this.#output.raw(`REDIS${String(version).padStart(4, '0')}`);
-    this.#output
+    this.output.listpackForm = listpackForm;
+    this.output.raw(`REDIS${String(version).padStart(4, '0')}`);
+    this.output
       .byte(OPCODE.aux)
       .string('ctime')
       .string(String(Math.floor(createdAtMs / 1_000)));
   }
 
+  beginKey({ database, name }: RedisKey, expiresAtMs: number | null, outline: Outline): void {
+    const { output } = this;
+    if (database !== this.#database) output.byte(OPCODE.select).length((this.#database = database));
+    if (expiresAtMs !== null) output.byte(OPCODE.expiryMs).int64(BigInt(expiresAtMs));
+    output.byte(typeCodeOf(outline)).string(name);
+  }
+
   /** Returns the next chunk of the file. */
-  write(parts: readonly OutlinedPart[]): Buffer {
-    for (const part of parts) {
-      const value = this.#value ?? this.#beginKey(part);
-      for (const row of part.rows) value.add(row);
-      if (!part.hasMore) value.end?.();
-      this.#value = part.hasMore ? value : null;
-    }
-    const chunk = this.#output.take();
+  take(): Buffer {
+    const chunk = this.output.take();
     this.#checksum.update(chunk);
     return chunk;
   }
 
   /** Returns the last chunk. */
   end(): Buffer {
-    this.#output.byte(OPCODE.end);
-    return Buffer.concat([this.write([]), this.#checksum.digest()]);
-  }
-
-  #beginKey({ database, name, expiresAtMs, outline: own }: OutlinedPart): ValueWriter {
-    const output = this.#output;
-    const outline = own.version > this.#version ? { ...own, version: this.#version } : own;
-    if (database !== this.#database) output.byte(OPCODE.select).length((this.#database = database));
-    if (expiresAtMs !== null) output.byte(OPCODE.expiryMs).int64(BigInt(expiresAtMs));
-    return beginValue(output.byte(typeCodeOf(outline)).string(name), outline);
+    this.output.byte(OPCODE.end);
+    return Buffer.concat([this.take(), this.#checksum.digest()]);
   }
 }
+
+/** Whether a file with this beginning is from an `RdbWriter`. Redis and Valkey start with a field for their version instead. */
+export const isWrittenByKvraft = (start: string): boolean => /^REDIS\d{4}\xfa.ctime/.test(start);

@@ -38,6 +38,13 @@ export class Output {
     return this;
   }
 
+  /** Like `raw`. */
+  bytes(bytes: Uint8Array): this {
+    this.#reserve(bytes.length).set(bytes, this.size);
+    this.size += bytes.length;
+    return this;
+  }
+
   integer(value: number, width: number): this {
     this.size = this.#reserve(width).writeIntLE(value, this.size, width);
     return this;

@@ -30,13 +30,20 @@ export function beginValue(output: Output, outline: Outline): ValueWriter {
 
 interface Delivery {
   readonly id: bigint;
-  readonly atMs: string;
-  readonly count: string;
+  readonly atMs: string | number;
+  readonly count: string | number;
 }
 
-interface Group {
-  readonly row: StreamRow;
-  readonly consumers: { readonly row: StreamRow; readonly pending: Delivery[] }[];
+type Counted<T> = Iterable<T> & { readonly length: number };
+
+/** A group or a consumer: its row, and its pending entries. */
+interface Owner<Pending = Counted<Delivery>> {
+  readonly row: Row;
+  readonly pending: Pending;
+}
+
+export interface PendingGroup extends Owner {
+  readonly consumers: Counted<Owner>;
 }
 
 const low = (id: bigint): bigint => BigInt.asUintN(64, id);
@@ -48,7 +55,7 @@ class StreamWriter implements ValueWriter {
   /** The number of nodes precedes them, so all but the last have the same number of entries. */
   readonly #nodeEntries: number;
   readonly #node: Row[] = [];
-  readonly #groups: Group[] = [];
+  readonly #groups: { readonly row: Row; readonly consumers: Owner<Delivery[]>[] }[] = [];
   #firstId = 0n;
 
   constructor(output: Output, outline: Outline) {
@@ -71,8 +78,12 @@ class StreamWriter implements ValueWriter {
   }
 
   end(): void {
-    this.#output.length(this.#groups.length);
-    for (const group of this.#groups) this.#writeGroup(group);
+    const groups = this.#groups.map(({ row, consumers }) => ({
+      row,
+      consumers,
+      pending: consumers.flatMap(({ pending }) => pending).sort((a, b) => (a.id < b.id ? -1 : 1)),
+    }));
+    for (const _ of writeGroups(this.#output, this.#outline.version, groups));
   }
 
   #writeNode(): void {
@@ -92,42 +103,44 @@ class StreamWriter implements ValueWriter {
       for (let at = 2; at < row.length; at++) if (!isSame || at % 2 === 1) elements.push(row[at] as string);
       elements.push(elements.length - start);
     }
-    this.#output.length(16);
-    this.#rawId(base).listpack(elements);
+    writeRawId(this.#output.length(16), base).listpack(elements);
   }
 
   #writeCounters([, lastId, added, maxDeletedId]: StreamRow): void {
     this.#writeNode();
     this.#output.length(this.#outline.length);
-    this.#id(idOf(lastId));
+    writeId(this.#output, idOf(lastId));
     if (this.#outline.version < VERSION.streamCounters) return;
-    this.#id(this.#firstId);
-    this.#id(idOf(maxDeletedId)).length(BigInt(added));
-  }
-
-  #writeGroup({ row: [, name, lastId, read], consumers }: Group): void {
-    const { version } = this.#outline;
-    const output = this.#output.string(name);
-    this.#id(idOf(lastId));
-    if (version >= VERSION.streamCounters) output.length(low(BigInt(read)));
-    const all = consumers.flatMap(({ pending }) => pending).sort((a, b) => (a.id < b.id ? -1 : 1));
-    output.length(all.length);
-    for (const { id, atMs, count } of all) this.#rawId(id).int64(BigInt(atMs)).length(Number(count));
-    output.length(consumers.length);
-    for (const { row, pending } of consumers) {
-      const [, , consumer, seenMs, activeMs] = row;
-      output.string(consumer).int64(BigInt(seenMs));
-      if (version >= VERSION.activeTimes) output.int64(BigInt(activeMs));
-      output.length(pending.length);
-      for (const { id } of pending) this.#rawId(id);
-    }
-  }
-
-  #id(id: bigint): Output {
-    return this.#output.length(id >> 64n).length(low(id));
-  }
-
-  #rawId(id: bigint): Output {
-    return this.#output.bigEndian(id >> 64n).bigEndian(low(id));
+    writeId(this.#output, this.#firstId);
+    writeId(this.#output, idOf(maxDeletedId)).length(BigInt(added));
   }
 }
+
+/** Writes the last part of a stream, in place of `ValueWriter.end`. It pauses after each item, so that the caller can take the output. */
+export function* writeGroups(
+  output: Output,
+  version: number,
+  groups: Counted<PendingGroup>,
+): Generator<unknown, void> {
+  output.length(groups.length);
+  for (const group of groups) {
+    const [, name, lastId, read] = group.row as StreamRow;
+    writeId(output.string(name), idOf(lastId));
+    if (version >= VERSION.streamCounters) output.length(low(BigInt(read)));
+    yield output.length(group.pending.length);
+    for (const { id, atMs, count } of group.pending)
+      yield writeRawId(output, id).int64(BigInt(atMs)).length(Number(count));
+    output.length(group.consumers.length);
+    for (const { row, pending } of group.consumers) {
+      const [, , consumer, seenMs, activeMs] = row as StreamRow;
+      output.string(consumer).int64(BigInt(seenMs));
+      if (version >= VERSION.activeTimes) output.int64(BigInt(activeMs));
+      yield output.length(pending.length);
+      for (const { id } of pending) yield writeRawId(output, id);
+    }
+  }
+}
+
+const writeId = (output: Output, id: bigint): Output => output.length(id >> 64n).length(low(id));
+
+const writeRawId = (output: Output, id: bigint): Output => output.bigEndian(id >> 64n).bigEndian(low(id));
