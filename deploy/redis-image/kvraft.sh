@@ -36,11 +36,11 @@ fi
 
 if [ "${1-}" = redis-server ]; then
   shift
-  # Redis runs as root unless its entry point starts it. A start must be able to read its files, and a write-back to move them.
+  # Redis runs as root unless its entry point starts it. A start must be able to read its files, and a save to move them.
   for file in *.rdb *.aof *.acl */*.manifest; do
     case " $* " in
       *' --write-back '*) take "./${file%/*}" ! -user "${owner%:*}" ;;
-      *) take "./${file%/*}" ! -readable ;;
+      *) take "./${file%/*}" '(' ! -readable -o -type d ! -writable ')' ;;
     esac
   done
   # For the same reason, only root might be able to read the configuration, which is often a read-only mount.

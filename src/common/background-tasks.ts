@@ -105,6 +105,11 @@ export const TASKS = {
     'cannot save the list of members and administrators',
     'check the free space and the permissions of the directories with its configuration and its data',
   ],
+  'redis-dump': [
+    LASTING_ERROR,
+    "has not updated Redis's files",
+    'no write is lost; remove the cause and send BGSAVE, or if you need no dumps, send CONFIG SET save ""',
+  ],
   repair: [
     LASTING,
     'has no peer to repair its data from',

@@ -24,7 +24,9 @@ export function logOverrides({ variables }: ClusterConfig, logger: Logger): void
 
 export interface Running {
   /** Work that must precede the shutdown. It has no time limit, so the supervisor's grace period applies. */
-  leave?(): Promise<void>;
+  leave?(signal: string): Promise<void>;
+  /** Resolves with the name of a client's request to stop, which is handled like a signal. */
+  readonly shutdown?: Promise<string>;
   stop(): Promise<void>;
 }
 
@@ -39,7 +41,7 @@ export function stopOnSignals(logger: Logger): (started: Running) => void {
     if (stopping) return;
     stopping = true;
     logger.info({ signal }, 'stopping');
-    await running?.leave?.();
+    await running?.leave?.(signal);
     setTimeout(() => process.exit(exitCodes.failed), STOP_MS_MAX).unref();
     // An interrupted startup is safe: the next start recovers as it would after a crash.
     await running?.stop();
@@ -50,5 +52,8 @@ export function stopOnSignals(logger: Logger): (started: Running) => void {
   process.on('disconnect', orphaned);
   // The parent may have exited already. `process.send` remains defined if there ever was an IPC channel.
   if (process.send !== undefined && !process.connected) orphaned();
-  return (started) => void (running = started);
+  return (started) => {
+    running = started;
+    void started.shutdown?.then(stop);
+  };
 }

@@ -1,14 +1,10 @@
 import type { Command } from 'commander';
-import { execFile } from 'node:child_process';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { imageLayout } from '../../operations/config/layout.ts';
-import type { Logger } from '../../base/logger.ts';
 import type { Translation } from '../../operations/redis-server/translate.ts';
-import type { WriteSnapshot } from '../../server/protocols/redis/snapshots.ts';
 import { ALONE } from '../../server/runtime/start-alone.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
-import { lastMessageIn } from '../program/child-errors.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { die } from './process-lifecycle.ts';
 import { serve } from './serve.ts';
@@ -48,7 +44,7 @@ async function run(args: readonly string[], command: Command): Promise<void> {
 
 async function serveRedis(translation: Translation): Promise<void> {
   const { prepareRedis } = await import('../../operations/redis-server/serve-redis.ts');
-  const { start, open } = await prepareRedis(translation, (logger) => saveApart(translation, logger));
+  const { start, open } = await prepareRedis(translation);
   await serve(ALONE, process.env['KVRAFT_LOG_LEVEL'] ?? translation.logLevel, start);
   // Only now does the process manage its heap, which a load needs.
   await open();
@@ -56,30 +52,19 @@ async function serveRedis(translation: Translation): Promise<void> {
 
 async function runWriteBack(translation: Translation): Promise<void> {
   const { writeBack } = await import('../../operations/redis-server/write-back.ts');
+  const { openTls } = await import('../../common/tls/open-tls.ts');
   const { findCluster } = await import('../connection/servers.ts');
   const { createReporter } = await import('../program/reporter.ts');
   const result = await writeBack(translation, {
     reporter: createReporter({}),
-    locate: (config) => findCluster({ config }, process.env),
+    async locate(config) {
+      const { servers, tls = null } = findCluster({ config }, process.env);
+      return { server: servers[0] ?? '', tls: await openTls(tls) };
+    },
     async incarnation() {
       const logger = await createLogger({ level: 'error' });
       return { logger, onFatal: (error) => die(logger, error) };
     },
   });
   console.log(result);
-}
-
-/** SAVE and BGSAVE run a write-back in another process, as Redis does, so that clients are served meanwhile. */
-function saveApart({ directory, rdb }: Translation, logger: Logger): WriteSnapshot {
-  const args = [process.argv[1] ?? '', 'redis-server', '--write-back', '--dir', directory];
-  if (rdb.rdbVersion !== undefined) args.push('--rdb-version', rdb.rdbVersion);
-  if (rdb.rdbListpacks !== undefined) args.push('--rdb-listpacks', rdb.rdbListpacks);
-  return (done) =>
-    void execFile(process.execPath, args, (error, stdout, stderr) => {
-      const cause = error?.signal == null ? lastMessageIn(stderr) : `it ended with ${error.signal}`;
-      const failure = error === null ? '' : `the snapshot was not saved: ${cause ?? error.message}`;
-      if (failure === '') logger.info({}, stdout.trim());
-      else logger.error({}, failure);
-      done(failure);
-    });
 }

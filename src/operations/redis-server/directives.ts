@@ -5,10 +5,11 @@ import { PORT_MAX } from '../../server/config/listeners.ts';
 import { parseMaxmemory } from '../../server/protocols/redis/commands/maxmemory.ts';
 import { parseOutputLimits } from '../../server/protocols/redis/commands/output-limits.ts';
 import { FILE_TUNING, INTERNALS } from '../../server/protocols/redis/commands/tuning.ts';
+import { parseSaveRules } from '../../server/protocols/redis/snapshots.ts';
 import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
 import { normalizeEvents } from '../../state/redis/pubsub.ts';
 import { renameCommand } from './command-rules.ts';
-import type { Settings } from './settings.ts';
+import { DEFAULT_SAVE_RULES, type Settings } from './settings.ts';
 import { COMMAND_LINE, type Directive } from './syntax.ts';
 import { fileName, integer, isYes, oneOf, password, refuse } from './values.ts';
 
@@ -203,19 +204,32 @@ const data: readonly Row[] = [
   ),
   translated(
     'dbfilename',
-    'the snapshot to load and to write back',
+    'the snapshot to load and to save',
     ({ files }, value) => (files.snapshot = fileName(value)),
   ),
   translated(
     'appendonly',
-    'whether to load and to write back an append-only file',
+    'whether to load an append-only file, and to write one with each snapshot',
     ({ files }, value) => (files.isAppendOnly = isYes(value)),
   ),
   translated(
     'save',
-    'with `""` and no append-only file, [turns the history off](#without-persistence); kvraft syncs every write to its own files',
-    (settings, _value, { values }) => {
-      settings.hasSaveRules = values.flatMap((value) => splitLine(value) ?? value).join('') !== '';
+    'when to [save a snapshot](#snapshots); with `""` and no append-only file, [turns the history off](#without-persistence)',
+    (settings, _value, { values, origin }) => {
+      const rules = parseSaveRules(values.flatMap((value) => splitLine(value) ?? value));
+      const earlier = settings.saveRules === DEFAULT_SAVE_RULES ? [] : settings.saveRules;
+      if (rules === null)
+        settings.warnings.push(`${origin}: ignoring save: expected pairs of seconds and changes`);
+      else settings.saveRules = rules.length === 0 ? [] : [...earlier, ...rules];
+    },
+  ),
+  translated(
+    'shutdown-on-sigterm shutdown-on-sigint',
+    'with `save` or `nosave`, whether that signal saves a snapshot',
+    ({ savesAtStop }, _value, { name, values }) => {
+      const words = values.join(' ').toLowerCase().split(' ');
+      const mode = (['nosave', 'save'] as const).find((each) => words.includes(each)) ?? 'default';
+      savesAtStop[name.replace('shutdown-on-', '').toUpperCase()] = mode;
     },
   ),
   translated(

@@ -4,7 +4,9 @@ import type { Logger } from '../../base/logger.ts';
 import type { Client } from '../../client/index.ts';
 import { messageOf, type KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
-import { fileToLoad, fingerprintsOf, rdbVersionOf, type Fingerprint } from './redis-files.ts';
+import { entriesIn, fileToLoad, fingerprintsOf, rdbVersionOf, type Fingerprint } from './redis-files.ts';
+import { archiveFiles } from './save-files.ts';
+import type { FileNames } from './settings.ts';
 import { invalid } from './syntax.ts';
 import type { Translation } from './translate.ts';
 import type { Comparison, Volume } from './volume.ts';
@@ -18,15 +20,38 @@ export interface LoadPlan {
   readonly files: readonly Fingerprint[];
 }
 
-const conflict = ({ volume }: Volume, { changed, choices }: Comparison): KvraftError =>
-  invalid(
+/** The append-only files that Redis would load instead of a snapshot that is new, although they are not. */
+function hidingSnapshot(
+  { directory }: Volume,
+  { changed, restored }: Comparison,
+  names: FileNames,
+): string[] {
+  if (!names.isAppendOnly || [...changed, ...restored].some((name) => name !== names.snapshot)) return [];
+  return entriesIn(directory, names).filter((name) => name !== names.snapshot);
+}
+
+function conflict(
+  { volume }: Volume,
+  { changed, restored, choices }: Comparison,
+  hiding: readonly string[],
+): KvraftError {
+  const event =
+    changed.length > 0
+      ? `Redis has changed ${changed.join(', ')} since kvraft last loaded or wrote its files`
+      : `${restored.join(', ')} has been copied into place`;
+  const [obstacle, source] =
+    hiding.length > 0
+      ? [`Redis would load ${hiding.join(', ')} instead`, 'the snapshot']
+      : ['kvraft may have other writes', "Redis's files"];
+  return invalid(
     [
-      `Redis has changed ${changed.join(', ')} since kvraft last loaded or wrote its files, and kvraft may have other writes. Choose one:`,
-      `  --use-data ${choices.redis}   loads Redis's files, and moves kvraft's data to ${volume}/replaced`,
-      `  --use-data ${choices.kvraft}  keeps kvraft's data, and leaves Redis's files as they are`,
+      `${event}, and ${obstacle}. Choose one:`,
+      `  --use-data ${choices.redis}   loads ${source}, and moves kvraft's data to ${volume}/replaced`,
+      `  --use-data ${choices.kvraft}  keeps kvraft's data; the next save moves Redis's files there`,
       'Add the flag to the command of this server for one start.',
     ].join('\n'),
   );
+}
 
 /** Returns null if the server continues with its own data. Otherwise, the volume then has none. Throws if the user must choose. */
 export async function planLoad(
@@ -41,7 +66,9 @@ export async function planLoad(
     );
   const comparison = volume.isLoaded ? await volume.compare(names) : null;
   if (comparison !== null && keepsData(volume, comparison, translation, logger)) return null;
-  const files = comparison?.files ?? (await fingerprintsOf(directory, names));
+  const hiding = comparison === null ? [] : hidingSnapshot(volume, comparison, names);
+  if (hiding.length > 0) logger.warn({}, `moved ${hiding.join(', ')} to ${archiveFiles(volume, hiding)}`);
+  const files = await fingerprintsOf(directory, names, comparison?.files);
   const file = await fileToLoad(directory, names, choices, logger);
   if (comparison !== null)
     logger.warn(
@@ -60,12 +87,12 @@ function keepsData(
   { files: names, choices }: Translation,
   logger: Logger,
 ): boolean {
-  const { files, changed } = comparison;
-  if (changed.length === 0) {
+  const { files, changed, restored } = comparison;
+  if (changed.length === 0 && (restored.length === 0 || volume.has('unchanged'))) {
     // Redis's files can be absent for a while, or under names that this start does not use.
     const absent = volume.record.files.filter(({ name }) => !files.some((file) => file.name === name));
     try {
-      volume.updateRecord({ files: [...files, ...absent], names });
+      volume.recordSync({ files: [...files, ...absent], names });
     } catch (error) {
       // A server with a full disk must start, so that clients can delete keys.
       logger.warn({}, `cannot update the record of Redis's files: ${messageOf(error)}`);
@@ -74,11 +101,13 @@ function keepsData(
   }
   if (choices.includes(comparison.choices.kvraft)) {
     volume.unmark('unchanged');
-    volume.updateRecord({ files, names, version: null, isWriteBack: false });
+    volume.recordSync({ files, names, version: null, isWriteBack: false });
     return true;
   }
-  if (volume.has('unchanged') || choices.includes(comparison.choices.redis)) return false;
-  throw conflict(volume, comparison);
+  const hiding = hidingSnapshot(volume, comparison, names);
+  if ((volume.has('unchanged') && hiding.length === 0) || choices.includes(comparison.choices.redis))
+    return false;
+  throw conflict(volume, comparison, hiding);
 }
 
 const reporterOf = (logger: Logger): Reporter => ({
@@ -107,16 +136,13 @@ export async function load(
   if (file !== null) {
     logger.info({}, `loading ${file}; the Redis port opens afterwards`);
     const { loadRedisData } = await import('../../migration/load/load-redis-data.ts');
-    const { keys, expired } = await volume.withTemporaryFiles('tmp', () =>
+    const { keys, expired } = await volume.withTemporaryFiles(() =>
       loadRedisData(client, file, { skipUnsupported, reporter: reporterOf(logger) }),
     );
-    logger.info(
-      { keys, expired },
-      `loaded ${counted(keys, 'key')}; kvraft does not update Redis's files from now on`,
-    );
+    logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
   } else logger.info({}, `starting without data, because there is no file to load in ${volume.directory}`);
   const { version } = await client.status();
-  const rdbVersion = await rdbVersionOf(volume.directory, files);
-  volume.updateRecord({ files, names, version, rdbVersion, isWriteBack: false });
+  const rdbVersion = await rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
+  volume.recordSync({ files, names, version, rdbVersion, isWriteBack: false });
   volume.unmark('loading');
 }

@@ -2,8 +2,10 @@
 import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { VERSION } from '../../api/redis/rdb/format.ts';
+import { buffer } from 'node:stream/consumers';
+import { isWrittenByKvraft } from '../../api/redis/rdb/file-writer.ts';
+import { MAGIC_BYTES, VERSION } from '../../api/redis/rdb/format.ts';
+import { textOf } from '../../base/byte-strings.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { findAppendOnly, findSnapshot } from '../../migration/load/data-directory.ts';
@@ -18,6 +20,13 @@ export interface Fingerprint {
   readonly hash: string;
   /** The file's metadata. While that stays the same, the file need not be read again. */
   readonly stamp: string;
+  /** The part of the metadata that a copy changes, but a change of the owner or the permissions does not. Absent before release 6. */
+  readonly identity?: string;
+}
+
+export function stampsOf(path: string): { readonly stamp: string; readonly identity: string } {
+  const { ino, size, birthtimeNs, mtimeNs, ctimeNs } = statSync(path, { bigint: true });
+  return { stamp: [ino, size, mtimeNs, ctimeNs].join(' '), identity: [ino, birthtimeNs, mtimeNs].join(' ') };
 }
 
 /** The value of `--use-data` that confirms `appendonly no`. */
@@ -43,10 +52,9 @@ export async function fingerprintsOf(
   );
   const fingerprints: Fingerprint[] = [];
   for (const name of files) {
-    const { ino, size, mtimeNs, ctimeNs } = statSync(join(directory, name), { bigint: true });
-    const stamp = [ino, size, mtimeNs, ctimeNs].join(' ');
-    const same = known.find((each) => each.name === name && each.stamp === stamp);
-    fingerprints.push(same ?? { name, stamp, hash: await hashOf(join(directory, name)) });
+    const stamps = stampsOf(join(directory, name));
+    const same = known.find((each) => each.name === name && each.stamp === stamps.stamp);
+    fingerprints.push({ name, hash: same?.hash ?? (await hashOf(join(directory, name))), ...stamps });
   }
   return fingerprints;
 }
@@ -58,14 +66,20 @@ async function hashOf(path: string): Promise<string> {
   return hash.digest('hex');
 }
 
-/** The newest format that the Redis of these files can read, or undefined if it reads all that kvraft writes, or is unknown. */
+/**
+ * The newest format that the Redis of these files can read, or undefined if it reads all that kvraft writes, or is unknown. Files that
+ * kvraft has written leave it at `before`.
+ */
 export async function rdbVersionOf(
   directory: string,
   files: readonly Fingerprint[],
+  before: string | undefined,
 ): Promise<string | undefined> {
-  const heads = await Promise.all(
-    files.map(({ name }) => text(createReadStream(join(directory, name), { end: 8 }))),
+  const starts = await Promise.all(
+    files.map(async ({ name }) => textOf(await buffer(createReadStream(join(directory, name), { end: 15 })))),
   );
+  if (starts.length > 0 && starts.every(isWrittenByKvraft)) return before;
+  const heads = starts.map((start) => start.slice(0, MAGIC_BYTES));
   const versions = heads.flatMap((head) =>
     /^(REDIS|VALKEY)\d+$/.test(head) ? Number(head.replace(/\D+/, '')) : [],
   );

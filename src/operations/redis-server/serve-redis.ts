@@ -2,7 +2,9 @@
 import { resolve } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
+import { nodeClock } from '../../base/node-clock.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
@@ -15,8 +17,8 @@ import { renamingsOf } from './command-rules.ts';
 import { applyDatabases, inAllDatabases, prepareDatabases } from './databases.ts';
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
+import { Saves } from './saves.ts';
 import { checkEnvironment, redisRunningIn } from './surroundings.ts';
-import type { WriteSnapshot } from '../../server/protocols/redis/snapshots.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
 import { Volume } from './volume.ts';
@@ -29,7 +31,6 @@ const isOpenTo = (users: readonly RedisUser[]): boolean => users.some(({ passwor
 async function redisSettingsOf(
   translation: Translation,
   users: readonly RedisUser[],
-  save: WriteSnapshot,
   logger: Logger,
 ): Promise<RedisSettings> {
   const { directory, tls, socket } = translation;
@@ -41,8 +42,7 @@ async function redisSettingsOf(
   const keys = await openTls(tls.port === 0 ? null : { cert, key, ...(tls.ca !== '' && { ca }) }, logger);
   return {
     ...translation,
-    save,
-    isMemoryOnly: !translation.hasSaveRules && !translation.files.isAppendOnly,
+    isMemoryOnly: translation.saveRules.length === 0 && !translation.files.isAppendOnly,
     tls: keys && { ...tls, keys },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     isDefaultUserOpen: isOpenTo(users),
@@ -113,16 +113,17 @@ function noteQuoting(volume: Volume, quoted: readonly string[], logger: Logger):
   }
 }
 
-/** Call this when the server has stopped. */
-function recordStop(volume: Volume, { version }: RunningServer, logger: Logger): void {
+/** Call this when the server has stopped. It began to stop at `stoppedAtMs`. */
+function recordStop(volume: Volume, { version }: RunningServer, stoppedAtMs: number, logger: Logger): void {
   try {
     if (!volume.isLoaded) return;
     const { record } = volume;
-    if (record.version === version) volume.mark('unchanged');
-    else if (record.isWriteBack)
+    if (record.version === version) return volume.mark('unchanged');
+    volume.updateRecord({ stoppedAtMs });
+    if (record.isWriteBack)
       logger.warn(
         {},
-        'keys have changed since the last write-back: before you start Redis, run kvraft redis-server --write-back again',
+        'keys have changed since the last write-back or save: before you start Redis, run kvraft redis-server --write-back again',
       );
   } catch (error) {
     logger.warn({}, `cannot record the stop: ${messageOf(error)}`);
@@ -130,7 +131,7 @@ function recordStop(volume: Volume, { version }: RunningServer, logger: Logger):
 }
 
 /** Locks the directory. `start` starts the server, and `open` then loads the data and opens the Redis ports. */
-export async function prepareRedis(translation: Translation, saveWith: (logger: Logger) => WriteSnapshot) {
+export async function prepareRedis(translation: Translation) {
   const { directory, ignored, warnings, isSupervised } = translation;
   const volume = new Volume(directory);
   const { lines, quoted } = readDeclarations(
@@ -144,7 +145,7 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
   let phase: 'starting' | 'serving' | 'stopping' = 'starting';
   let open = (): Promise<void> => Promise.resolve();
   const start = async (incarnation: ServerIncarnation) => {
-    const { logger } = incarnation;
+    const logger = FailureLog.of(incarnation.logger, nodeClock);
     if (ignored.length > 0)
       logger.info({}, `ignoring directives that do not apply to kvraft: ${ignored.join(' ')}`);
     for (const warning of warnings) logger.warn({}, warning);
@@ -154,9 +155,8 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
         {},
         `Redis is running in ${directory} as process ${redis}: if it uses the same files, kvraft lacks its latest writes; stop both, and start kvraft again`,
       );
-    const settings = await redisSettingsOf(translation, users, saveWith(logger), logger);
-    // A write-back must not replace files while they are compared or loaded.
-    const lock = await lockDirectory(resolve(volume.volume, 'write-back'));
+    const settings = await redisSettingsOf(translation, users, logger);
+    volume.discardSave();
     const startOwn = await prepareOwnServer(volume, {
       connectionsMax: translation.connectionsMax,
       requiresTls: settings.port === 0 && settings.tls !== null,
@@ -166,8 +166,18 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
     volume.unmark('unchanged');
     const server = await startOwn({
       ...incarnation,
+      logger,
       whyClosed: () => (phase === 'starting' ? 'the server is loading its data' : ''),
     });
+    let saves: Saves | null = null;
+    let onShutdown = (): void => undefined;
+    const shutdown = new Promise<string>((resolve) => (onShutdown = () => resolve('SHUTDOWN')));
+    const stop = async (): Promise<void> => {
+      const stoppedAtMs = Date.now();
+      saves?.stop();
+      await server.stop();
+      recordStop(volume, server, stoppedAtMs, logger);
+    };
     const prepare = async (): Promise<void> => {
       const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
       try {
@@ -189,8 +199,8 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
       } finally {
         await client.close();
       }
-      lock.release();
-      await server.serveRedis(settings);
+      saves = new Saves({ volume, translation, server, clock: nodeClock, logger, onShutdown });
+      await server.serveRedis(settings, saves);
       if (phase === 'starting') phase = 'serving';
       if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
       warnOfOutputLimits(settings, server, logger);
@@ -199,8 +209,7 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
     open = () =>
       prepare().catch(async (error: unknown) => {
         if (phase === 'stopping') return;
-        await server.stop();
-        recordStop(volume, server, logger);
+        await stop();
         if (volume.isLoaded) throw error;
         volume.discardLoad();
         if (!(error instanceof KvraftError)) throw error;
@@ -214,11 +223,13 @@ export async function prepareRedis(translation: Translation, saveWith: (logger: 
       get heldBytes() {
         return server.heldBytes;
       },
-      async stop() {
+      shutdown,
+      async leave(signal: string) {
+        const wasServing = phase === 'serving';
         phase = 'stopping';
-        await server.stop();
-        recordStop(volume, server, logger);
+        if (wasServing) await saves?.leave(translation.savesAtStop[signal] ?? 'default');
       },
+      stop,
     };
   };
   return { start, open: () => open() };

@@ -2,6 +2,7 @@
 import { DEFAULT_DATABASES } from '../../api/collections/commands.ts';
 import type { ListpackForm } from '../../api/redis/rdb/packed.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
+import type { SaveAtStop, SaveRule } from '../../server/protocols/redis/snapshots.ts';
 import type { Directive } from './syntax.ts';
 
 /** Where Redis keeps its data in its directory. */
@@ -37,14 +38,24 @@ export interface Settings {
   /** Whether Redis would notify systemd. */
   isSupervised: boolean;
   files: FileNames;
-  /** Whether Redis would write snapshots by itself. */
-  hasSaveRules: boolean;
+  saveRules: readonly SaveRule[];
+  /** By the name of the signal. */
+  savesAtStop: Record<string, SaveAtStop>;
+  /** About values that have no effect. */
+  warnings: string[];
   writesBack: boolean;
   skipsUnsupported: boolean;
   /** The values of `--use-data`. */
   choices: string[];
   rdb: { rdbVersion?: string; rdbListpacks?: ListpackForm };
 }
+
+/** The first `save` replaces these, and later ones add to it. */
+export const DEFAULT_SAVE_RULES: readonly SaveRule[] = [
+  { seconds: 3_600, changes: 1 },
+  { seconds: 300, changes: 100 },
+  { seconds: 60, changes: 10_000 },
+];
 
 /** The defaults of Redis. Its images turn protected mode off, because all their clients are on other addresses. */
 export const defaultSettings = (isInImage: boolean): Settings => ({
@@ -73,7 +84,9 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
     appendFile: 'appendonly.aof',
     appendDirectory: 'appendonlydir',
   },
-  hasSaveRules: true,
+  saveRules: DEFAULT_SAVE_RULES,
+  savesAtStop: {},
+  warnings: [],
   writesBack: false,
   skipsUnsupported: false,
   choices: [],

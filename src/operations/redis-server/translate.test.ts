@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import { DIRECTIVES_PAGE, directivesPage } from '#test/support/directives-reference.js';
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { formatSaveRules } from '../../server/protocols/redis/snapshots.ts';
 import { sha256Of } from '../../common/password-hash.ts';
 import { readDeclarations } from './acl-file.ts';
 import { usersOf, type RedisUser } from './acl.ts';
@@ -42,8 +43,20 @@ test('no row hides a name of a later one', () => {
     for (const name of namesOf(row)) assert.equal(rowOf(name.replaceAll('*', 'x')), row, name);
 });
 
+test('the first save replaces the default rules, later ones add to it, and an invalid one is a warning', () => {
+  const rules = (text: string, ...flags: string[]): string =>
+    formatSaveRules(ofFile(text, ...flags).saveRules);
+  assert.equal(rules(''), '3600 1 300 100 60 10000');
+  assert.equal(rules('save 60 1\nsave 30 2 20 0', '--save', '10 4'), '60 1 30 2 20 0 10 4');
+  assert.equal(rules('save 60 1\nsave ""\nsave 5 5'), '5 5');
+  for (const value of ['60', '0 1', '1 -1', 'no']) {
+    assert.equal(rules(`save 9 9\nsave ${value}`), '9 9');
+    assert.match(ofFile(`save ${value}`).warnings.join(), /ignoring save/);
+  }
+});
+
 test('the last save decides whether Redis would write snapshots', () => {
-  const saves = (text: string, ...flags: string[]): boolean => ofFile(text, ...flags).hasSaveRules;
+  const saves = (text: string, ...flags: string[]): boolean => ofFile(text, ...flags).saveRules.length > 0;
   assert.deepEqual(
     [saves(''), saves('save ""\nsave 60 1'), saves('save ""', '--save', '60 1')],
     [true, true, true],

@@ -12,7 +12,6 @@ export interface Translation extends Readonly<Settings> {
   readonly directory: string;
   /** The names of the directives that have no effect. */
   readonly ignored: readonly string[];
-  readonly warnings: readonly string[];
 }
 
 const UNSET_VARIABLE = '; if its value comes from a variable, check that the variable is set';
@@ -55,7 +54,7 @@ export function translate(
     }
   }
   const ignored: string[] = [];
-  const warnings: string[] = [];
+  const { warnings } = settings;
   for (const [name, [directive, { action, text, warns }]] of untranslated) {
     const reason = text.replaceAll('`', '');
     if (action === 'refused') throw refusal(directive, reason);
@@ -65,7 +64,7 @@ export function translate(
   checkTls(settings);
   if (!existsSync(`${directory}${sep}`))
     throw invalid(`dir: there is no directory ${directory}: create it, or name another one with --dir`);
-  return { ...settings, directory, ignored, warnings };
+  return { ...settings, directory, ignored };
 }
 
 function checkTls({ tls: { port, cert, key, ca, wantsCertificate } }: Settings): void {

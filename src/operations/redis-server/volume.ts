@@ -7,12 +7,13 @@
  *       loading         exists until the first load is complete
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
  *       plain-acl       exists once the server has started with users that do not depend on release 5's quoting in an ACL file
- *     replaced/         data that a write-back or a new load has replaced
+ *     replaced/         data that a save or a new load has replaced
  *     tmp/              temporary files of a load
- *     write-back/       those of a write-back
+ *     write-back/       those of a save
  */
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
@@ -20,20 +21,28 @@ import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import { ALONE } from '../../server/runtime/start-alone.ts';
 import { dataDirectories, REDIS_TOKEN_FILE, REDIS_VOLUME, singleFileOf } from '../config/layout.ts';
-import { fingerprintsOf, type Fingerprint } from './redis-files.ts';
+import { SECRET_FILE } from '../config/new-config.ts';
+import { fingerprintsOf, stampsOf, type Fingerprint } from './redis-files.ts';
 import type { FileNames } from './settings.ts';
 import { invalid } from './syntax.ts';
 
-/** Describes the last sync, which is a load or a write-back. */
+/** Describes the last sync, which is a load or a save. */
 export interface SyncRecord {
   readonly files: readonly Fingerprint[];
   /** The version of the store that has the same keys as the files, or null. */
   readonly version: number | null;
+  /** True if kvraft has written the files. */
   readonly isWriteBack: boolean;
+  /** The identity of a file that kvraft never changes. If it differs, the whole directory has been copied. */
+  readonly home?: string;
+  /** The time at which the server began its last normal stop. Absent while it runs. */
+  readonly stoppedAtMs?: number | undefined;
   /** As of the last start. */
   readonly names?: FileNames;
   readonly rdbVersion?: string | undefined;
 }
+
+const STAGING = 'write-back';
 
 type Mark = 'loading' | 'unchanged' | 'plain-acl';
 
@@ -41,6 +50,8 @@ export interface Comparison {
   readonly files: readonly Fingerprint[];
   /** The names of the files that are new or different since the last sync. A deleted file has no data to miss. */
   readonly changed: readonly string[];
+  /** The files that have the same contents as at the last sync, but have been copied into place since, as for a restore. */
+  readonly restored: readonly string[];
   /** The values of `--use-data`. They depend on the files, so that a forgotten flag does not decide a later conflict. */
   readonly choices: { readonly redis: string; readonly kvraft: string };
 }
@@ -52,6 +63,8 @@ export class Volume {
   readonly singleFile: string;
   readonly tokenFile: string;
   readonly #data: string;
+  /** The files at the last comparison, so that a changed one is not read again for each save that it prevents. */
+  #compared: readonly Fingerprint[] = [];
 
   /** Throws if the data belongs to a server with a configuration of its own. */
   constructor(directory: string) {
@@ -96,6 +109,15 @@ export class Volume {
     if (text !== JSON.stringify(before)) replaceFile(this.#path('redis.json'), `${text}\n`, PRIVATE_FILE);
   }
 
+  /** Records files that are in place now. */
+  recordSync(fields: Partial<SyncRecord> & Pick<SyncRecord, 'files'>): void {
+    this.updateRecord({
+      ...fields,
+      home: stampsOf(this.#path(SECRET_FILE)).identity,
+      stoppedAtMs: undefined,
+    });
+  }
+
   has(mark: Mark): boolean {
     return existsSync(this.#path(mark));
   }
@@ -111,18 +133,39 @@ export class Volume {
   }
 
   async compare(names: FileNames): Promise<Comparison> {
-    const known = this.record.files;
-    const files = await fingerprintsOf(this.directory, names, known);
-    const changed = files.filter(
-      ({ name, hash }) => !known.some((each) => each.name === name && each.hash === hash),
-    );
-    const hashes = [...known, ...files].map(({ hash }) => hash).join();
-    const id = createHash('sha256').update(hashes).digest('hex').slice(0, 8);
+    const { record } = this;
+    const known = record.files;
+    const files = (this.#compared = await fingerprintsOf(this.directory, names, [
+      ...known,
+      ...this.#compared,
+    ]));
+    const recordOf = ({ name, hash }: Fingerprint): Fingerprint | undefined =>
+      known.findLast((each) => each.name === name && each.hash === hash);
+    const restored = files.filter((file) => this.#isRestored(file, recordOf(file), record));
+    const facts = [...[...known, ...files].map(({ hash }) => hash), ...restored.map(({ stamp }) => stamp)];
+    const id = createHash('sha256').update(facts.join()).digest('hex').slice(0, 8);
     return {
       files,
-      changed: changed.map(({ name }) => name),
+      changed: files.filter((file) => recordOf(file) === undefined).map(({ name }) => name),
+      restored: restored.map(({ name }) => name),
       choices: { redis: `redis-${id}`, kvraft: `kvraft-${id}` },
     };
+  }
+
+  /** What has happened to kvraft's own files too, such as a copy of the volume or `chown -R`, is no restore. */
+  #isRestored(
+    file: Fingerprint,
+    before: Fingerprint | undefined,
+    { home, stoppedAtMs = Infinity }: SyncRecord,
+  ): boolean {
+    if (before?.identity === undefined || before.stamp === file.stamp) return false;
+    const own = this.#path(SECRET_FILE);
+    if (stampsOf(own).identity !== home) return false;
+    // `cp -p` onto an existing file keeps its identity. While the server runs, that looks like a backup job that makes a hard link.
+    const isTouched = (path: string): boolean => statSync(path).ctimeMs > stoppedAtMs;
+    return (
+      before.identity !== file.identity || (isTouched(join(this.directory, file.name)) && !isTouched(own))
+    );
   }
 
   /** Creates a directory for replaced data. */
@@ -149,19 +192,36 @@ export class Volume {
     for (const path of [this.#data, join(this.volume, 'tmp')]) rmSync(path, { recursive: true, force: true });
   }
 
-  /** Runs `work` with its temporary files in an empty subdirectory, unless TMPDIR is set. A container may have no other space. */
-  async withTemporaryFiles<T>(name: string, work: (path: string) => Promise<T>): Promise<T> {
-    const path = join(this.volume, name);
+  /** Runs a load with its temporary files in the volume, unless TMPDIR is set. A container may have no other space. */
+  withTemporaryFiles<T>(work: () => Promise<T>): Promise<T> {
     const { TMPDIR: before } = process.env;
-    rmSync(path, { recursive: true, force: true });
+    return this.#withDirectory('tmp', (path) => {
+      process.env['TMPDIR'] ||= path;
+      return work();
+    }).finally(() => {
+      if (before === undefined) delete process.env['TMPDIR'];
+      else process.env['TMPDIR'] = before;
+    });
+  }
+
+  /** Runs a save with an empty directory for its files. */
+  withStaging<T>(work: (path: string) => Promise<T>): Promise<T> {
+    return this.#withDirectory(STAGING, work);
+  }
+
+  /** Deletes what an interrupted save has left. */
+  discardSave(): void {
+    rmSync(join(this.volume, STAGING), { recursive: true, force: true });
+  }
+
+  async #withDirectory<T>(name: string, work: (path: string) => Promise<T>): Promise<T> {
+    const path = join(this.volume, name);
+    await rm(path, { recursive: true, force: true });
     mkdirSync(path, { mode: PRIVATE_DIRECTORY });
-    process.env['TMPDIR'] ||= path;
     try {
       return await work(path);
     } finally {
-      if (before === undefined) delete process.env['TMPDIR'];
-      else process.env['TMPDIR'] = before;
-      rmSync(path, { recursive: true, force: true });
+      await rm(path, { recursive: true, force: true });
     }
   }
 

@@ -52,7 +52,9 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
   readonly requests: Pick<Requests<Result>, 'measures' | 'isRefusing'>;
   readonly applier: Pick<EntryApplier<Result>, 'machine'>;
   readonly logTime: Readonly<Pick<LogTime, 'nowMs' | 'isCurrent'>>;
-  readonly reserve: Readonly<Pick<SpaceReserve, 'level' | 'shortage' | 'acceptsOnlyRemovals'>>;
+  readonly reserve: Readonly<
+    Pick<SpaceReserve, 'level' | 'shortage' | 'acceptsOnlyRemovals' | 'reserveBytes'>
+  >;
   readonly compaction: Pick<LogCompaction, 'bytesMax' | 'trim'>;
   /** Called when the leader changes. */
   onLeaderChange: (leaderServer: number | null) => void = () => undefined;

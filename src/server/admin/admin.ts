@@ -38,6 +38,7 @@ const RPC_REQUESTS = [
   'server-keys',
   'server-configuration',
   'set-server-keys',
+  'write-back',
 ] as const satisfies ClientRequestName[];
 
 export type RpcRequestName = (typeof RPC_REQUESTS)[number];

@@ -35,6 +35,7 @@ import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
 import { fields } from './fields.ts';
 import { keyRequests, type KeyHost } from './key-requests.ts';
 import type { KvService } from '../service/kv-service.ts';
+import type { SavedFiles, Snapshots, WriteBackRequest } from '../protocols/redis/snapshots.ts';
 import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
@@ -50,6 +51,8 @@ export interface AdminHost extends KeyHost, PresenceParts, JoinParts {
   readonly diagnostics: Diagnostics;
   readonly space: LocalSpace;
   readonly survivor: () => Survivor;
+  /** Null unless the server has taken the place of a Redis, and has opened its ports. */
+  readonly snapshots: () => Snapshots | null;
   /** Restarts this server as the only member of a new cluster. */
   readonly onRecover: (mode: RecoveryMode) => void;
   readonly integrity: Pick<Integrity, 'report' | 'verify' | 'joinSuccessor'>;
@@ -63,6 +66,7 @@ const CONFIRM_MS_MAX = 1_000;
 /** Far more lookups than one page of holders needs. */
 const LOOKUPS_MAX = 10_000;
 const CLIENT_PORTS_MAX = 64;
+const CHOICES_MAX = 64;
 
 const none = fields({});
 const integer = whole(Number.MIN_SAFE_INTEGER);
@@ -411,6 +415,22 @@ export const adminRequests = {
     isChange: ({ isTrial }) => !isTrial,
     audit: ({ change, isTrial }, allowed) => (isTrial && allowed ? null : actionOf(change)),
     handle: (host, { change, isTrial }) => changeMembers(host, change, isTrial),
+  }),
+  'write-back': client<WriteBackRequest, SavedFiles>({
+    needs: 'manage',
+    shape: fields({
+      isAppendOnly: flag,
+      choices: list(text, CHOICES_MAX),
+      rdbVersion: optional(oneOf('9', '10', '11')),
+      rdbListpacks: optional(oneOf('padded', 'compact')),
+    }),
+    audit: () => ({ action: 'save', target: '' }),
+    handle({ snapshots }, request) {
+      const saved = snapshots()?.writeBack(request);
+      if (saved === undefined)
+        throw invalid('this server does not serve the ports of a redis.conf, or is still starting');
+      return saved;
+    },
   }),
   /**
    * Performs only the permission check and writes its audit record, for etcd methods that do their own checks or have

@@ -24,6 +24,7 @@ import { etcdBackend } from './etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
 import { redisCluster } from './redis-cluster.ts';
+import type { Snapshots } from '../protocols/redis/snapshots.ts';
 import type { RedisSettings } from './redis-settings.ts';
 import type { ListenerStatus } from '../status/parts.ts';
 
@@ -164,10 +165,10 @@ export class Listeners {
   }
 
   /** Opens the ports of a `redis.conf`. Rejects with `INVALID_CONFIG`. */
-  async addRedis(settings: RedisSettings): Promise<void> {
+  async addRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void> {
     const { RedisPorts } = await import('./redis-ports.ts');
     if (this.#stopped !== null) return;
-    const listener = new RedisPorts(settings, this.#context);
+    const listener = new RedisPorts(settings, snapshots, this.#context);
     this.#listeners.push({ config: { protocol: 'redis', port: listener.port }, listener });
     await listener.start();
   }

@@ -11,7 +11,7 @@ import { RedisListener } from '../protocols/redis/redis-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { redisCluster } from './redis-cluster.ts';
-import { Snapshots } from '../protocols/redis/snapshots.ts';
+import type { Snapshots } from '../protocols/redis/snapshots.ts';
 import type { RedisSettings } from './redis-settings.ts';
 
 const WILDCARDS: Readonly<Record<string, string>> = { '*': '0.0.0.0', '::*': '::' };
@@ -39,12 +39,12 @@ export class RedisPorts implements Listener {
   readonly #snapshots: Snapshots;
   readonly #listeners: Listener[] = [];
 
-  constructor(settings: RedisSettings, context: ListenerContext) {
+  constructor(settings: RedisSettings, snapshots: Snapshots, context: ListenerContext) {
     const { port, tls } = settings;
     this.port = port || (tls?.port ?? 0);
     this.#settings = settings;
     this.#context = context;
-    this.#snapshots = new Snapshots(settings.save, context.clock);
+    this.#snapshots = snapshots;
     this.#acceptor =
       tls && new TlsAcceptor({ ...context, tls: tls.keys, wantsCertificate: tls.wantsCertificate });
   }
@@ -70,7 +70,9 @@ export class RedisPorts implements Listener {
   stop(done: () => void): void {
     this.#acceptor?.close();
     const stops = this.#listeners.map((listener) => new Promise<void>((resolve) => listener.stop(resolve)));
-    void Promise.all(stops).then(done);
+    const { isDraining, connected } = this.#context.service.redis.clients;
+    // Only the client that has sent SHUTDOWN is left, and it waits for the end of the process.
+    void Promise.all(isDraining && connected.size > 0 ? [] : stops).then(done);
   }
 
   async #bind(address: string, port: number, tls: TlsAcceptor | null): Promise<void> {
@@ -101,7 +103,7 @@ export class RedisPorts implements Listener {
       cluster: {
         ...cluster,
         snapshots: this.#snapshots,
-        parameters: { ...cluster.parameters, ...parametersOf(this.#settings) },
+        parameters: { ...cluster.parameters, ...parametersOf(this.#settings), ...this.#snapshots.parameters },
       },
       // In Redis, a certificate does not replace a password.
       identity: isDefaultUserOpen

@@ -7,7 +7,6 @@ import type { Tls } from '../../common/tls/tls.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
 import { subscriberChanges, type OutputLimits } from '../protocols/redis/commands/output-limits.ts';
-import type { WriteSnapshot } from '../protocols/redis/snapshots.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
 import type { SlowLogSettings } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
@@ -35,7 +34,6 @@ export interface RedisSettings {
   /** The normalized classes of keyspace events. */
   readonly events: string;
   readonly slowLog: Partial<SlowLogSettings>;
-  readonly save: WriteSnapshot;
 }
 
 /** Does what CONFIG SET would. It writes only what differs, because a server with a full disk must start. */

@@ -28,6 +28,8 @@ import type { ListenerConfig } from '../config/listeners.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
 import { Directory } from '../peers/directory.ts';
 import { Listeners } from '../ports/listeners.ts';
+import type { Snapshots } from '../protocols/redis/snapshots.ts';
+import { redisHost, type RedisHost } from '../ports/redis-host.ts';
 import type { RedisSettings } from '../ports/redis-settings.ts';
 import { PasswordThread } from '../security/password-thread.ts';
 import { KeyStore } from '../security/key-store.ts';
@@ -115,7 +117,8 @@ export interface RunningServer {
    */
   accept(stream: ConnectionStream): AcceptedConnection | null;
   /** Applies the settings of a `redis.conf`, and then opens its ports. Call it at most once. */
-  serveRedis(settings: RedisSettings): Promise<void>;
+  serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void>;
+  redisHost(): RedisHost;
   /** The version of the last change of a key. It is still available after `stop`. */
   readonly version: number;
   /** The cluster version. */
@@ -201,6 +204,8 @@ export class Server implements OpenServer {
   readonly #parts: ServerParts;
   /** In-process connections, which belong to no listener. */
   readonly #accepted = new Set<ClientConnection>();
+  /** Null until `serveRedis`. */
+  #snapshots: Snapshots | null = null;
   #isStopping = false;
   #cancelStartupLog: (() => void) | null = null;
   /** Null under the primary-backup engine. */
@@ -289,6 +294,7 @@ export class Server implements OpenServer {
       record: setup.record,
       changeAccess: (change) => changeAccess(service, change, nodeClock.monotonicMs() + OWN_CHANGE_MS_MAX),
       onRecover: setup.onRecover,
+      snapshots: () => this.#snapshots,
       survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
       integrity: this.#integrity,
       status: () => this.status(),
@@ -486,10 +492,15 @@ export class Server implements OpenServer {
     return this.#open.machine.version;
   }
 
-  async serveRedis(settings: RedisSettings): Promise<void> {
+  async serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void> {
     const { applyRedisSettings } = await import('../ports/redis-settings.ts');
     await applyRedisSettings(settings, this.#service, this.#open.machine);
-    await this.#listeners.addRedis(settings);
+    this.#snapshots = snapshots;
+    await this.#listeners.addRedis(settings, snapshots);
+  }
+
+  redisHost(): RedisHost {
+    return redisHost({ ...this.#open, service: this.#service, clock: nodeClock });
   }
 
   accept(stream: ConnectionStream): AcceptedConnection | null {

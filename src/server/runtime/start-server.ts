@@ -16,7 +16,6 @@ import { ClusterRecord, isSecure, RECORD_FILE } from '../members/cluster-record.
 import { askToJoin, searchForCluster, type Seeker } from '../members/cluster-search.ts';
 import { moveAside } from '../members/rebuild.ts';
 import { endpointsOf, ownConfig } from '../config/configured-address.ts';
-import type { RedisSettings } from '../ports/redis-settings.ts';
 import { openServer } from './open-server.ts';
 import type { NewIncarnation } from '../members/join.ts';
 import type { OpenServer, OpenSetup, RunningServer, ServerSetup } from './server.ts';
@@ -48,7 +47,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
   /** Settles when the server has been opened again. Null while it is running. */
   let reopening: Promise<void> | null = null;
   let isRunning = false;
-  let redis: RedisSettings | null = null;
+  let redis: Parameters<RunningServer['serveRedis']> | null = null;
   let server = await openOrRepair({ ...setup, joins: await firstIncarnation(setup) });
   isRunning = true;
 
@@ -58,7 +57,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
       try {
         await server.stop();
         server = await open();
-        if (redis !== null) await server.serveRedis(redis);
+        if (redis !== null) await server.serveRedis(...redis);
         reopening = null;
       } catch (error) {
         onFatal(error instanceof Error ? error : new Error(messageOf(error)));
@@ -141,7 +140,8 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     status: () => server.status(),
     founding: () => server.founding(),
     accept: (stream) => server.accept(stream),
-    serveRedis: (settings) => server.serveRedis((redis = settings)),
+    serveRedis: (...parts) => server.serveRedis(...(redis = parts)),
+    redisHost: () => server.redisHost(),
     get version() {
       return server.version;
     },

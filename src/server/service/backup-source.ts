@@ -1,22 +1,34 @@
 import type { RpcLogPage, RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
+import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { MemoryAccount } from '../../common/memory-account.ts';
 import { needFor, releaseDraftOf, releaseOf, supports } from '../../common/releases.ts';
 import { StateExport, type EntryId, type LogPage } from '../../replication/replica/log/log-export.ts';
 import type { HoldOutcome, ReadOutcome, StateHolder } from '../../replication/replica/replicator.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
+import { StateDump } from '../../state/backup/dump.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
+import type { RdbFormat } from '../../state/redis/rdb-encoder.ts';
 import type { Authorizer } from './access/authorizer.ts';
 import type { Principal } from './access/principal.ts';
+import type { AccessRequest } from './requests.ts';
 
 export interface ArchiveSnapshot {
   readonly facts: Omit<RpcSnapshot, 'backup'>;
   readonly state: StateExport;
 }
 
+const BACKUP: AccessRequest = { type: 'admin', action: 'backup' };
+/** A role that allows SYNC is enough for a dump. */
+const DUMP = { type: 'admin', action: 'backup', command: 'sync' } as const;
+
 export interface BackupParts {
   readonly machine: KvStateMachine;
   readonly replica: StateHolder & { readLog(after: EntryId | null): LogPage | KvraftError };
   readonly authorizer: Authorizer;
+  readonly clock: Clock;
+  readonly memory: MemoryAccount;
   readonly readBarrier: (deadlineMs: number, done: (outcome: ReadOutcome) => void, sender: Principal) => void;
   /** Postpones a deadline while the disk is slow. */
   readonly extended: (deadlineMs: number) => number;
@@ -37,7 +49,32 @@ export class BackupSource {
     deadlineMs: number,
     done: (backup: StateBackup | KvraftError) => void,
   ): void {
-    this.#hold(principal, isStale, deadlineMs, ({ state, stampMs }) => new StateBackup(state, stampMs), done);
+    this.#hold(
+      principal,
+      BACKUP,
+      isStale,
+      deadlineMs,
+      ({ state, stampMs }) => new StateBackup(state, stampMs),
+      done,
+    );
+  }
+
+  /** Like `open`, for an RDB file of the Redis keys. It allows time for the state in memory to be written to disk first. */
+  openDump(principal: Principal, format: RdbFormat, done: (dump: StateDump | KvraftError) => void): void {
+    const { clock, memory } = this.#parts;
+    this.#hold(
+      principal,
+      DUMP,
+      false,
+      clock.monotonicMs() + limits.pinMsMax,
+      ({ state, stampMs }) => new StateDump(state, stampMs, clock.wallMs(), format, memory),
+      done,
+    );
+  }
+
+  /** Returns the reason if the principal is no longer allowed to read the dump that it has opened. */
+  recheckDump(principal: Principal): KvraftError | null {
+    return this.#parts.authorizer.check(principal, { isStep: true, ...DUMP });
   }
 
   /** Like `open`, for the snapshot of a continuous backup. */
@@ -46,7 +83,14 @@ export class BackupSource {
     deadlineMs: number,
     done: (snapshot: ArchiveSnapshot | KvraftError) => void,
   ): void {
-    this.#hold(principal, false, deadlineMs, (held) => archiveSnapshot(this.#parts.machine, held), done);
+    this.#hold(
+      principal,
+      BACKUP,
+      false,
+      deadlineMs,
+      (held) => archiveSnapshot(this.#parts.machine, held),
+      done,
+    );
   }
 
   /** Reads committed log entries for a continuous backup. With `isStep`, the client continues to read, which is not audited again. */
@@ -67,32 +111,28 @@ export class BackupSource {
 
   #hold<T>(
     principal: Principal,
+    request: AccessRequest,
     isStale: boolean,
     deadlineMs: number,
     open: (held: Extract<HoldOutcome, { ok: true }>) => T,
     done: (backup: T | KvraftError) => void,
   ): void {
-    this.#parts.authorizer.authorize(
-      principal,
-      { type: 'admin', action: 'backup' },
-      deadlineMs,
-      (refusal) => {
-        if (refusal !== null) return done(refusal);
-        this.#parts.replica.holdState(isStale, this.#parts.extended(deadlineMs), (outcome) => {
-          if (!outcome.ok) return principal.guard.run(done, outcome.error);
-          let backup: T | KvraftError;
-          try {
-            backup = open(outcome);
-          } catch (error) {
-            if (!(error instanceof KvraftError)) throw error;
-            outcome.state.close();
-            // Not retryable: a restore can take arbitrarily long.
-            backup = new KvraftError(error.code, error.message, { cause: error });
-          }
-          principal.guard.run(done, backup);
-        });
-      },
-    );
+    this.#parts.authorizer.authorize(principal, request, deadlineMs, (refusal) => {
+      if (refusal !== null) return done(refusal);
+      this.#parts.replica.holdState(isStale, this.#parts.extended(deadlineMs), (outcome) => {
+        if (!outcome.ok) return principal.guard.run(done, outcome.error);
+        let backup: T | KvraftError;
+        try {
+          backup = open(outcome);
+        } catch (error) {
+          if (!(error instanceof KvraftError)) throw error;
+          outcome.state.close();
+          // Not retryable: a restore can take arbitrarily long.
+          backup = new KvraftError(error.code, error.message, { cause: error });
+        }
+        principal.guard.run(done, backup);
+      });
+    });
   }
 }
 

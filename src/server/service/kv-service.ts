@@ -8,6 +8,8 @@ import type { Service } from './service.ts';
 export type KvService = Omit<Service, 'self'>;
 
 export type { StateBackup } from '../../state/backup/backup.ts';
+export type { StateDump } from '../../state/backup/dump.ts';
+export type { RdbFormat } from '../../state/redis/rdb-encoder.ts';
 export type { PlannedRead } from '../../state/machine/prefetch.ts';
 export type { LeaderView } from '../../replication/replica/time/leader-contact.ts';
 export type { ReadOutcome, ReadView, Scan } from './read-view.ts';

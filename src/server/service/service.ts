@@ -171,6 +171,8 @@ export class Service {
       machine,
       replica,
       authorizer,
+      clock,
+      memory: this.memory,
       extended,
       readBarrier: (...barrier) => this.readBarrier(...barrier),
     });

@@ -50,13 +50,11 @@ const CODE_MIB = 16;
 /** A server that answers more often than this does not count as idle. */
 const IDLE_MS = 1_000;
 
-const DUMP = 'the dump is written by a second process, which no account limits';
 const MEMBERS =
   'changes the members; the tables of the client ports have the requests that a single server can take';
 const REOPENS = 'takes the server out of service';
 /** By the name of a request in its table. */
 const LEFT_OUT: Readonly<Record<string, string>> = {
-  ...{ save: DUMP, bgsave: DUMP },
   ...{ 'change-members': MEMBERS, 'cluster-change': MEMBERS, remove: MEMBERS, join: MEMBERS },
   ...{ recover: REOPENS, rebuild: REOPENS, 'skip-entry': REOPENS },
 };

@@ -88,11 +88,12 @@ async function fill(docker: Docker, service: RedisService): Promise<string> {
   return files;
 }
 
-/** The names, modification times and checksums of Redis's files. */
+/** The names, modification times and checksums of Redis's own files, which kvraft's first save moves. */
 const redisFiles = (container: Container): Promise<string> =>
   sh(
     container,
-    `find /data -path /data/kvraft -prune -o -type f -printf '%T@ ' -exec sha256sum {} ';' | sort`,
+    `if [ -d /data/kvraft/replaced ]; then cd /data/kvraft/replaced/*; else cd /data; fi
+    find . -path ./kvraft -prune -o -type f -printf '%T@ ' -exec sha256sum {} ';' | sort`,
   );
 
 /** The users of process 1 and of its children. Commands of `docker exec` are not among them. */

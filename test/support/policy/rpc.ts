@@ -247,6 +247,12 @@ const entries: Readonly<
     withoutTimes(await rpc.send(admin('cluster-usage', { prefix }))),
   ),
   'admin, compact': request('admin', ['alone', 'totals'], () => admin('cluster-compact', { version: 0 })),
+  'admin, write-back': entry(
+    'admin',
+    [],
+    (rpc) => rpc.send(admin('write-back', { isAppendOnly: false, choices: [] })),
+    /redis\.conf/,
+  ),
   'admin, members': request('login', ['totals'], () => admin('cluster-members', {})),
   'admin, change': request('admin', ['alone', 'totals'], () =>
     admin('cluster-change', { change: { kind: 'transfer', server: 0 }, isTrial: false }),

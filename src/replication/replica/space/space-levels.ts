@@ -9,7 +9,7 @@ const RESERVE_BASE_BYTES = 32 * MIB;
 const RESERVE_SHARE_BEYOND_BASE = 1 / 24;
 export const RESERVE_BYTES_MAX = 256 * MIB;
 /** In multiples of the reserve: the space below which it is short, and the space at which a disk stops being nearly full. */
-const SHORT_BELOW = 2;
+export const SHORT_BELOW = 2;
 const RECOVERED_FROM = 1.25;
 /** A checkpoint writes its changes to a journal and to the database. */
 const WRITTEN_PER_DIRTY = 2;

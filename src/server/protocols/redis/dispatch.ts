@@ -23,6 +23,7 @@ import { saveHandlers } from './commands/save.ts';
 import { isOffered, sentinelHandlers } from './commands/sentinel.ts';
 import { serverHandlers } from './commands/server.ts';
 import { subscribeHandlers } from './commands/subscribe.ts';
+import { syncHandlers } from './commands/sync.ts';
 import { trackingHandlers } from './commands/tracking.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
@@ -67,6 +68,7 @@ const handlers: Readonly<Record<PortCommandName, Handler>> = {
   ...sentinelHandlers,
   ...serverHandlers,
   ...saveHandlers,
+  ...syncHandlers,
   ...diagnosisHandlers,
   ...aclHandlers(commandsOf),
   ...introspectionHandlers(commandsOf),

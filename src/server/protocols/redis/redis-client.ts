@@ -60,13 +60,26 @@ export interface MultiBlock {
   isAborted: boolean;
 }
 
+/** A reply that is sent in parts. */
+export interface Transfer {
+  /** Called when the client has read some of them. */
+  resume(): void;
+  /** Completes the command without the rest, and closes the connection. */
+  abort(): void;
+}
+
+export interface Connection extends ListedClient, Subscriber, Monitor {
+  /** Sends a part of the current reply. If it returns false, the next must wait for `Transfer.resume`. */
+  sendPart(part: string | Uint8Array): boolean;
+}
+
 /** The number of distinct server ids. */
 export const SERVER_IDS = 65_536;
 
 export class RedisClient {
   readonly setup: RedisSetup;
   readonly principal: Principal;
-  readonly connection: ListedClient & Subscriber & Monitor;
+  readonly connection: Connection;
   readonly id: number;
   readonly sinceMs: number;
   activeMs: number;
@@ -87,6 +100,9 @@ export class RedisClient {
   /** True once the connection has closed. Commands that had arrived can still be executing. */
   isGone = false;
   isBlocked = false;
+  /** Set by REPLCONF: the client can receive a dump of unknown length, and is not a replica. */
+  takesDumps = false;
+  transfer: Transfer | null = null;
   /** True while it is undecided whether a subscription is allowed. Later commands depend on that. */
   isAuthorizing = false;
   /** These are only reported, because kvraft evicts no clients, and every read counts as a use of its key. */
@@ -100,7 +116,7 @@ export class RedisClient {
   /** The subscribed channels and patterns, including those that are not yet confirmed. */
   topics: Record<TopicKind, Set<string>> | null = null;
 
-  constructor(setup: RedisSetup, principal: Principal, connection: ListedClient & Subscriber & Monitor) {
+  constructor(setup: RedisSetup, principal: Principal, connection: Connection) {
     this.setup = setup;
     this.principal = principal;
     this.connection = connection;

@@ -3,16 +3,14 @@ import type { Message } from '../../../state/redis/pubsub.ts';
 import type { ClientConnection, ConnectionStream } from '../../listeners/client-connection.ts';
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { Principal } from '../../service/access/principal.ts';
-import type { Monitor } from '../../service/kv-service.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
-import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import { describeClient } from './commands/clients.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
 import { DataCommands } from './data-commands.ts';
 import { Output, type BacklogLimit } from './output.ts';
 import { Pipeline, type Driver } from './pipeline.ts';
-import { RedisClient, type RedisSetup } from './redis-client.ts';
+import { RedisClient, type Connection, type RedisSetup } from './redis-client.ts';
 import { messageFor } from './sentinel/events.ts';
 
 const FLOW_LIMITS: FlowLimits = {
@@ -21,12 +19,14 @@ const FLOW_LIMITS: FlowLimits = {
 };
 /** Output up to this size can wait for the end of the turn, during which the memory limits do not count it. */
 const DEFERRED_BYTES_MAX = 4 * 1_024;
+/** A transfer waits while its client has this much to read. */
+const TRANSFER_UNSENT_BYTES_MAX = 512 * 1_024;
 
 /**
  * One Redis connection, as its socket and the rest of the server see it. It drives its `Pipeline`, and passes the data commands
  * to `DataCommands`.
  */
-export class RedisConnection implements ClientConnection, ListedClient, Subscriber, Monitor, Driver {
+export class RedisConnection implements ClientConnection, Connection, Driver {
   readonly principal: Principal;
   readonly #setup: RedisSetup;
   readonly #stream: ConnectionStream;
@@ -64,7 +64,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     redis.clients.connected.add(this);
     redis.statistics.totals.admitted++;
     // Waiting for the next tick would leave time to answer a health check, or to name this server as the master.
-    if (leader.isLost) this.end();
+    if (leader.isLost || redis.clients.isDraining) this.end();
     else this.#unregister = leader.onLost(this.principal.guard, () => this.end());
   }
 
@@ -91,6 +91,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   drained(): void {
+    this.#state.transfer?.resume();
     if (this.#flow.unsentBytes === 0) return;
     this.#flow.clientActed();
     this.run();
@@ -106,6 +107,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
   }
 
   stop(): void {
+    this.#state.transfer?.abort();
     this.ended();
   }
 
@@ -214,6 +216,13 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     this.#pipeline.flush();
   }
 
+  sendPart(part: string | Uint8Array): boolean {
+    this.#output.addReply(part);
+    this.#flow.clientActed();
+    this.flush();
+    return this.#stream.unsentBytes < TRANSFER_UNSENT_BYTES_MAX;
+  }
+
   // The Driver interface.
 
   get isRunning(): boolean {
@@ -259,6 +268,7 @@ export class RedisConnection implements ClientConnection, ListedClient, Subscrib
     unsubscribeAll(this.#state, () => undefined);
     stopTracking(this.#state);
     this.#pipeline.untrackAll();
+    this.#state.transfer?.abort();
   }
 
   /**

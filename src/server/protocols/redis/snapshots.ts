@@ -1,39 +1,56 @@
-import type { Clock } from '../../../base/clock.ts';
+/** The snapshots of a server that has taken the place of a Redis, as its commands see them. `operations/redis-server/` writes them. */
+import type { RdbFormat } from '../../service/kv-service.ts';
 
-/** Writes Redis's files, and calls back with the reason for a failure, or an empty string. */
-export type WriteSnapshot = (done: (failure: string) => void) => void;
-
-/** The progress of SAVE and BGSAVE. Backup scripts poll it before they copy the snapshot. */
-export class Snapshots {
-  readonly #write: WriteSnapshot;
-  readonly #clock: Clock;
-  isSaving = false;
-  /** The Unix time of the last successful save, or else of the start. */
-  lastSaveS: number;
-  #saves = 0;
-  #hasFailed = false;
-
-  constructor(write: WriteSnapshot, clock: Clock) {
-    this.#write = write;
-    this.#clock = clock;
-    this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
-  }
-
-  save(done: (failure: string) => void): void {
-    this.isSaving = true;
-    this.#saves++;
-    this.#write((failure) => {
-      this.isSaving = false;
-      this.#hasFailed = failure !== '';
-      if (!this.#hasFailed) this.lastSaveS = Math.floor(this.#clock.wallMs() / 1_000);
-      done(failure);
-    });
-  }
-
-  get info(): Record<string, string | number> {
-    return {
-      ...{ rdb_bgsave_in_progress: Number(this.isSaving), rdb_saves: this.#saves },
-      rdb_last_bgsave_status: this.#hasFailed ? 'err' : 'ok',
-    };
-  }
+/** A save is due once both have been reached since the last one. */
+export interface SaveRule {
+  readonly seconds: number;
+  readonly changes: number;
 }
+
+export interface WriteBackRequest extends RdbFormat {
+  /** Writes an append-only file even if the server runs without one. */
+  readonly isAppendOnly: boolean;
+  /** The values of `--use-data`. */
+  readonly choices: readonly string[];
+}
+
+export interface SavedFiles {
+  readonly summary: string;
+  readonly warnings: readonly string[];
+}
+
+/** `default` saves only if there are rules. */
+export type SaveAtStop = 'default' | 'save' | 'nosave';
+
+export interface Snapshots {
+  rules: readonly SaveRule[];
+  /** The files, for CONFIG GET. */
+  readonly parameters: Readonly<Record<string, string | number>>;
+  /** The fields of INFO. */
+  readonly info: Readonly<Record<string, string | number>>;
+  /** The Unix time of the last successful save, or else of the start. */
+  readonly lastSaveS: number;
+  /** True while a BGSAVE runs. A save by rule does not count, because it gives way to a requested one. */
+  readonly isBusy: boolean;
+  /** Resolves with the reason for a failure, or an empty string. */
+  save(command: 'save' | 'bgsave'): Promise<string>;
+  /** Returns false if no save runs in the background. */
+  cancel(): boolean;
+  /** Rejects with a `KvraftError`. */
+  writeBack(request: WriteBackRequest): Promise<SavedFiles>;
+  /** Disconnects all clients but this one, saves, and stops the process. Resolves with false if a failed save prevents that. */
+  shutDown(clientId: number, mode: SaveAtStop, isForced: boolean): Promise<boolean>;
+}
+
+/** Parses pairs of numbers, or a single empty word. Returns null if they are invalid. */
+export function parseSaveRules(words: readonly string[]): SaveRule[] | null {
+  if (words.length === 1 && words[0] === '') return [];
+  const numbers = words.map((word) => (/^\+?\d+$/.test(word) ? Number(word) : NaN));
+  const rules = numbers.flatMap((seconds, at) =>
+    at % 2 === 0 ? { seconds, changes: numbers[at + 1] ?? NaN } : [],
+  );
+  return rules.every(({ seconds, changes }) => seconds >= 1 && changes >= 0) ? rules : null;
+}
+
+export const formatSaveRules = (rules: readonly SaveRule[]): string =>
+  rules.map(({ seconds, changes }) => `${seconds} ${changes}`).join(' ');

@@ -1,4 +1,7 @@
+import type { Clock } from '../../../base/clock.ts';
 import type { CacheOwner } from './tracker.ts';
+
+const DRAIN_CHECK_EVERY_MS = 5;
 
 export const clientActions = ['list', 'kill', 'unblock', 'unblock-with-error'] as const;
 
@@ -27,6 +30,8 @@ export interface ListedClient extends CacheOwner {
    * for a reply or for messages is not idle.
    */
   closeIfIdle(sinceMs: number): void;
+  /** Answers the commands that have arrived, and then closes the connection. */
+  stop(): void;
   /** The client's line in CLIENT LIST. */
   describe(): string;
   /** Returns false if the client is not blocked. */
@@ -38,6 +43,23 @@ export class RedisClients {
   readonly connected = new Set<ListedClient>();
   /** The number of connections since the server started. */
   accepted = 0;
+  /** While this is true, new connections are closed. */
+  isDraining = false;
+
+  /** Stops all connections but one, and calls back once they are closed. Those that take longer than `waitMsMax` get no more replies. */
+  drain(exceptId: number | undefined, clock: Clock, waitMsMax: number, done: () => void): void {
+    const others = (): ListedClient[] => [...this.connected].filter(({ id }) => id !== exceptId);
+    const endMs = clock.monotonicMs() + waitMsMax;
+    const check = (): void => {
+      if (others().length > 0 && clock.monotonicMs() < endMs)
+        return void clock.setTimer(DRAIN_CHECK_EVERY_MS, check);
+      for (const client of others()) client.principal.guard.run(() => client.kill());
+      done();
+    };
+    this.isDraining = true;
+    for (const client of others()) client.principal.guard.run(() => client.stop());
+    check();
+  }
 
   closeIdle(sinceMs: number): void {
     for (const client of this.connected) client.principal.guard.run(() => client.closeIfIdle(sinceMs));

@@ -138,7 +138,8 @@ function isAllowed(db: Database, command: Command | undefined, args: readonly st
     command === undefined
       ? NOT_IN_SCRIPTS.has(name) ||
         OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
-        (name === 'bgsave' && supports(release, 'serverCommandsInScripts'))
+        (name === 'bgsave' && supports(release, 'serverCommandsInScripts')) ||
+        (/^(sync|replconf)$/.test(name) && supports(release, 'exactAclChecks'))
       : supports(release, command.feature);
   return isKnown ? permissions === null || denialOf(permissions, db, command, args, release) === null : null;
 }

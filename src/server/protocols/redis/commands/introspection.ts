@@ -14,7 +14,7 @@ const reasons = new Map(
   Object.entries({
     'modules are not supported': 'module',
     'functions are not supported: use EVAL': 'function fcall fcall_ro',
-    'kvraft manages replication itself': 'replicaof slaveof replconf sync psync',
+    'kvraft manages replication itself': 'replicaof slaveof psync',
     'it tests the internals of Redis': 'pfdebug pfselftest',
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
@@ -29,7 +29,7 @@ const reasons = new Map(
       'sentinel|is-master-down-by-addr sentinel|is-primary-down-by-addr',
     'use kvraft leader transfer <id>': 'failover sentinel|failover',
     'kvraft has no equivalent':
-      'debug shutdown swapdb lolwut client|pause client|unpause ' +
+      'debug swapdb lolwut client|pause client|unpause ' +
       'memory|doctor memory|stats memory|malloc-stats memory|purge script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );

@@ -17,6 +17,7 @@ import type { SlowLogSettings } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
 import { type ResultOrTask, type Handlers, type RedisClient, type Result } from '../redis-client.ts';
 import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
+import { formatSaveRules, parseSaveRules, type SaveRule } from '../snapshots.ts';
 import { REPLICA_PRIORITY, role } from '../sentinel/roles.ts';
 import { info, lastSave, LATENCY_PERCENTILES } from './info.ts';
 import { maxmemoryChange, maxmemoryParameters, parseMaxmemory } from './maxmemory.ts';
@@ -42,7 +43,8 @@ const fixedParameters = ({ setup }: RedisClient): Fields => ({
   databases: setup.service.store.settings.redisDatabases,
   ...{ port: setup.cluster.own().port, maxclients: setup.admission.connectionsMax },
   'proto-max-bulk-len': setup.settings.redisValueBytesMax,
-  ...{ appendonly: 'yes', appendfsync: 'always', save: '', 'cluster-enabled': 'no' },
+  save: formatSaveRules(setup.cluster.snapshots?.rules ?? []),
+  ...{ appendonly: 'yes', appendfsync: 'always', 'cluster-enabled': 'no' },
   ...{ 'no-appendfsync-on-rewrite': 'no', daemonize: 'no', unixsocket: '', 'protected-mode': 'no' },
   ...{ 'enable-debug-command': 'no', 'enable-module-command': 'no', activedefrag: 'no' },
   ...{ 'acllog-max-len': limits.redisAclLogEntriesMax, 'acl-pubsub-default': 'resetchannels', aclfile: '' },
@@ -80,6 +82,8 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
 function setParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   if (args.length % 2 !== 0) return SYNTAX_ERROR;
   const fixed = fixedParameters(client);
+  const { snapshots } = client.setup.cluster;
+  let saveRules: readonly SaveRule[] | null = null;
   let events: string | null = null;
   let maxmemory: QuotaLimits = {};
   const settings: Partial<Record<SettingName, number>> = {};
@@ -115,6 +119,9 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
       const { subscribers } = parsed;
       if (supports(release, 'subscriberLimits')) Object.assign(settings, subscribers);
       else Object.assign(settings, subscriberChanges(current, subscribers));
+    } else if (name === 'save' && snapshots !== undefined) {
+      saveRules = parseSaveRules(value.split(' '));
+      if (saveRules === null) return failed('Invalid save parameters');
     } else if (name === EVENTS) {
       events = normalizeEvents(value);
       if (events === null) return failed("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
@@ -126,7 +133,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     } else if (isTuning(name) || isNoticeable(name)) inert.set(name, value);
     else if (!Object.hasOwn(fixed, name))
       return error(`ERR Unknown option or number of arguments for CONFIG SET - '${given.slice(0, 128)}'`);
-    else if (value.toLowerCase() !== String(fixed[name]))
+    else if (value.toLowerCase() !== String(fixed[name]).toLowerCase())
       return failed(`in kvraft, its value is always '${fixed[name]}'`);
   }
   return asAdministrator(client, 'config|set', (done) => {
@@ -137,6 +144,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
         if (actual === undefined && !isNoticeable(name)) redis.inertParameters.remember(name, value);
         else if (actual !== value.toLowerCase()) redis.inertParameters.warn(name, value, actual);
       }
+      if (snapshots !== undefined && saveRules !== null) snapshots.rules = saveRules;
       if (Object.keys(slowLog).length === 0) return done(OK);
       activity.peers.askSlowLogs({ limit: 0, settings: slowLog }, () => principal.guard.run(done, OK));
     };

@@ -1,0 +1,163 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Clock } from '../../base/clock.ts';
+import { FailureLog } from '../../common/failure-log.ts';
+import type { RedisHost } from '../../server/ports/redis-host.ts';
+import type { StateDump } from '../../state/backup/dump.ts';
+import { SECRET_FILE } from '../config/new-config.ts';
+import { planLoad } from './first-load.ts';
+import { fingerprintsOf } from './redis-files.ts';
+import { Saves } from './saves.ts';
+import { translate } from './translate.ts';
+import { Volume } from './volume.ts';
+
+const ignore = (): void => undefined;
+
+/** A loaded volume, and a server whose dump is the text of its version. Time passes only in `pass` and `onChunk`. */
+async function stage(t: TestContext, ...flags: string[]) {
+  const parent = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(parent, { recursive: true }));
+  const directory = join(parent, 'data');
+  for (const name of ['single-server', 'server-0'])
+    mkdirSync(join(directory, 'kvraft', name), { recursive: true });
+  for (const name of ['config.json', SECRET_FILE])
+    writeFileSync(join(directory, 'kvraft', 'single-server', name), '');
+  writeFileSync(join(directory, 'dump.rdb'), 'original');
+  const [volume, translation] = [new Volume(directory), translate(flags, directory, false)];
+  volume.recordSync({ files: await fingerprintsOf(directory, translation.files), version: 0 });
+  const state = { nowMs: 0, version: 0, freeBytes: Infinity, openDumps: 0, onChunk: ignore, onTimer: ignore };
+  const clock = {
+    monotonicMs: () => state.nowMs,
+    wallMs: () => state.nowMs,
+    setTimer: (_, callback) => ((state.onTimer = callback), { cancel: ignore }),
+  } as Clock;
+  const host: RedisHost = {
+    async openDump() {
+      const chunks = [Buffer.from('version '), Buffer.from(String(state.version))];
+      const next = (): Buffer | null => (state.onChunk(), chunks.shift() ?? null);
+      const totals = { keys: 1, estimatedBytes: 100, rdbVersion: 9, neededRdbVersion: 9 };
+      state.openDumps++;
+      return { version: state.version, totals, next, close: () => void state.openDumps-- } as StateDump;
+    },
+    disk: () => ({ freeBytes: state.freeBytes, reserveBytes: 10, stateBytes: 0 }),
+    traffic: () => 0,
+    drainClients: () => Promise.resolve(),
+    admitClients: ignore,
+  };
+  const logger = FailureLog.of({ debug: ignore, info: ignore, warn: ignore, error: ignore }, clock);
+  const server = Object.assign(state, { redisHost: () => host });
+  const saves = new Saves({ volume, translation, server, clock, logger, onShutdown: ignore });
+  const read = (...path: string[]): string => readFileSync(join(directory, ...path), 'utf8');
+  return {
+    ...{ state, saves, volume, logger, read },
+    pass: async (durationMs: number): Promise<string> => {
+      state.nowMs += durationMs;
+      state.onTimer();
+      while (saves.info['rdb_bgsave_in_progress'] === 1) await nextTurn();
+      return read('dump.rdb');
+    },
+    replaced: () =>
+      readdirSync(join(volume.volume, 'replaced')).map((name) =>
+        read('kvraft', 'replaced', name, 'dump.rdb'),
+      ),
+    shell: (script: string) => void execFileSync('sh', ['-ec', script], { cwd: directory }),
+    start: (...more: string[]) =>
+      planLoad(new Volume(directory), translate([...flags, ...more], directory, false), logger),
+  };
+}
+
+test("a rule needs its time and its changes, leaves a break after a long save, and keeps Redis's file", async (t) => {
+  const { state, saves, pass, replaced } = await stage(t, '--save', '10 2');
+  state.version = 1;
+  assert.equal(await pass(20_000), 'original');
+  assert.equal(saves.info['rdb_changes_since_last_save'], 1);
+  state.version = 2;
+  assert.equal(await pass(0), 'version 2');
+  state.version = 4;
+  assert.equal(await pass(9_000), 'version 2');
+  state.onChunk = () => void (state.nowMs += 10_000);
+  assert.equal(await pass(1_000), 'version 4');
+  state.version = 6;
+  assert.equal(await pass(119_000), 'version 4');
+  assert.equal(await pass(1_000), 'version 6');
+  assert.deepEqual(
+    [replaced(), state.openDumps, saves.info['rdb_changes_since_last_save']],
+    [['original'], 0, 0],
+  );
+});
+
+test('a save that would take too much of the disk is a problem, until one succeeds', async (t) => {
+  const { state, saves, logger, pass, read } = await stage(t, '--save', '1 1');
+  Object.assign(state, { version: 1, freeBytes: 219 });
+  assert.equal(await pass(1_000), 'original');
+  assert.match(logger.current[0]?.cause ?? '', /too little space/);
+  assert.equal(await saves.shutDown(1, 'default', false), false);
+  state.freeBytes = 109;
+  assert.match(await saves.save('save'), /too little space/);
+  state.freeBytes = 110;
+  assert.equal(await saves.save('save'), '');
+  assert.deepEqual([read('dump.rdb'), logger.current, state.openDumps], ['version 1', [], 0]);
+});
+
+test('a requested save replaces one by rule, which lacks its writes', async (t) => {
+  const { state, saves, logger, pass, read } = await stage(t, '--save', '1 1');
+  let requested: Promise<string> | undefined;
+  state.version = 1;
+  state.onChunk = () => {
+    state.version = 2;
+    requested ??= saves.save('save');
+  };
+  assert.equal(await pass(1_000), 'original');
+  assert.deepEqual([await requested, read('dump.rdb'), logger.current], ['', 'version 2', []]);
+});
+
+test('a file that is copied into place during a save is not overwritten', async (t) => {
+  const { state, saves, volume, read } = await stage(t);
+  state.onChunk = () => writeFileSync(join(volume.directory, 'dump.rdb'), 'backup');
+  assert.match(await saves.save('save'), /has changed dump\.rdb/);
+  assert.equal(read('dump.rdb'), 'backup');
+});
+
+const skip = process.platform === 'win32';
+
+const SCRIPTS: readonly (readonly [script: string, isRestore: boolean])[] = [
+  ['cp ../backup dump.rdb', true],
+  ['cp -p ../backup dump.rdb', true],
+  ['mv ../backup dump.rdb; chmod -R u+r .', true],
+  ['chmod -R u+r .', false],
+  ['rm dump.rdb', false],
+  ['cp -a . ../copy; rm -r ./*; mv ../copy/* .', false],
+];
+
+for (const [script, isRestore] of SCRIPTS)
+  test(`after ${script}, the start ${isRestore ? 'asks' : 'keeps the data'}`, { skip }, async (t) => {
+    const { saves, volume, shell, start } = await stage(t);
+    await saves.save('save');
+    shell('cp -p dump.rdb ../backup');
+    const stoppedAtMs = Date.now() + 1;
+    volume.updateRecord({ stoppedAtMs });
+    // The clock of a file system is coarser.
+    while (Date.now() < stoppedAtMs + 20) await nextTurn();
+    shell(script);
+    if (!isRestore) return assert.equal(await start(), null);
+    assert.match(await saves.save('stop'), /copied into place/);
+    const message = await start().then(String, String);
+    const [, choice = ''] =
+      /dump\.rdb has been copied into place[^]*--use-data (redis-\S+)/.exec(message) ?? [];
+    assert.match((await start('--use-data', choice))?.file ?? '', /dump\.rdb$/);
+  });
+
+test('a restored snapshot is not silently passed over for the append-only file', { skip }, async (t) => {
+  const { saves, volume, shell, start } = await stage(t, '--appendonly', 'yes');
+  await saves.save('save');
+  volume.mark('unchanged');
+  shell('echo backup > dump.rdb');
+  const message = await start().then(String, String);
+  const [, choice = ''] = /would load appendonly\.aof instead[^]*--use-data (redis-\S+)/.exec(message) ?? [];
+  assert.match((await start('--use-data', choice))?.file ?? '', /dump\.rdb$/);
+});

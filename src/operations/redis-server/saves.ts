@@ -1,0 +1,232 @@
+/** Decides when a running server saves Redis's files: on request, by rule, and when it stops. One save runs at a time. */
+import { realpathSync } from 'node:fs';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { oneAtATime } from '../../base/one-at-a-time.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
+import type { RedisHost } from '../../server/ports/redis-host.ts';
+import type { Fields } from '../../server/protocols/redis/cluster-view.ts';
+import type {
+  SaveAtStop,
+  SavedFiles,
+  SaveRule,
+  Snapshots,
+  WriteBackRequest,
+} from '../../server/protocols/redis/snapshots.ts';
+import type { RunningServer } from '../../server/runtime/server.ts';
+import { SAVE_POLICIES } from './dump-writer.ts';
+import { entriesIn } from './redis-files.ts';
+import { saveFiles } from './save-files.ts';
+import type { Translation } from './translate.ts';
+import type { Volume } from './volume.ts';
+
+const CHECK_EVERY_MS = 500;
+/** After a save, the rules wait this many times as long as it took, so that large dumps do not follow each other without a break. */
+const BREAK_FACTOR = 4;
+const RETRY_MS = 5_000;
+
+type Kind = Exclude<keyof typeof SAVE_POLICIES, 'offline'>;
+
+interface Run {
+  readonly kind: Kind;
+  readonly requestedMs: number;
+  readonly controller: AbortController;
+}
+
+interface SavesParts {
+  readonly volume: Volume;
+  readonly translation: Translation;
+  readonly server: Pick<RunningServer, 'version' | 'redisHost'>;
+  readonly clock: Clock;
+  readonly logger: FailureLog;
+  /** Stops the process. */
+  readonly onShutdown: () => void;
+}
+
+const isInBackground = ({ kind }: Run): boolean => kind === 'rule' || kind === 'bgsave';
+
+export class Saves implements Snapshots {
+  readonly parameters: Fields;
+  lastSaveS: number;
+  readonly #parts: SavesParts;
+  /** The save that is running, and those that wait for it. */
+  readonly #runs = new Set<Run>();
+  #last: Promise<SavedFiles> | null = null;
+  #rules: readonly SaveRule[];
+  #timer: Timer;
+  /** The version of the store that the files have, or null. */
+  #savedVersion: number | null;
+  #savedMs: number;
+  #rulesResumeMs = 0;
+  #count = 0;
+  #hasFailed = false;
+  #backgroundS = -1;
+  #isStopping = false;
+
+  constructor(parts: SavesParts) {
+    const { volume, translation, clock } = parts;
+    this.#parts = parts;
+    this.parameters = {
+      dir: encodeUtf8(realpathSync(volume.directory)),
+      dbfilename: encodeUtf8(translation.files.snapshot),
+    };
+    this.#rules = translation.saveRules;
+    this.#savedVersion = volume.record.version;
+    this.#savedMs = clock.monotonicMs();
+    this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
+    this.#timer = clock.setTimer(CHECK_EVERY_MS, this.#checkRules);
+  }
+
+  get rules(): readonly SaveRule[] {
+    return this.#rules;
+  }
+
+  set rules(rules: readonly SaveRule[]) {
+    this.#rules = rules;
+    if (rules.length === 0) this.#parts.logger.forget('redis-dump');
+  }
+
+  get isBusy(): boolean {
+    return [...this.#runs].some(({ kind }) => kind === 'bgsave');
+  }
+
+  get info(): Fields {
+    const run = [...this.#runs].find(isInBackground);
+    return {
+      rdb_changes_since_last_save: this.#changes,
+      rdb_bgsave_in_progress: Number(run !== undefined),
+      rdb_last_bgsave_status: this.#hasFailed ? 'err' : 'ok',
+      rdb_last_bgsave_time_sec: this.#backgroundS,
+      rdb_current_bgsave_time_sec: run === undefined ? -1 : this.#secondsOf(run),
+      rdb_saves: this.#count,
+    };
+  }
+
+  save(kind: Kind): Promise<string> {
+    return this.#request(kind).then(() => '', messageOf);
+  }
+
+  cancel(): boolean {
+    return this.#abort(isInBackground);
+  }
+
+  writeBack(request: WriteBackRequest): Promise<SavedFiles> {
+    return this.#request('save', request);
+  }
+
+  async shutDown(clientId: number, mode: SaveAtStop, isForced: boolean): Promise<boolean> {
+    const isSaved = await this.#saveLast(mode, clientId);
+    if (isSaved || isForced) {
+      this.stop();
+      this.#parts.onShutdown();
+    } else if (!this.#isStopping) this.#host.admitClients();
+    return this.#isStopping;
+  }
+
+  /** Precedes a stop by a signal. Every write is in kvraft's own files, so a failed save does not prevent that. */
+  async leave(mode: SaveAtStop): Promise<void> {
+    if (this.#isStopping) return;
+    this.stop();
+    await this.#saveLast(mode);
+  }
+
+  /** Ends the saves by rule. */
+  stop(): void {
+    this.#isStopping = true;
+    this.#timer.cancel();
+  }
+
+  get #host(): RedisHost {
+    return this.#parts.server.redisHost();
+  }
+
+  get #changes(): number {
+    const { version } = this.#parts.server;
+    return this.#savedVersion === null ? Math.max(1, version) : version - this.#savedVersion;
+  }
+
+  /** Returns false if the save has failed. No client gets a reply to a write that the files lack. */
+  async #saveLast(mode: SaveAtStop, clientId?: number): Promise<boolean> {
+    const { volume, translation } = this.#parts;
+    await this.#host.drainClients(clientId);
+    this.#abort(({ kind }) => kind !== 'stop');
+    await Promise.allSettled([this.#last]);
+    const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
+    const isDue = this.#rules.length > 0 && (this.#changes > 0 || !exists);
+    if (mode === 'nosave' || (mode === 'default' && !isDue)) return true;
+    return (await this.save(mode === 'save' ? 'save' : 'stop')) === '';
+  }
+
+  readonly #checkRules = (): void => {
+    const { clock } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    const isDue = this.#rules.some(
+      ({ seconds, changes }) => this.#changes >= changes && nowMs - this.#savedMs >= 1_000 * seconds,
+    );
+    if (isDue && this.#runs.size === 0 && nowMs >= this.#rulesResumeMs) void this.save('rule');
+    this.#timer = clock.setTimer(CHECK_EVERY_MS, this.#checkRules);
+  };
+
+  /** Returns false if no save matches. */
+  #abort(matches: (run: Run) => boolean): boolean {
+    const runs = [...this.#runs].filter(matches);
+    for (const { controller } of runs) controller.abort();
+    return runs.length > 0;
+  }
+
+  readonly #inTurn = oneAtATime((run: Run, request?: WriteBackRequest) => this.#execute(run, request));
+
+  #request(kind: Kind, request?: WriteBackRequest): Promise<SavedFiles> {
+    // A save by rule can lack writes that this one must have.
+    this.#abort((run) => run.kind === 'rule');
+    const run = { kind, requestedMs: this.#parts.clock.monotonicMs(), controller: new AbortController() };
+    this.#runs.add(run);
+    this.#count++;
+    return (this.#last = this.#inTurn(run, request));
+  }
+
+  async #execute(run: Run, request: WriteBackRequest | undefined): Promise<SavedFiles> {
+    const { volume, translation, clock, logger } = this.#parts;
+    const { files, rdb } = translation;
+    const { signal } = run.controller;
+    const startMs = clock.monotonicMs();
+    let breakMsMin = 0;
+    try {
+      signal.throwIfAborted();
+      const { version, summary, warnings } = await saveFiles(volume, {
+        host: this.#host,
+        policy: SAVE_POLICIES[run.kind],
+        signal,
+        names: { ...files, isAppendOnly: files.isAppendOnly || request?.isAppendOnly === true },
+        choices: request?.choices ?? [],
+        rdbVersion: request?.rdbVersion ?? rdb.rdbVersion,
+        rdbListpacks: request?.rdbListpacks ?? rdb.rdbListpacks,
+      });
+      this.#savedVersion = version;
+      this.#savedMs = clock.monotonicMs();
+      this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
+      this.#hasFailed = false;
+      logger.succeeded('redis-dump');
+      logger.info({}, summary);
+      for (const warning of warnings) logger.warn({}, warning);
+      return { summary, warnings };
+    } catch (error) {
+      breakMsMin = RETRY_MS;
+      if (signal.aborted) throw new KvraftError('ABORTED', 'the save was cancelled');
+      this.#hasFailed = true;
+      logger.failed('redis-dump', 'the snapshot was not saved', { error: messageOf(error) });
+      const code = error instanceof KvraftError ? error.code : 'INVALID_CONFIG';
+      throw new KvraftError(code, `the snapshot was not saved: ${messageOf(error)}`, { cause: error });
+    } finally {
+      const nowMs = clock.monotonicMs();
+      this.#runs.delete(run);
+      this.#rulesResumeMs = nowMs + Math.max(breakMsMin, BREAK_FACTOR * (nowMs - startMs));
+      if (isInBackground(run)) this.#backgroundS = this.#secondsOf(run);
+    }
+  }
+
+  #secondsOf({ requestedMs }: Run): number {
+    return Math.floor((this.#parts.clock.monotonicMs() - requestedMs) / 1_000);
+  }
+}

@@ -1,0 +1,51 @@
+/** What the code that saves Redis's files needs from its server. */
+import { KvraftError } from '../../common/errors.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Store } from '../../replication/store/store.ts';
+import { stoppingMsMax } from '../listeners/socket-listener.ts';
+import type { RdbFormat, StateDump } from '../service/kv-service.ts';
+import type { Service } from '../service/service.ts';
+
+export interface DiskFacts {
+  /** Infinity if it is unknown. */
+  readonly freeBytes: number;
+  /** What the server keeps free, so that removing data still works. */
+  readonly reserveBytes: number;
+  readonly stateBytes: number;
+}
+
+export interface RedisHost {
+  /** Opens a dump with all acknowledged writes, which the caller has to close. */
+  openDump(format: RdbFormat): Promise<StateDump>;
+  disk(): DiskFacts;
+  /** A number that changes whenever a Redis client sends something. */
+  traffic(): number;
+  /** Answers the commands that have arrived, closes all Redis connections but this one, and refuses new ones until `admitClients`. */
+  drainClients(exceptId?: number): Promise<void>;
+  admitClients(): void;
+}
+
+interface HostParts {
+  readonly service: Service;
+  readonly store: Store;
+  readonly replica: { readonly reserve: { readonly reserveBytes: number } };
+  readonly clock: Clock;
+}
+
+export const redisHost = ({ service, store, replica, clock }: HostParts): RedisHost => ({
+  openDump: (format) =>
+    new Promise((resolve, reject) =>
+      service.backups.openDump(service.self, format, (dump) =>
+        dump instanceof KvraftError ? reject(dump) : resolve(dump),
+      ),
+    ),
+  disk: () => ({
+    freeBytes: store.files.freeBytes?.() ?? Infinity,
+    reserveBytes: replica.reserve.reserveBytes,
+    stateBytes: store.bytesOnDisk,
+  }),
+  traffic: () => service.redis.statistics.totals.reads,
+  drainClients: (exceptId) =>
+    new Promise((resolve) => service.redis.clients.drain(exceptId, clock, stoppingMsMax, resolve)),
+  admitClients: () => void (service.redis.clients.isDraining = false),
+});
