@@ -30,24 +30,16 @@ export interface Difference {
 export const differences: Readonly<Record<string, Difference>> = {
   Durability: {
     text: 'kvraft syncs every write to its own files, and reports that as `appendonly yes` with `appendfsync always`. It keeps the writes that Redis would lose in a crash or with `SHUTDOWN NOSAVE`.',
-    cases: { default: 'appendonly appendfsync', INFO: 'aof_enabled', reply: 'waitaof', data: 'SIGKILL' },
+    cases: {
+      default: 'appendonly appendfsync',
+      INFO: 'aof_enabled',
+      reply: 'waitaof',
+      data: 'SIGKILL SHUTDOWN-NOSAVE',
+    },
   },
   'Deleted files': {
     text: 'Deleting a snapshot does not delete the data.',
     cases: { data: 'deleted-snapshot' },
-  },
-  Snapshots: {
-    text: 'Only SAVE and BGSAVE write a snapshot: `save` rules and a stop do not, and INFO counts no unsaved changes. SHUTDOWN and `redis-cli --rdb` fail, CONFIG GET omits the location of the snapshot, and putting the latest snapshot back has no effect.',
-    cases: {
-      'missing parameter': 'dir dbfilename',
-      default: 'save',
-      directive: 'save dbfilename',
-      'ignored CONFIG SET': 'save',
-      INFO: 'unsaved-changes',
-      exit: 'SHUTDOWN*',
-      snapshot: 'save-rule --rdb SIGINT SIGTERM',
-      data: 'restore-after-flush',
-    },
   },
   'Append-only files': {
     text: 'BGREWRITEAOF is missing, and CONFIG GET omits the names of the append-only files.',
@@ -65,7 +57,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'kvraft replicates by itself, so it lacks the commands for that, and the parameters are absent or fixed.',
     cases: {
       'missing command':
-        'replicaof slaveof replconf psync failover migrate restore-asking clusterscan client|import-source',
+        'replicaof slaveof psync failover migrate restore-asking clusterscan client|import-source',
       reply: 'cluster|keyslot',
       'missing parameter':
         'cluster-* slot-* replica* slave* master* primary* min-*-max-lag dual-* propagation-* import-mode bind-source-addr',
