@@ -27,6 +27,7 @@ export interface ServerState {
   readonly uptimeMs: number;
   readonly walBytesOnDisk: number;
   readonly program?: string;
+  readonly redisDatabases?: number;
   /** The cluster version. Absent means 1. */
   readonly release?: number;
   /** What the cluster is waiting for before it raises its version, or an empty string. */
