@@ -105,10 +105,11 @@ const network: readonly Row[] = [
   translated(
     'client-output-buffer-limit',
     'the class `pubsub` [limits subscribers](limits.md#slow-subscribers); other clients are paused instead',
-    (settings, _value, { values }) => {
+    (settings, _value, { values, origin }) => {
       const limits = parseOutputLimits(values.join(' '));
-      settings.outputLimits =
-        typeof limits === 'string' ? refuse(limits) : { ...settings.outputLimits, ...limits };
+      if (typeof limits === 'string')
+        settings.warnings.push(`${origin}: ignoring client-output-buffer-limit: ${limits}`);
+      else settings.outputLimits = { ...settings.outputLimits, ...limits };
     },
   ),
   refused('rdma-port', /^0$/, 'kvraft has no RDMA: use port'),

@@ -79,6 +79,13 @@ test('each client-output-buffer-limit replaces only the limits of its classes', 
   });
 });
 
+test('an invalid client-output-buffer-limit is a warning, because earlier versions started with it', () => {
+  assert.match(
+    ofFile('client-output-buffer-limit pubsub much').warnings.join(),
+    /ignoring client-output-buffer-limit/,
+  );
+});
+
 test('a file can have a byte order mark and CRLF, and flags override it', () => {
   const text = '\ufeffPORT 1\r\n  # a "comment\r\nrequirepass "a b"\r\nreplicaof other 1\r\n';
   const { port, password } = ofFile(text, '--port', '2', '--replicaof', 'no', 'one');
