@@ -8,7 +8,7 @@ import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { asAdministrator } from './server.ts';
 
 const NO_FILE = error(
-  'ERR this server has no snapshot file: every write is already on disk; for a backup, use kvraft backup or redis-cli --rdb',
+  'ERR this server has no snapshot file: every write is already on disk; for a backup, use redis-cli --rdb, or kvraft backup',
 );
 const NO_SHUTDOWN = error(
   'ERR only kvraft redis-server accepts SHUTDOWN: send SIGTERM to this server instead',
