@@ -23,7 +23,6 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'operations/serve/admin-token.ts': [STEP],
   'operations/serve/initial-users.ts': ['restore-awaited'],
   'cli/serve/process-lifecycle.ts': ['server-down'],
-  'cli/serve/redis-server-command.ts': ['the caller gets the error'],
   'cli/serve/server-command.ts': [ADVICE, STEP],
   'common/tls/key-files.ts': ['certificate-expiring'],
   'common/tls/tls.ts': ['tls-optional'],
@@ -51,7 +50,8 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/security/cluster-secret.ts': [ADVICE, ADVICE],
   'server/security/reach.ts': [ADVICE],
   'server/service/access/failed-logins.ts': ['logins-failing'],
-  'server/service/refusals.ts': ['requests-refused'],
+  'server/service/redis/inert-parameters.ts': [ADVICE],
+  'server/service/refusals.ts': ['requests-refused', 'requests-refused'],
 };
 
 const DIRECTORIES = [
