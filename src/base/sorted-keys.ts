@@ -95,3 +95,9 @@ export function lowerBound(keys: readonly string[], key: string): number {
   }
   return low;
 }
+
+export function commonPrefix(a: string, b: string): string {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return a.slice(0, length);
+}

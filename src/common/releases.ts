@@ -175,6 +175,8 @@ const FEATURES = {
 
   /** The state records up to which version the history has changes of keys outside caches. */
   briefHistory: 6,
+  /** The state records when ranges of keys last changed, so that an idle watch can resume from a compacted version. */
+  quietRanges: 6,
   /** A role can allow administrative Redis commands. */
   allowedCommands: 6,
   /** `redis.acl_check_cmd` checks the subcommands of SLOWLOG and LATENCY, and knows all commands that require an administrator. */

@@ -1,4 +1,5 @@
 /** Finds flushes and mass deletions while a log is replayed, so that an operator can pick the moment before one. */
+import { commonPrefix } from '../../base/sorted-keys.ts';
 import { createHash } from 'node:crypto';
 import type { BatchCommand, Op } from '../../api/ops.ts';
 import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
@@ -284,10 +285,4 @@ function rangePrefix(op: Op): string {
     .filter(({ right }) => right === 'write')
     .map(({ range: { start, end } }) => (end === prefixEnd(start) ? start : commonPrefix(start, end ?? '')));
   return prefixes.reduce(commonPrefix, prefixes[0] ?? '');
-}
-
-function commonPrefix(a: string, b: string): string {
-  let length = 0;
-  while (length < a.length && a[length] === b[length]) length++;
-  return a.slice(0, length);
 }

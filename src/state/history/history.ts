@@ -13,6 +13,7 @@ import { cursorAt, GAP, mergeLogs, type ScanCursor } from './merged-scan.ts';
 import type { Moment } from './moment.ts';
 import type { HistoryEntry, KeyEntry } from './segment.ts';
 import { LastingChanges } from './lasting-changes.ts';
+import { QuietRanges } from './quiet-ranges.ts';
 import { type HistoryScope, isInRedisShare, type Share } from '../format/history-shares.ts';
 
 /** How much history to keep. The leader's limits apply to all servers. */
@@ -79,6 +80,7 @@ const EMPTY_STORE: StartState = { version: 0, goneThroughMs: 0, flushedThrough: 
 export class History {
   readonly main: HistoryLog;
   readonly redis: HistoryLog;
+  readonly quiet: QuietRanges;
   readonly #cache = new HistoryCache();
   readonly #release: () => number;
   readonly #configured: HistoryLimits;
@@ -117,6 +119,7 @@ export class History {
     this.redis = new HistoryLog(storage, this.#cache, 'redis', this.#sizes);
     this.#redisCompaction = new MetadataEntry(storage, hash, 'redisCompaction');
     this.#lasting = new LastingChanges(storage);
+    this.quiet = new QuietRanges(storage);
   }
 
   /** The history of all keys before this version has been compacted. The state hash covers this number. */
@@ -180,6 +183,7 @@ export class History {
   /** Starts a new, empty history at this state. */
   begin(state: StartState): void {
     this.compactedTo = state.version + 1;
+    this.quiet.restart(state.version);
     this.main.restart(state);
     if (this.redis.isOn) this.redis.restart(state);
     this.#continueAt(state);
@@ -202,14 +206,19 @@ export class History {
       log.hide(this.version);
     }
     log.append(type, key, before, this);
-    if (takesVersion(type)) this.version++;
+    if (takesVersion(type)) {
+      this.version++;
+      if (log === this.main && key !== '') this.quiet.changed(key, this.version, this.compactedTo);
+    }
     if (!isBrief && (takesVersion(type) || name === 'purge')) {
       // A flush or an announcement has no key, and can hide keys of both shares.
       if (log === this.main) this.#lasting.main = this.version;
       if (log === this.redis || key === '') this.#lasting.redis = this.version;
     }
-    if (name === 'flush' || (name === 'announcement' && before !== undefined))
+    if (name === 'flush' || (name === 'announcement' && before !== undefined)) {
       for (const each of [this.main, this.redis]) each.hide(this.version);
+      this.quiet.forgetBefore(this.version + 1);
+    }
   }
 
   /** With `hasSmallFiles`, this server keeps little that is compacted. With `isShrinking`, it compacts regardless of the limits if it leads. */
@@ -391,12 +400,14 @@ export class History {
     this.main.save();
     this.redis.save();
     if (supports(this.#release(), 'briefHistory')) this.#lasting.save();
+    if (supports(this.#release(), 'quietRanges')) this.quiet.save();
   }
 
   /** Loads the history that was saved with this state. See `HistoryLog.load`. */
   load(state: StartState, compactedTo: number): void {
     this.#redisCompaction.load();
     this.#lasting.load(state.version);
+    this.quiet.load(state.version);
     this.compactedTo = compactedTo;
     this.main.load(state);
     this.redis.load(state);

@@ -601,7 +601,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     if ((command.access ?? 0) !== this.#parts.access.version) return { status: 'access-changed' };
     if (command.command !== 'compact') return this.#parts.restore.run(command, stampMs);
     const versionMax = this.version + Number(supports(this.#release, 'fullCompaction'));
-    if (command.version <= versionMax) this.#parts.known.compact(command.version);
+    if (command.version <= versionMax) this.#parts.known.compactOnRequest(command.version);
     if (!this.withheld.isEmpty) this.#parts.sessions.forgetOverdueValues(stampMs);
     return { status: 'compacted', version: this.oldestVersionIn('main') };
   }

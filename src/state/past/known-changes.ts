@@ -64,6 +64,13 @@ export class KnownChanges {
     if (history.compactedTo > this.#log.last + 1) this.#log.restart(history.compactedTo - 1);
   }
 
+  /** Like `compact`. As in etcd, it also ends the watches from earlier versions that have missed nothing. */
+  compactOnRequest(version: number): void {
+    const { history } = this.#parts;
+    this.compact(version);
+    history.quiet.forgetBefore(Math.min(version, history.compactedTo));
+  }
+
   get #version(): number {
     const { history } = this.#parts;
     return history.isOn ? history.version : this.#log.last;

@@ -1,9 +1,10 @@
+import type { KeyRange } from '../../api/transaction.ts';
 import { supports } from '../../common/releases.ts';
 import { historyOf } from '../format/records.ts';
 import { entryType, removesKey } from '../format/entry-log.ts';
 import type { History } from '../history/history.ts';
 import { OldKeys, type HistoryParts } from './old-keys.ts';
-import { type HistoryScope, scopeOfKey } from '../format/history-shares.ts';
+import { type HistoryScope, scopeOf, scopeOfKey } from '../format/history-shares.ts';
 
 /**
  * The store as a sequence of whole states, which is how etcd clients see it. Every change has a version of its own, so a version
@@ -73,6 +74,16 @@ export class Revisions {
     if (version > this.#store.version) return 'future';
     if (version < this.#oldestIn(scope)) return 'compacted';
     return version === 0 ? 1 : (this.#history.transactionOf(version).first ?? 'compacted');
+  }
+
+  /** Like `firstChangeAt`, but skips a compacted part of the history in which these keys have not changed. */
+  firstChangeOf(ranges: readonly KeyRange[], version: number): number | 'compacted' | 'future' {
+    const scope = scopeOf(ranges);
+    const first = this.firstChangeAt(version, scope);
+    if (first !== 'compacted' || scope !== 'main' || !this.#history.isOn) return first;
+    const oldest = this.oldestWatchable(scope);
+    if (!this.#history.quiet.isQuiet(ranges, version, oldest)) return 'compacted';
+    return oldest > this.#store.version ? oldest : this.firstChangeAt(oldest, scope);
   }
 
   /** The latest state without this key. Returns null if the key has existed throughout the history. */

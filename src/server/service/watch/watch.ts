@@ -2,7 +2,6 @@ import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { KeyRange } from '../../../api/access-change.ts';
 import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
-import { scopeOf } from '../../../state/format/history-shares.ts';
 import type { Principal } from '../access/principal.ts';
 import type { AccessRequest } from '../requests.ts';
 import type { Watcher, WatchHub } from './hub.ts';
@@ -167,7 +166,7 @@ export class Watch<P extends Page = Page> implements Watcher, Cursor {
   /** Moves to the first change of the transaction at `start`. Until that is applied, the watch waits at the end and seeks again. */
   #seekTransaction(): KvraftError | null {
     const { machine } = this.hub;
-    const first = machine.revisions.firstChangeAt(this.start, scopeOf(this.ranges));
+    const first = machine.revisions.firstChangeOf(this.ranges, this.start);
     if (first === 'compacted') return compacted(this.start);
     this.#isSeeking = first === 'future';
     this.next = first === 'future' ? machine.version + 1 : first;
