@@ -16,13 +16,15 @@ interface FactsContext {
   readonly clock: Clock;
   readonly admission: Admission;
   readonly machine: KvStateMachine;
+  readonly config: { readonly clientThreads: number };
 }
 
 /** The server statistics that the memcached `stats` command reports, under memcached's names. */
 export function memcachedFacts(port: number, context: FactsContext): MemcachedFacts {
-  const { service, clock, admission, machine } = context;
+  const { service, clock, admission, machine, config } = context;
   const startedMs = clock.monotonicMs();
   const evictions = () => [...machine.quotas].flatMap(({ eviction }) => eviction ?? []);
+  const bytesMax = (): number => machine.quotas.find('')?.limits.bytes ?? 0;
   return {
     items: () => machine.keyCount,
     evictions: () => evictions().reduce((sum, { evicted }) => sum + evicted, 0),
@@ -39,13 +41,13 @@ export function memcachedFacts(port: number, context: FactsContext): MemcachedFa
         ['rusage_system', seconds(systemCPUTime)],
         ['max_connections', admission.connectionsMax],
         ['curr_connections', admission.connections],
-        ['limit_maxbytes', 0],
+        ['limit_maxbytes', bytesMax()],
         ['accepting_conns', 1],
-        ['threads', 1],
+        ['threads', config.clientThreads + 1],
       ];
     },
     settings: () => [
-      ['maxbytes', 0],
+      ['maxbytes', bytesMax()],
       ['maxconns', admission.connectionsMax],
       ['tcpport', port],
       ['udpport', 0],

@@ -165,6 +165,7 @@ test('statistics count requests until they are reset', () => {
   ]) {
     assert(stats.includes(`STAT ${stat}\r\n`), stat);
   }
+  assert.match(bench.ask('stats slabs\r\n'), /total_malloced [1-9]/);
   assert.equal(bench.ask('stats reset\r\n'), 'RESET\r\n');
   assert.match(bench.ask('stats\r\n'), /STAT cmd_get 0\r\n.*END\r\n$/s);
   assert.equal(bench.ask('stats items\r\nstats nothing\r\n'), 'STAT items:1:number 3\r\nEND\r\nERROR\r\n');

@@ -1,3 +1,4 @@
+import { memoryUsage } from '../../../base/memory-usage.ts';
 import type { MemcachedRequest } from './wire/memcached-requests.ts';
 import type { WriteResult } from '../../service/kv-service.ts';
 
@@ -115,7 +116,7 @@ export class MemcachedStats {
         return [
           ...this.#hasItems(['1:used_chunks', items]),
           ['active_slabs', items > 0 ? 1 : 0],
-          ['total_malloced', 0],
+          ['total_malloced', memoryUsage().rss],
         ];
       case 'sizes':
         return [['sizes_status', 'disabled']];

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Redis } from '#test/support/state/redis/redis.js';
+import { nodeClock } from '../../base/node-clock.ts';
+import { memcachedFacts } from './memcached-facts.ts';
+
+test('stats reports the quota on all keys, and the threads', () => {
+  const store = new Redis();
+  const context = {
+    clock: nodeClock,
+    admission: {},
+    machine: store.opened.machine,
+    config: { clientThreads: 2 },
+  };
+  const facts = memcachedFacts(0, context as Parameters<typeof memcachedFacts>[1]);
+  const stats = (): unknown[] =>
+    ['limit_maxbytes', 'threads'].map((name) => new Map(facts.general()).get(name));
+  assert.deepEqual(stats(), [0, 3]);
+  store.client.do(store.nowMs, { op: 'access', change: { action: 'set-quota', prefix: '', bytes: 4_096 } });
+  assert.deepEqual(stats(), [4_096, 3]);
+});
