@@ -46,6 +46,22 @@ if [ $# = 0 ] || [ "$1" = --use-data ] || [ "$1" = --skip-unsupported ]; then
   [ -z "$found" ] || refuse "this image does not read these settings of Bitnami's. Give the container the command" \
     "redis-server --appendonly yes --requirepass <password>, and replace them:$found"
   set -- ${REDIS_ARGS-} ${REDIS_EXTRA_FLAGS-} "$@"
+  for row in OVERRIDES_FILE=include PORT_NUMBER=port AOF_ENABLED=appendonly; do
+    value=$(setting "${row%=*}")
+    [ -z "$value" ] || set -- "--${row#*=}" "$value" "$@"
+  done
+  rules=$(setting RDB_POLICY | tr '#' ' ')
+  case $rules/$(setting RDB_POLICY_DISABLED) in
+    ?*/* | /[yYtT1]*) set -- --save "$rules" "$@" ;;
+  esac
+  directory=$(setting DATA_DIR)
+  case ${directory%/} in
+    '' | /data) ;;
+    # Version 0.5 did not read this variable.
+    *) if [ -e /data/kvraft ]; then
+      note "ignoring REDIS_DATA_DIR, because this server already has its data in /data"
+    else set -- --dir "$directory" "$@"; fi ;;
+  esac
   [ -z "$password_file" ] || password=$(cat "$password_file")
   if [ -n "$password$password_file" ]; then
     [ -n "$password" ] || refuse "the password file $password_file is empty"

@@ -41,6 +41,11 @@ const starts: readonly Start[] = [
   ...Object.entries(UNSUPPORTED).flatMap(([name, values]) =>
     values.map((value) => ({ environment: { [`REDIS_${name}`]: value } })),
   ),
+  {
+    environment: { REDIS_PORT_NUMBER: '6380', VALKEY_AOF_ENABLED: 'yes', REDIS_OVERRIDES_FILE: 'more.conf' },
+  },
+  { environment: { REDIS_RDB_POLICY: '900#1 600#5', REDIS_DATA_DIR: '/var/lib/redis' } },
+  { environment: { REDIS_RDB_POLICY_DISABLED: 'yes' } },
   { environment: { VALKEY_TLS_ENABLED: 'yes' } },
   { environment: { REDIS_TLS_ENABLED: 'yes' }, command: ['--port', '7000'] },
 ];
