@@ -1,6 +1,7 @@
 /**
  * Listeners and background tasks have no caller to return an error to, so they report their outcomes here. A failure is
- * logged, and one that lasts or repeats is also part of the status, where it becomes the problem `task-failing`.
+ * logged, and one that lasts or repeats is also part of the status, where it becomes the problem `task-failing`. So is a setting that has
+ * no effect, as the problem `setting-ignored`.
  */
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
@@ -38,6 +39,8 @@ interface Series {
 }
 
 const CAUSE_CHARS_MAX = 500;
+/** Clients can choose the names of some settings. */
+const IGNORED_MAX = 64;
 
 const keyOf = (task: Task, { peer, step }: Instance): string => `${task} ${peer} ${step}`;
 
@@ -47,6 +50,7 @@ export class FailureLog implements Logger {
   readonly #clock: Clock;
   readonly #reasons: ReasonLog;
   readonly #series = new Map<string, Series>();
+  readonly #ignored = new Map<string, string>();
 
   /** Returns the logger itself if it is a `FailureLog`, so that all components of a server share one. */
   static of(logger: Logger, clock: Clock): FailureLog {
@@ -92,6 +96,23 @@ export class FailureLog implements Logger {
   forget(task?: Task): void {
     for (const [key, { failure }] of this.#series)
       if (task === undefined || failure.task === task) this.#end(key);
+  }
+
+  /** One message for each setting that the server has accepted, but does not apply as it was given. */
+  get ignored(): string[] {
+    return [...this.#ignored.values()];
+  }
+
+  /** Logs the message unless it is a repetition. Administrators see it in the status until the setting is `applied`. */
+  ignoring(setting: string, message: string): void {
+    const before = this.#ignored.get(setting);
+    if (before === message || (before === undefined && this.#ignored.size >= IGNORED_MAX)) return;
+    this.#ignored.set(setting, message);
+    this.#output.warn({}, message);
+  }
+
+  applied(setting: string): void {
+    this.#ignored.delete(setting);
   }
 
   debug(fields: object, message: string): void {

@@ -12,7 +12,7 @@ const SHARE = 1 / 4;
 
 type Space = Pick<StatsFs, 'type' | 'bsize' | 'blocks' | 'bfree'>;
 
-const isTmpfs = ({ type }: Space): boolean => process.platform === 'linux' && type === TMPFS_MAGIC;
+export const isTmpfs = ({ type }: Space): boolean => process.platform === 'linux' && type === TMPFS_MAGIC;
 
 /** A tmpfs without a size limit reports no blocks. */
 const sizeOf = ({ blocks, bsize }: Space): number => blocks * bsize || Infinity;

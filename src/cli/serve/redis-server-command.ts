@@ -1,11 +1,15 @@
+import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { imageLayout } from '../../operations/config/layout.ts';
 import type { Translation } from '../../operations/redis-server/translate.ts';
 import { ALONE } from '../../server/runtime/start-alone.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
 import { createLogger } from '../terminal/logger.ts';
+import { ignoreSignals } from '../terminal/signals.ts';
+import { asDaemon } from './daemon.ts';
 import { die } from './process-lifecycle.ts';
 import { serve } from './serve.ts';
 
@@ -39,13 +43,24 @@ async function run(args: readonly string[], command: Command): Promise<void> {
     return console.log(`Redis server v=${REDIS_VERSION} kvraft=${programVersion}`);
   const { translate } = await import('../../operations/redis-server/translate.ts');
   const translation = translate(args, process.cwd(), imageLayout(process.env) !== null);
-  await (translation.writesBack ? runWriteBack : serveRedis)(translation);
+  if (translation.writesBack) return runWriteBack(translation);
+  // Redis survives the first and the last. SIGUSR1, which log rotation sends to other servers, would open the debugger.
+  ignoreSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2']);
+  if (!translation.isDaemon) return serveRedis(translation);
+  if (first === '-' || args.at(-1) === '-')
+    throw new KvraftError(
+      'INVALID_CONFIG',
+      'a server in the background cannot read standard input: name a file, or remove --daemonize yes',
+    );
+  await asDaemon(() => serveRedis(translation));
 }
 
 async function serveRedis(translation: Translation): Promise<void> {
   const { prepareRedis } = await import('../../operations/redis-server/serve-redis.ts');
   const { start, open } = await prepareRedis(translation);
-  await serve(ALONE, process.env['KVRAFT_LOG_LEVEL'] ?? translation.logLevel, start);
+  const { logLevel, logFile, directory } = translation;
+  const file = logFile === '' ? undefined : resolve(directory, logFile);
+  await serve(ALONE, process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, start, file);
   // Only now does the process manage its heap, which a load needs.
   await open();
 }

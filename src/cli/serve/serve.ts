@@ -11,8 +11,9 @@ export async function serve(
   id: number,
   logLevel: string,
   start: (incarnation: ServerIncarnation) => Promise<Served>,
+  logFile?: string,
 ): Promise<void> {
-  const logger = await createLogger({ server: id, level: logLevel });
+  const logger = await createLogger({ server: id, level: logLevel, file: logFile });
   process.on('uncaughtException', (error) => containUncaught(error) || die(logger, error));
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });

@@ -1,7 +1,8 @@
-import { constants, fstatSync, openSync } from 'node:fs';
+import { appendFileSync, closeSync, constants, fstatSync, openSync } from 'node:fs';
 import { pino, type DestinationStream } from 'pino';
 import { escapeControls } from '../../base/escape.ts';
 import type { Logger } from '../../base/logger.ts';
+import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 
@@ -15,17 +16,45 @@ export interface LoggerOptions {
   readonly server?: number;
   readonly monitor?: number;
   readonly level: string;
+  /** A file that gets the JSON lines too. */
+  readonly file?: string | undefined;
 }
 
 /** Logs to standard error as JSON lines, or in a human-readable format on a terminal. */
-export async function createLogger({ level, ...base }: LoggerOptions): Promise<Logger> {
+export async function createLogger({ level, file, ...base }: LoggerOptions): Promise<Logger> {
   const output = openLogOutput(() => logger);
   const readable = process.stderr.isTTY ? await readableLine(base) : null;
-  const write = (line: string): void =>
+  const append = file === undefined ? null : appendingTo(file, () => logger);
+  const write = (line: string): void => {
     output.write(readable === null ? escapeControls(line) : readable(line));
+    append?.(escapeControls(line));
+  };
   const options = { level, base, timestamp: pino.stdTimeFunctions.isoTime };
   const logger: FailureLog = FailureLog.of(pino(options, { write }), nodeClock);
   return logger;
+}
+
+/** Opens the file for each line, as Redis does, so that a rotation needs no signal. */
+function appendingTo(file: string, logger: () => FailureLog): (line: string) => void {
+  const { O_WRONLY, O_APPEND, O_CREAT, O_NONBLOCK } = constants;
+  const flag = O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK;
+  let isFailing = false;
+  return (line) => {
+    try {
+      const descriptor = openSync(file, flag);
+      try {
+        appendFileSync(descriptor, line);
+      } finally {
+        closeSync(descriptor);
+      }
+      isFailing = false;
+      logger().applied('logfile');
+    } catch (error) {
+      if (isFailing) return;
+      isFailing = true;
+      logger().ignoring('logfile', `cannot write to the logfile: ${messageOf(error)}`);
+    }
+  };
 }
 
 async function readableLine(base: object): Promise<(line: string) => string> {

@@ -31,7 +31,17 @@ export const ignoredSignals: readonly NodeJS.Signals[] = (() => {
   return ENDING_SIGNALS.filter((signal) => (mask >> BigInt(constants.signals[signal] - 1)) & 1n);
 })();
 
+const unhandled = new Set<NodeJS.Signals>();
+
 const ignore = (): void => undefined;
+
+/** From now on, these signals have no effect, and `onSignals` leaves them out. */
+export function ignoreSignals(signals: readonly NodeJS.Signals[]): void {
+  for (const signal of signals) {
+    unhandled.add(signal);
+    process.off(signal, end).on(signal, ignore);
+  }
+}
 
 /**
  * Exits on a signal. PID 1 in a container needs this handler, because the kernel does not deliver signals
@@ -41,7 +51,7 @@ const end = (signal: NodeJS.Signals): never => process.exit(signalExitCode(signa
 
 /** Installs the default signal handlers for all commands. Call it once, before anything else. */
 export function prepareSignals(): void {
-  for (const signal of ignoredSignals) process.on(signal, ignore);
+  ignoreSignals(ignoredSignals);
   if (process.pid === 1) for (const signal of notIgnored(STOP_SIGNALS)) process.on(signal, end);
 }
 
@@ -66,4 +76,4 @@ export function endBy(signal: NodeJS.Signals): never {
 }
 
 const notIgnored = (signals: readonly NodeJS.Signals[]): NodeJS.Signals[] =>
-  signals.filter((signal) => !ignoredSignals.includes(signal));
+  signals.filter((signal) => !unhandled.has(signal));

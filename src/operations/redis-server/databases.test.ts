@@ -12,6 +12,8 @@ import { RELEASE, releaseOf } from '../../common/releases.ts';
 import { DatabaseMap } from '../../migration/database-map.ts';
 import { loadRedisData, type RedisLoadOptions } from '../../migration/load/load-redis-data.ts';
 import { readDeclarations } from './acl-file.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { FailureLog } from '../../common/failure-log.ts';
 import { usersOf } from './acl.ts';
 import { applyDatabases, inAllDatabases, prepareDatabases } from './databases.ts';
 import { translate } from './translate.ts';
@@ -23,8 +25,8 @@ const loggerTo = (warnings: string[]): Logger => ({
 
 /** Resolves with the number of databases, followed by any warning. */
 async function applied(client: Client, wanted: number, release = RELEASE): Promise<string> {
-  const warnings: string[] = [];
-  return [await applyDatabases(client, release, wanted, loggerTo(warnings)), ...warnings].join(' ');
+  const logger = FailureLog.of(silentLogger, nodeClock);
+  return [await applyDatabases(client, release, wanted, logger), ...logger.ignored].join(' ');
 }
 
 function loadCommands(

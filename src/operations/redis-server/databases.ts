@@ -11,6 +11,7 @@ import { redisOf } from '../../client/collections.ts';
 import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { hasCode } from '../../common/errors.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
 import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import { databaseSizes } from '../../migration/redis/import-target.ts';
@@ -35,10 +36,10 @@ export async function applyDatabases(
   client: Client,
   release: number,
   wanted: number,
-  logger: Logger,
+  logger: FailureLog,
 ): Promise<number> {
   const { count, warning } = await setDatabases(client, release, wanted);
-  if (warning !== null) logger.warn({}, warning);
+  if (warning !== null) logger.ignoring('databases', warning);
   return count;
 }
 

@@ -4,6 +4,7 @@ import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { PORT_MAX } from '../../server/config/listeners.ts';
 import { parseMaxmemory } from '../../server/protocols/redis/commands/maxmemory.ts';
 import { parseOutputLimits } from '../../server/protocols/redis/commands/output-limits.ts';
+import { SLOW_LOG_ALIASES, slowLogMin } from '../../server/protocols/redis/commands/parameters.ts';
 import { FILE_TUNING, INTERNALS } from '../../server/protocols/redis/commands/tuning.ts';
 import { parseSaveRules } from '../../server/protocols/redis/snapshots.ts';
 import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
@@ -21,7 +22,7 @@ export interface Row {
   readonly text: string;
   /** Matches the values that ask for what kvraft does anyway, which it accepts silently. */
   readonly unless?: RegExp;
-  /** Whether the log repeats the text, because the user may have to act on it. */
+  /** Whether the log and the status repeat the text, because the user may have to act on it. */
   readonly warns?: true;
   /** Applies the first value. Throws with a reason. */
   readonly apply?: (settings: Settings, value: string, directive: Directive) => unknown;
@@ -46,6 +47,24 @@ const refused = (names: string, unless: RegExp | null, text: string): Row => ({
   ...(unless !== null && { unless }),
 });
 
+/** For an invalid value with which earlier versions started. */
+function ignoreValue({ warnings }: Settings, { name, origin }: Directive, reason: string): void {
+  warnings.set(name, `${origin}: ignoring ${name}: ${reason}`);
+}
+
+/** A directive with a number that earlier versions did not check. */
+const numeric = (
+  names: string,
+  text: string,
+  [min, max]: readonly [number, number],
+  set: (settings: Settings, amount: number, name: string) => unknown,
+): Row =>
+  translated(names, text, (settings, value, directive) =>
+    /^-?\d+$/.test(value) && Number(value) >= min && Number(value) <= max
+      ? set(settings, Number(value), directive.name)
+      : ignoreValue(settings, directive, `expected a number from ${min} to ${max}`),
+  );
+
 const ANY = [1, Infinity] as const;
 
 /** The least and the most values of the directives that do not take exactly one. */
@@ -67,6 +86,9 @@ export const ARITIES = new Map<string, readonly [min: number, max: number]>([
 ]);
 
 const LOG_LEVELS = { debug: 'debug', verbose: 'info', notice: 'info', warning: 'warn', nothing: 'silent' };
+/** The limits of Linux. */
+const KEEP_ALIVE_SECONDS_MAX = 32_767;
+const BACKLOG_MAX = 2 ** 31 - 1;
 const CONNECTIONS_MAX = 1_000_000;
 /** The server needs connections of its own while it starts. */
 const CONNECTIONS_MIN = 4;
@@ -105,12 +127,23 @@ const network: readonly Row[] = [
   translated(
     'client-output-buffer-limit',
     'the class `pubsub` [limits subscribers](limits.md#slow-subscribers); other clients are paused instead',
-    (settings, _value, { values, origin }) => {
-      const limits = parseOutputLimits(values.join(' '));
-      if (typeof limits === 'string')
-        settings.warnings.push(`${origin}: ignoring client-output-buffer-limit: ${limits}`);
+    (settings, _value, directive) => {
+      const limits = parseOutputLimits(directive.values.join(' '));
+      if (typeof limits === 'string') ignoreValue(settings, directive, limits);
       else settings.outputLimits = { ...settings.outputLimits, ...limits };
     },
+  ),
+  numeric(
+    'tcp-keepalive',
+    'the idle time before a keep-alive probe; the default is 60',
+    [0, KEEP_ALIVE_SECONDS_MAX],
+    ({ tcp }, seconds) => (tcp.keepAliveMs = 1_000 * seconds),
+  ),
+  numeric(
+    'tcp-backlog',
+    'the length of the queue of new connections, which is at least 1,024',
+    [0, BACKLOG_MAX],
+    ({ tcp }, length) => (tcp.backlog = length),
   ),
   refused('rdma-port', /^0$/, 'kvraft has no RDMA: use port'),
   refused('client-default-resp', /^2$/, 'connections start with RESP2: let clients send HELLO 3'),
@@ -216,11 +249,10 @@ const data: readonly Row[] = [
   translated(
     'save',
     'when to [save a snapshot](#snapshots); with `""` and no append-only file, [turns the history off](#without-persistence)',
-    (settings, _value, { values, origin }) => {
-      const rules = parseSaveRules(values.flatMap((value) => splitLine(value) ?? value));
+    (settings, _value, directive) => {
+      const rules = parseSaveRules(directive.values.flatMap((value) => splitLine(value) ?? value));
       const earlier = settings.saveRules === DEFAULT_SAVE_RULES ? [] : settings.saveRules;
-      if (rules === null)
-        settings.warnings.push(`${origin}: ignoring save: expected pairs of seconds and changes`);
+      if (rules === null) ignoreValue(settings, directive, 'expected pairs of seconds and changes');
       else settings.saveRules = rules.length === 0 ? [] : [...earlier, ...rules];
     },
   ),
@@ -258,8 +290,22 @@ const data: readonly Row[] = [
     'slowlog-log-slower-than slowlog-max-len latency-monitor-threshold',
     'as with CONFIG SET',
     ({ slowLog }, value, { name }) => {
-      slowLog[name] = integer(value, name === 'slowlog-log-slower-than' ? -1 : 0);
+      slowLog[name] = integer(value, slowLogMin(name));
     },
+  ),
+  ...Object.entries(SLOW_LOG_ALIASES).map(([alias, name]) =>
+    numeric(
+      alias,
+      `the same as \`${name}\``,
+      [slowLogMin(name), Number.MAX_SAFE_INTEGER],
+      ({ slowLog }, amount) => (slowLog[name] = amount),
+    ),
+  ),
+  numeric(
+    'tracking-table-max-keys',
+    'as with CONFIG SET',
+    [0, SETTINGS.redisTrackedKeysMax.max],
+    (settings, count) => (settings.trackedKeysMax = count),
   ),
   translated(
     'databases',
@@ -299,23 +345,61 @@ const operation: readonly Row[] = [
   translated('loglevel', 'the level of the log', (settings, value) => {
     settings.logLevel = LOG_LEVELS[oneOf(value, ['debug', 'verbose', 'notice', 'warning', 'nothing'])];
   }),
-  warned('logfile syslog-enabled', /^(no|\/dev\/std(out|err))?$/i, 'kvraft logs to standard error'),
-  {
-    ...warned('daemonize', /^no$/i, 'kvraft stays in the foreground'),
-    // Packages set it in their files by default, but a script that passes the flag would wait forever.
-    apply: (_settings, value, { origin }) =>
-      isYes(value) &&
-      origin === COMMAND_LINE &&
-      refuse('kvraft stays in the foreground: remove the flag, and end the command with &'),
-  },
+  translated('logfile', 'a file that gets the log, as well as standard error', (settings, value) => {
+    settings.logFile = /^\/(dev\/(std(out|err)|fd\/[12])|proc\/(self|1)\/fd\/[12])$/.test(value)
+      ? ''
+      : decodeUtf8(value);
+  }),
+  translated(
+    'pidfile',
+    'a file with the id of the process',
+    (settings, value) => (settings.pidFile = decodeUtf8(value)),
+  ),
+  warned('syslog-enabled', /^no$/i, 'kvraft logs to standard error, and to `logfile`'),
+  warned('oom-score-adj', /^no$/i, 'set it for the process instead, as with `OOMScoreAdjust` in systemd'),
+  warned('availability-zone', /^$/, 'kvraft reports no zone to clients'),
+  warned('locale-collate', /^(C|POSIX)?$/, 'SORT and scripts compare strings by their bytes'),
+  warned(
+    'lua-time-limit busy-reply-threshold',
+    /^5000$/,
+    'scripts have a work budget instead: see the setting `redisWorkMsMax`',
+  ),
+  warned(
+    'client-query-buffer-limit',
+    /^(1gb|1073741824)$/i,
+    'use the setting `redisCommandBytesMax` instead',
+  ),
+  warned('maxmemory-clients', /^0$/, "the server's own memory limit applies to clients"),
+  warned('acllog-max-len', /^128$/, 'ACL LOG keeps 128 entries'),
+  warned(
+    'latency-tracking latency-tracking-info-percentiles',
+    /^(yes|50 99 99\.9)$/i,
+    'INFO always has the percentiles 50, 99 and 99.9',
+  ),
+  translated(
+    'daemonize',
+    'as a flag, [runs the server in the background](#the-process)',
+    (settings, value, directive) => {
+      // Packages set it in their files, and units that run earlier versions with those files expect the foreground.
+      const isOn = isYes(value);
+      settings.isDaemon = isOn && directive.origin === COMMAND_LINE;
+      if (isOn === settings.isDaemon) settings.warnings.delete('daemonize');
+      else
+        ignoreValue(
+          settings,
+          directive,
+          'kvraft stays in the foreground, unless its command has --daemonize yes',
+        );
+    },
+  ),
   {
     ...warned('supervised', /^no$/i, 'kvraft does not notify a supervisor: under systemd, use `Type=exec`'),
     apply: (settings, value) => (settings.isSupervised = /^(systemd|auto)$/i.test(value)),
   },
   ignored(
-    `pidfile syslog-* log-format log-timestamp-format always-show-logo set-proc-title proc-title-template crash-* oom-score-adj
+    `syslog-* log-format log-timestamp-format always-show-logo set-proc-title proc-title-template crash-*
     oom-score-adj-values disable-thp *-cpulist *_cpulist shutdown-* ignore-warnings use-exit-on-panic watchdog-period debug-context
-    req-res-logfile availability-zone extended-redis-compatibility locale-collate`,
+    req-res-logfile extended-redis-compatibility`,
     'they configure the process of Redis',
   ),
   ignored(FILE_TUNING, 'kvraft syncs every write to its own files, and validates all that it loads'),
@@ -325,11 +409,7 @@ const operation: readonly Row[] = [
     'they apply only to connections between Redis servers, which kvraft neither opens nor accepts',
   ),
   ignored(`${INTERNALS} rdma-*`, 'they tune the internals of Redis'),
-  ignored(
-    `client-query-buffer-limit maxmemory-clients lua-time-limit busy-reply-threshold
-    tracking-table-max-keys acllog-max-len latency-tracking latency-tracking-info-percentiles slowlog-entry-* commandlog-*`,
-    'kvraft has [its own limits](limits.md#redis)',
-  ),
+  ignored('slowlog-entry-* commandlog-*', 'kvraft has its own limits for the slow log, and no COMMANDLOG'),
 ];
 
 /** Redis does not have these. */

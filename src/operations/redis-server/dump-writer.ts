@@ -28,6 +28,7 @@ export const SAVE_POLICIES = {
   rule: { pauseFactor: 3, reserves: SHORT_BELOW, isAutomatic: true },
   stop: { pauseFactor: 0, reserves: SHORT_BELOW, isAutomatic: true },
   bgsave: { pauseFactor: 1, reserves: 1, isAutomatic: false },
+  rewrite: { pauseFactor: 1, reserves: 1, isAutomatic: false },
   save: { pauseFactor: 0, reserves: 1, isAutomatic: false },
   /** The write-back of a stopped server. */
   offline: { pauseFactor: 0, reserves: 0, isAutomatic: false },

@@ -105,8 +105,8 @@ function keepsData(
     return true;
   }
   const hiding = hidingSnapshot(volume, comparison, names);
-  if ((volume.has('unchanged') && hiding.length === 0) || choices.includes(comparison.choices.redis))
-    return false;
+  const isDispensable = volume.has('unchanged') || volume.has('nosave');
+  if ((isDispensable && hiding.length === 0) || choices.includes(comparison.choices.redis)) return false;
   throw conflict(volume, comparison, hiding);
 }
 

@@ -41,10 +41,25 @@ interface SavesParts {
   readonly clock: Clock;
   readonly logger: FailureLog;
   /** Stops the process. */
-  readonly onShutdown: () => void;
+  readonly onShutdown: (mode: SaveAtStop) => void;
 }
 
 const isInBackground = ({ kind }: Run): boolean => kind === 'rule' || kind === 'bgsave';
+const isRewrite = ({ kind }: Run): boolean => kind === 'rewrite';
+
+/** What INFO reports about the saves of snapshots, or about the rewrites. */
+class Outcomes {
+  count = 0;
+  status: 'ok' | 'err' = 'ok';
+  consecutiveFailures = 0;
+  /** The duration of the last one in the background. */
+  seconds = -1;
+
+  end(isSaved: boolean): void {
+    this.status = isSaved ? 'ok' : 'err';
+    this.consecutiveFailures = isSaved ? 0 : this.consecutiveFailures + 1;
+  }
+}
 
 export class Saves implements Snapshots {
   readonly parameters: Fields;
@@ -59,9 +74,9 @@ export class Saves implements Snapshots {
   #savedVersion: number | null;
   #savedMs: number;
   #rulesResumeMs = 0;
-  #count = 0;
-  #hasFailed = false;
-  #backgroundS = -1;
+  readonly #snapshots = new Outcomes();
+  readonly #rewrites = new Outcomes();
+  #isAppendOnly: boolean;
   #isStopping = false;
 
   constructor(parts: SavesParts) {
@@ -70,8 +85,12 @@ export class Saves implements Snapshots {
     this.parameters = {
       dir: encodeUtf8(realpathSync(volume.directory)),
       dbfilename: encodeUtf8(translation.files.snapshot),
+      appendfilename: encodeUtf8(translation.files.appendFile),
+      appenddirname: encodeUtf8(translation.files.appendDirectory),
     };
     this.#rules = translation.saveRules;
+    this.#isAppendOnly = translation.files.isAppendOnly;
+    this.#noteStaleFile();
     this.#savedVersion = volume.record.version;
     this.#savedMs = clock.monotonicMs();
     this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
@@ -87,24 +106,47 @@ export class Saves implements Snapshots {
     if (rules.length === 0) this.#parts.logger.forget('redis-dump');
   }
 
+  get isAppendOnly(): boolean {
+    return this.#isAppendOnly;
+  }
+
+  set isAppendOnly(isOn: boolean) {
+    if (isOn && !this.#isAppendOnly) this.rewrite();
+    this.#isAppendOnly = isOn;
+    this.#noteStaleFile();
+  }
+
   get isBusy(): boolean {
     return [...this.#runs].some(({ kind }) => kind === 'bgsave');
   }
 
   get info(): Fields {
-    const run = [...this.#runs].find(isInBackground);
+    const [run, rewrite] = [isInBackground, isRewrite].map((is) => [...this.#runs].find(is));
     return {
       rdb_changes_since_last_save: this.#changes,
       rdb_bgsave_in_progress: Number(run !== undefined),
-      rdb_last_bgsave_status: this.#hasFailed ? 'err' : 'ok',
-      rdb_last_bgsave_time_sec: this.#backgroundS,
+      rdb_last_bgsave_status: this.#snapshots.status,
+      rdb_last_bgsave_time_sec: this.#snapshots.seconds,
       rdb_current_bgsave_time_sec: run === undefined ? -1 : this.#secondsOf(run),
-      rdb_saves: this.#count,
+      rdb_saves: this.#snapshots.count,
+      aof_enabled: Number(this.#isAppendOnly),
+      aof_rewrite_in_progress: Number(rewrite !== undefined),
+      aof_last_bgrewrite_status: this.#rewrites.status,
+      aof_last_rewrite_time_sec: this.#rewrites.seconds,
+      aof_current_rewrite_time_sec: rewrite === undefined ? -1 : this.#secondsOf(rewrite),
+      aof_rewrites: this.#rewrites.count,
+      aof_rewrites_consecutive_failures: this.#rewrites.consecutiveFailures,
     };
   }
 
   save(kind: Kind): Promise<string> {
     return this.#request(kind).then(() => '', messageOf);
+  }
+
+  rewrite(): boolean {
+    if ([...this.#runs].some(isRewrite)) return false;
+    void this.save('rewrite');
+    return true;
   }
 
   cancel(): boolean {
@@ -119,7 +161,7 @@ export class Saves implements Snapshots {
     const isSaved = await this.#saveLast(mode, clientId);
     if (isSaved || isForced) {
       this.stop();
-      this.#parts.onShutdown();
+      this.#parts.onShutdown(mode);
     } else if (!this.#isStopping) this.#host.admitClients();
     return this.#isStopping;
   }
@@ -144,6 +186,20 @@ export class Saves implements Snapshots {
   get #changes(): number {
     const { version } = this.#parts.server;
     return this.#savedVersion === null ? Math.max(1, version) : version - this.#savedVersion;
+  }
+
+  /** Redis would keep this file current, so a backup job may copy it without sending a command. */
+  #noteStaleFile(): void {
+    const { logger } = this.#parts;
+    if (!this.#isAppendOnly) return logger.applied('appendonly');
+    logger.ignoring(
+      'appendonly',
+      'every write is on disk, but only saves and BGREWRITEAOF update the append-only file: let a backup job send SAVE, and copy the snapshot',
+    );
+  }
+
+  #outcomesOf(run: Run): Outcomes {
+    return isRewrite(run) ? this.#rewrites : this.#snapshots;
   }
 
   /** Returns false if the save has failed. No client gets a reply to a write that the files lack. */
@@ -182,7 +238,7 @@ export class Saves implements Snapshots {
     this.#abort((run) => run.kind === 'rule');
     const run = { kind, requestedMs: this.#parts.clock.monotonicMs(), controller: new AbortController() };
     this.#runs.add(run);
-    this.#count++;
+    this.#outcomesOf(run).count++;
     return (this.#last = this.#inTurn(run, request));
   }
 
@@ -198,7 +254,10 @@ export class Saves implements Snapshots {
         host: this.#host,
         policy: SAVE_POLICIES[run.kind],
         signal,
-        names: { ...files, isAppendOnly: files.isAppendOnly || request?.isAppendOnly === true },
+        names: {
+          ...files,
+          isAppendOnly: this.#isAppendOnly || isRewrite(run) || request?.isAppendOnly === true,
+        },
         choices: request?.choices ?? [],
         rdbVersion: request?.rdbVersion ?? rdb.rdbVersion,
         rdbListpacks: request?.rdbListpacks ?? rdb.rdbListpacks,
@@ -206,7 +265,7 @@ export class Saves implements Snapshots {
       this.#savedVersion = version;
       this.#savedMs = clock.monotonicMs();
       this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
-      this.#hasFailed = false;
+      this.#outcomesOf(run).end(true);
       logger.succeeded('redis-dump');
       logger.info({}, summary);
       for (const warning of warnings) logger.warn({}, warning);
@@ -214,7 +273,7 @@ export class Saves implements Snapshots {
     } catch (error) {
       breakMsMin = RETRY_MS;
       if (signal.aborted) throw new KvraftError('ABORTED', 'the save was cancelled');
-      this.#hasFailed = true;
+      this.#outcomesOf(run).end(false);
       logger.failed('redis-dump', 'the snapshot was not saved', { error: messageOf(error) });
       const code = error instanceof KvraftError ? error.code : 'INVALID_CONFIG';
       throw new KvraftError(code, `the snapshot was not saved: ${messageOf(error)}`, { cause: error });
@@ -222,7 +281,7 @@ export class Saves implements Snapshots {
       const nowMs = clock.monotonicMs();
       this.#runs.delete(run);
       this.#rulesResumeMs = nowMs + Math.max(breakMsMin, BREAK_FACTOR * (nowMs - startMs));
-      if (isInBackground(run)) this.#backgroundS = this.#secondsOf(run);
+      if (isInBackground(run) || isRewrite(run)) this.#outcomesOf(run).seconds = this.#secondsOf(run);
     }
   }
 

@@ -1,14 +1,18 @@
 /** Runs the server. It loads Redis's data and sets the users before it opens a Redis port. */
+import { statfsSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
 import type { Logger } from '../../base/logger.ts';
 import { isLoopback } from '../../base/loopback.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
+import { isTmpfs } from '../../common/memory-files.ts';
 import { supports } from '../../common/releases.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
+import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import { readDeclarations } from './acl-file.ts';
@@ -18,7 +22,7 @@ import { applyDatabases, inAllDatabases, prepareDatabases } from './databases.ts
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
 import { Saves } from './saves.ts';
-import { checkEnvironment, redisRunningIn } from './surroundings.ts';
+import { checkEnvironment, redisRunningIn, writePidFile } from './surroundings.ts';
 import type { Translation } from './translate.ts';
 import { setUsers } from './users.ts';
 import { Volume } from './volume.ts';
@@ -46,6 +50,11 @@ async function redisSettingsOf(
     tls: keys && { ...tls, keys },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     isDefaultUserOpen: isOpenTo(users),
+    process: {
+      logfile: encodeUtf8(translation.logFile),
+      pidfile: encodeUtf8(translation.pidFile),
+      daemonize: translation.isDaemon ? 'yes' : 'no',
+    },
   };
 }
 
@@ -71,12 +80,13 @@ function logReady(
   logger.info({ bind, port, tlsPort: tls?.port, unixsocket: socket?.path }, 'Ready to accept connections');
 }
 
-function warnOfDisk({ volume }: Volume, { release }: RunningServer, logger: Logger): void {
+function warnOfDisk({ volume }: Volume, { release }: RunningServer, logger: FailureLog): void {
+  if (isTmpfs(statfsSync(volume))) return;
   const history = supports(release, 'quotasWithoutHistory')
     ? 'No command returns a deleted value, but its bytes can stay in the files until you run kvraft compact'
     : 'Deleted values can be read in the history until you run kvraft upgrade --finish and restart the server';
-  logger.warn(
-    {},
+  logger.ignoring(
+    'save',
     `save "" does not keep the data off the disk: kvraft stores every write in ${volume}, and a restart keeps the keys. ${history}. To keep the data in memory, put the directory on a tmpfs`,
   );
 }
@@ -84,16 +94,16 @@ function warnOfDisk({ volume }: Volume, { release }: RunningServer, logger: Logg
 function warnOfOutputLimits(
   { outputLimits }: RedisSettings,
   { release }: RunningServer,
-  logger: Logger,
+  logger: FailureLog,
 ): void {
   if (outputLimits.limitsOthers === true)
-    logger.warn(
-      {},
+    logger.ignoring(
+      'client-output-buffer-limit normal',
       'ignoring client-output-buffer-limit normal: kvraft pauses a client that does not read its replies, and closes it only if memory is short',
     );
   if (outputLimits.subscribers !== undefined && !supports(release, 'subscriberLimits'))
-    logger.warn(
-      {},
+    logger.ignoring(
+      'client-output-buffer-limit pubsub',
       'ignoring client-output-buffer-limit pubsub until you run kvraft upgrade --finish and restart the server',
     );
 }
@@ -114,12 +124,18 @@ function noteQuoting(volume: Volume, quoted: readonly string[], logger: Logger):
 }
 
 /** Call this when the server has stopped. It began to stop at `stoppedAtMs`. */
-function recordStop(volume: Volume, { version }: RunningServer, stoppedAtMs: number, logger: Logger): void {
+function recordStop(
+  volume: Volume,
+  { version }: RunningServer,
+  { stoppedAtMs, isNoSave }: { readonly stoppedAtMs: number; readonly isNoSave: boolean },
+  logger: Logger,
+): void {
   try {
     if (!volume.isLoaded) return;
     const { record } = volume;
     if (record.version === version) return volume.mark('unchanged');
     volume.updateRecord({ stoppedAtMs });
+    if (isNoSave) volume.mark('nosave');
     if (record.isWriteBack)
       logger.warn(
         {},
@@ -148,7 +164,8 @@ export async function prepareRedis(translation: Translation) {
     const logger = FailureLog.of(incarnation.logger, nodeClock);
     if (ignored.length > 0)
       logger.info({}, `ignoring directives that do not apply to kvraft: ${ignored.join(' ')}`);
-    for (const warning of warnings) logger.warn({}, warning);
+    for (const [name, warning] of warnings) logger.ignoring(name, warning);
+    writePidFile(translation, logger);
     const redis = redisRunningIn(directory);
     if (redis !== null)
       logger.warn(
@@ -164,19 +181,27 @@ export async function prepareRedis(translation: Translation) {
     noteQuoting(volume, quoted, logger);
     const plan = await planLoad(volume, translation, logger);
     volume.unmark('unchanged');
+    volume.unmark('nosave');
     const server = await startOwn({
       ...incarnation,
       logger,
       whyClosed: () => (phase === 'starting' ? 'the server is loading its data' : ''),
     });
     let saves: Saves | null = null;
-    let onShutdown = (): void => undefined;
-    const shutdown = new Promise<string>((resolve) => (onShutdown = () => resolve('SHUTDOWN')));
+    let isNoSave = false;
+    let onShutdown = (_mode: SaveAtStop): void => undefined;
+    const shutdown = new Promise<string>((resolve) => {
+      onShutdown = (mode) => {
+        // With an append-only file, Redis would keep the writes anyway.
+        isNoSave = mode === 'nosave' && saves?.isAppendOnly === false;
+        resolve('SHUTDOWN');
+      };
+    });
     const stop = async (): Promise<void> => {
       const stoppedAtMs = Date.now();
       saves?.stop();
       await server.stop();
-      recordStop(volume, server, stoppedAtMs, logger);
+      recordStop(volume, server, { stoppedAtMs, isNoSave }, logger);
     };
     const prepare = async (): Promise<void> => {
       const client = await connectAsOwner(server, OWN_TIMEOUT_MS);

@@ -18,6 +18,7 @@ export interface Settings {
   bind: readonly string[];
   port: number;
   isProtected: boolean;
+  tcp: RedisSettings['tcp'];
   socket: { path: string; mode: number };
   tls: { port: number; cert: string; key: string; ca: string; wantsCertificate: boolean };
   password: string;
@@ -34,15 +35,21 @@ export interface Settings {
   maxmemory: RedisSettings['maxmemory'];
   events: string;
   slowLog: Record<string, number>;
+  /** Undefined leaves the replicated setting as it is. */
+  trackedKeysMax?: number;
   logLevel: string;
+  logFile: string;
+  pidFile: string;
+  /** Whether the command returns once the server is running in the background. */
+  isDaemon: boolean;
   /** Whether Redis would notify systemd. */
   isSupervised: boolean;
   files: FileNames;
   saveRules: readonly SaveRule[];
   /** By the name of the signal. */
   savesAtStop: Record<string, SaveAtStop>;
-  /** About values that have no effect. */
-  warnings: string[];
+  /** A message for each directive whose value has no effect. */
+  warnings: Map<string, string>;
   writesBack: boolean;
   skipsUnsupported: boolean;
   /** The values of `--use-data`. */
@@ -62,6 +69,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   bind: ['*', '-::*'],
   port: 6_379,
   isProtected: !isInImage,
+  tcp: {},
   socket: { path: '', mode: 0 },
   tls: { port: 0, cert: '', key: '', ca: '', wantsCertificate: true },
   password: '',
@@ -77,6 +85,9 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   events: '',
   slowLog: {},
   logLevel: 'info',
+  logFile: '',
+  pidFile: '',
+  isDaemon: false,
   isSupervised: false,
   files: {
     snapshot: 'dump.rdb',
@@ -86,7 +97,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   },
   saveRules: DEFAULT_SAVE_RULES,
   savesAtStop: {},
-  warnings: [],
+  warnings: new Map(),
   writesBack: false,
   skipsUnsupported: false,
   choices: [],

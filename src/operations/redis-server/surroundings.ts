@@ -1,8 +1,12 @@
-/** Checks what surrounds the server: its environment, its supervisor, and a Redis that has not stopped. */
-import { existsSync, readdirSync, readlinkSync, statSync } from 'node:fs';
-import { basename } from 'node:path';
+/** What surrounds the server: its environment, its supervisor, and a Redis that has not stopped. */
+import { existsSync, readdirSync, readlinkSync, rmSync, statSync } from 'node:fs';
+import { basename, resolve } from 'node:path';
+import type { Logger } from '../../base/logger.ts';
+import { replaceFile } from '../../base/replace-file.ts';
+import { messageOf } from '../../common/errors.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { invalid } from './syntax.ts';
+import type { Translation } from './translate.ts';
 
 /** `kvraft server` takes its password from these in its image. */
 const PASSWORD_VARIABLES = ['KVRAFT_PASSWORD', 'KVRAFT_PASSWORD_FILE'];
@@ -22,6 +26,26 @@ export function checkEnvironment(
     throw invalid(
       'systemd is waiting for a notification that kvraft cannot send: set Type=exec in the unit, and use --supervised no; see docs/redis-server.md#systemd',
     );
+}
+
+/** The file exists until the process exits. As in Redis, a failure is only logged, because the sample file names a directory of root. */
+export function writePidFile({ pidFile, directory }: Translation, logger: Logger): void {
+  if (pidFile === '') return;
+  const path = resolve(directory, pidFile);
+  try {
+    // The name can be that of a device, such as /dev/null.
+    if (statSync(path, { throwIfNoEntry: false })?.isFile() === false) return;
+    replaceFile(path, `${process.pid}\n`, 0o644);
+  } catch (error) {
+    return logger.warn({}, `cannot write the pidfile: ${messageOf(error)}`);
+  }
+  process.once('exit', () => {
+    try {
+      rmSync(path);
+    } catch (error) {
+      logger.warn({}, `cannot remove the pidfile: ${messageOf(error)}`);
+    }
+  });
 }
 
 /**

@@ -29,6 +29,9 @@ function write(name: string, text: string): string {
 const ofArgs = (...args: string[]): Translation => translate(args, directory, false);
 const ofFile = (text: string, ...flags: string[]): Translation => ofArgs(write('redis.conf', text), ...flags);
 
+const warningsOf = (text: string, ...flags: string[]): string =>
+  [...ofFile(text, ...flags).warnings.values()].join();
+
 function usersIn(text: string, ...flags: string[]): RedisUser[] {
   const settings = ofFile(text, ...flags);
   return usersOf(settings, readDeclarations(settings, directory).lines);
@@ -51,7 +54,7 @@ test('the first save replaces the default rules, later ones add to it, and an in
   assert.equal(rules('save 60 1\nsave ""\nsave 5 5'), '5 5');
   for (const value of ['60', '0 1', '1 -1', 'no']) {
     assert.equal(rules(`save 9 9\nsave ${value}`), '9 9');
-    assert.match(ofFile(`save ${value}`).warnings.join(), /ignoring save/);
+    assert.match(warningsOf(`save ${value}`), /ignoring save/);
   }
 });
 
@@ -80,10 +83,24 @@ test('each client-output-buffer-limit replaces only the limits of its classes', 
 });
 
 test('an invalid client-output-buffer-limit is a warning, because earlier versions started with it', () => {
-  assert.match(
-    ofFile('client-output-buffer-limit pubsub much').warnings.join(),
-    /ignoring client-output-buffer-limit/,
-  );
+  assert.match(warningsOf('client-output-buffer-limit pubsub much'), /ignoring client-output-buffer-limit/);
+});
+
+test('a directive without its effect is a warning, unless it has the default of Redis', () => {
+  for (const [name, usual, other] of [
+    ['lua-time-limit', '5000', '100'],
+    ['client-query-buffer-limit', '1gb', '1mb'],
+    ['maxmemory-clients', '0', '5%'],
+    ['latency-tracking', 'yes', 'no'],
+    ['oom-score-adj', 'no', 'yes'],
+    ['tcp-keepalive', '300', 'often'],
+    ['tracking-table-max-keys', '5', '-1'],
+    ['daemonize', 'no', 'yes'],
+  ]) {
+    assert.equal(warningsOf(`${name} ${usual}`), '');
+    assert.match(warningsOf(`${name} ${other}`), new RegExp(`ignoring ${name}`));
+  }
+  assert.equal(warningsOf('daemonize yes', '--daemonize', 'yes'), '');
 });
 
 test('a file can have a byte order mark and CRLF, and flags override it', () => {

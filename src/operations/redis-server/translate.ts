@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { sep } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
+import { isTuning } from '../../server/protocols/redis/commands/tuning.ts';
 import { matchesGlob } from '../../state/redis/glob.ts';
 import { ARITIES, namesOf, ROWS, type Row } from './directives.ts';
 import { defaultSettings, type Settings } from './settings.ts';
@@ -12,6 +13,8 @@ export interface Translation extends Readonly<Settings> {
   readonly directory: string;
   /** The names of the directives that have no effect. */
   readonly ignored: readonly string[];
+  /** The values of those among them that only tune Redis. */
+  readonly tuning: ReadonlyMap<string, string>;
 }
 
 const UNSET_VARIABLE = '; if its value comes from a variable, check that the variable is set';
@@ -54,17 +57,19 @@ export function translate(
     }
   }
   const ignored: string[] = [];
+  const tuning = new Map<string, string>();
   const { warnings } = settings;
   for (const [name, [directive, { action, text, warns }]] of untranslated) {
     const reason = text.replaceAll('`', '');
     if (action === 'refused') throw refusal(directive, reason);
-    if (warns) warnings.push(`ignoring ${name}: ${reason}`);
+    if (warns) warnings.set(name, `ignoring ${name}: ${reason}`);
     else ignored.push(name);
+    if (isTuning(name)) tuning.set(name, directive.values.join(' '));
   }
   checkTls(settings);
   if (!existsSync(`${directory}${sep}`))
     throw invalid(`dir: there is no directory ${directory}: create it, or name another one with --dir`);
-  return { ...settings, directory, ignored };
+  return { ...settings, directory, ignored, tuning };
 }
 
 function checkTls({ tls: { port, cert, key, ca, wantsCertificate } }: Settings): void {

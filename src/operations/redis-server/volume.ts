@@ -6,6 +6,7 @@
  *       redis.json      the `SyncRecord`
  *       loading         exists until the first load is complete
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
+ *       nosave          exists while the server is stopped by SHUTDOWN NOSAVE, which gives up the writes since the last sync
  *       plain-acl       exists once the server has started with users that do not depend on release 5's quoting in an ACL file
  *     replaced/         data that a save or a new load has replaced
  *     tmp/              temporary files of a load
@@ -44,7 +45,7 @@ export interface SyncRecord {
 
 const STAGING = 'write-back';
 
-type Mark = 'loading' | 'unchanged' | 'plain-acl';
+type Mark = 'loading' | 'unchanged' | 'nosave' | 'plain-acl';
 
 export interface Comparison {
   readonly files: readonly Fingerprint[];

@@ -29,11 +29,13 @@ export interface ClientPort {
   close(closed: () => void): void;
 }
 
-export interface ClientPortOptions extends Pick<PortOptions, 'ipv6Only' | 'path'> {
+export interface ClientPortOptions extends Pick<PortOptions, 'ipv6Only' | 'path' | 'backlog'> {
   /** 0 selects any free port. */
   readonly port: number;
   /** The local address or host name to bind to, or null for all interfaces. */
   readonly host: string | null;
+  /** The idle time before a TCP keep-alive probe, or 0 for no probes. */
+  readonly keepAliveMs?: number;
   /** The protocols offered to TLS clients through ALPN. */
   readonly alpn?: readonly string[];
   /** The size of the writes that the TLS connections of a thread share. Without it, each gets the full size. */

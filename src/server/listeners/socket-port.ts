@@ -29,7 +29,8 @@ export interface SocketPortOptions extends ClientPortOptions {
 export const keepAliveDelayMs = 60_000;
 
 /** The number of connections that the kernel queues until they are accepted. */
-const backlog = 1_024;
+export const backlogOf = ({ backlog = 0 }: Pick<ClientPortOptions, 'backlog'>): number =>
+  Math.max(1_024, backlog);
 
 /** HTTP/2 forbids TLS renegotiation (RFC 9113, section 9.2.1). Node.js reports an attempt as an error. */
 function refuseRenegotiation(socket: TLSSocket): void {
@@ -48,12 +49,12 @@ export class SocketPort implements ClientPort {
 
   constructor(options: SocketPortOptions) {
     this.#options = options;
-    const { tls, alpn } = options;
+    const { tls, alpn, keepAliveMs = keepAliveDelayMs } = options;
     const serverOptions = {
       allowHalfOpen: true,
       noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: keepAliveDelayMs,
+      keepAlive: keepAliveMs > 0,
+      keepAliveInitialDelay: keepAliveMs,
     };
     this.#server =
       tls === null
@@ -107,7 +108,7 @@ export class SocketPort implements ClientPort {
   };
 
   async #listen(): Promise<void> {
-    const options = { backlog, ...this.#options };
+    const options = { ...this.#options, backlog: backlogOf(this.#options) };
     const { copies } = this.#options;
     if (copies === undefined) return promisify(this.#listening.open.bind(this.#listening))(options);
     const takeOver = promisify(this.#listening.takeOver.bind(this.#listening));

@@ -4,6 +4,7 @@ import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { ClientPortOptions } from '../listeners/client-port.ts';
 import type { Listener } from '../listeners/listener.ts';
+import { backlogOf } from '../listeners/socket-port.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
 import { DEFAULT_USER } from '../protocols/redis/redis-client.ts';
@@ -25,7 +26,10 @@ const refuseRemote = ({ address }: Peer): Buffer | null => (isLoopback(address) 
 
 const yesNo = (flag: boolean): string => (flag ? 'yes' : 'no');
 
-const parametersOf = ({ bind, port, tls, socket, isProtected }: RedisSettings): Fields => ({
+const parametersOf = ({ bind, port, tcp, tls, socket, isProtected, process }: RedisSettings): Fields => ({
+  ...process,
+  ...(tcp.keepAliveMs !== undefined && { 'tcp-keepalive': tcp.keepAliveMs / 1_000 }),
+  'tcp-backlog': backlogOf(tcp),
   ...{ bind: bind.join(' '), port, unixsocket: socket?.path ?? '' },
   ...{ 'tls-port': tls?.port ?? 0, 'tls-auth-clients': yesNo(tls?.wantsCertificate === true) },
   'protected-mode': yesNo(isProtected),
@@ -99,7 +103,16 @@ export class RedisPorts implements Listener {
     const { isDefaultUserOpen, isProtected } = this.#settings;
     const cluster = redisCluster({ protocol: 'redis', port: address.port }, this.#context);
     const listener = new RedisListener({
-      ...{ ...address, tls, service, clock, logger, admission, settings: service.settings.requests },
+      ...{
+        ...address,
+        ...this.#settings.tcp,
+        tls,
+        service,
+        clock,
+        logger,
+        admission,
+        settings: service.settings.requests,
+      },
       cluster: {
         ...cluster,
         snapshots: this.#snapshots,

@@ -7,6 +7,7 @@ import type { Tls } from '../../common/tls/tls.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
 import { subscriberChanges, type OutputLimits } from '../protocols/redis/commands/output-limits.ts';
+import type { Fields } from '../protocols/redis/cluster-view.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
 import type { SlowLogSettings } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
@@ -19,6 +20,8 @@ export interface RedisSettings {
   /** 0 for none. */
   readonly port: number;
   readonly tls: { readonly port: number; readonly keys: Tls; readonly wantsCertificate: boolean } | null;
+  /** A keep-alive time of 0 turns the probes off. */
+  readonly tcp: { keepAliveMs?: number; backlog?: number };
   /** A mode of 0 leaves the permissions to the umask. */
   readonly socket: { readonly path: string; readonly mode: number } | null;
   /** Whether clients are the user `default` without logging in. */
@@ -34,14 +37,27 @@ export interface RedisSettings {
   /** The normalized classes of keyspace events. */
   readonly events: string;
   readonly slowLog: Partial<SlowLogSettings>;
+  readonly trackedKeysMax?: number;
+  /** The directives that only tune Redis, and those that describe the process, for CONFIG GET. */
+  readonly tuning: ReadonlyMap<string, string>;
+  readonly process: Fields;
 }
 
 /** Does what CONFIG SET would. It writes only what differs, because a server with a full disk must start. */
 export async function applyRedisSettings(
-  { maxmemory: { bytes, evict }, isMemoryOnly, events, slowLog, idleSecondsMax, outputLimits }: RedisSettings,
+  given: RedisSettings,
   service: Service,
   machine: KvStateMachine,
 ): Promise<void> {
+  const {
+    maxmemory: { bytes, evict },
+    isMemoryOnly,
+    events,
+    slowLog,
+    idleSecondsMax,
+    outputLimits,
+  } = given;
+  for (const [name, value] of given.tuning) service.redis.inertParameters.remember(name, value);
   const deadlineMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
   const quota = machine.quotas.find(REDIS_PREFIX);
   const { limits = {} } = quota ?? {};
@@ -50,12 +66,16 @@ export async function applyRedisSettings(
   const isCurrent = limits.bytes === bytes && limits.evict === evict && limits.history === history;
   const change = isCurrent ? null : maxmemoryChange(quota, { bytes, evict, history });
   if (change !== null) await changeAccess(service, change, deadlineMs);
-  const settings = { redisIdleMsMax: 1_000 * idleSecondsMax };
-  if (machine.settings.redisIdleMsMax !== settings.redisIdleMsMax)
+  const { redisIdleMsMax, redisTrackedKeysMax } = machine.settings;
+  const { trackedKeysMax = redisTrackedKeysMax } = given;
+  const settings = {
+    ...(redisIdleMsMax !== 1_000 * idleSecondsMax && { redisIdleMsMax: 1_000 * idleSecondsMax }),
+    ...(redisTrackedKeysMax !== trackedKeysMax && { redisTrackedKeysMax: trackedKeysMax }),
+    ...(supports(machine.release, 'subscriberLimits') &&
+      subscriberChanges(machine.settings, outputLimits.subscribers)),
+  };
+  if (Object.keys(settings).length > 0)
     await changeAccess(service, { action: 'set-settings', settings }, deadlineMs);
-  const subscribers = subscriberChanges(machine.settings, outputLimits.subscribers);
-  if (Object.keys(subscribers).length > 0 && supports(machine.release, 'subscriberLimits'))
-    await changeAccess(service, { action: 'set-settings', settings: subscribers }, deadlineMs);
   if (machine.pubsub.events !== events)
     await new Promise<void>((resolve, reject) =>
       service.redis.setEvents(events, deadlineMs, (failure) =>

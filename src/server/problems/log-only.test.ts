@@ -50,7 +50,6 @@ const REASONS: Readonly<Record<string, readonly Reason[]>> = {
   'server/security/cluster-secret.ts': [ADVICE, ADVICE],
   'server/security/reach.ts': [ADVICE],
   'server/service/access/failed-logins.ts': ['logins-failing'],
-  'server/service/redis/inert-parameters.ts': [ADVICE],
   'server/service/refusals.ts': ['requests-refused', 'requests-refused'],
 };
 

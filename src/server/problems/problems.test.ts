@@ -560,6 +560,9 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster({ differences: ['moved'] }, { differences: ['moved'] }), /^notice \[0,1\] servers 0, 1: moved/],
     [cluster({ voters: [0, 1] }, {}, 'down'), /^notice \[2\] server 2 is in the configuration, but/],
   ],
+  'setting-ignored': [
+    [cluster({}, { ignoredSettings: ['ignoring a'] }), /^notice \[1\] server 1: ignoring a/],
+  ],
 };
 
 for (const code of Object.keys(RULES) as ProblemCode[])

@@ -27,7 +27,7 @@ import type { KnownAddress } from './member-status.ts';
 export interface ServerParts {
   readonly config: ClusterConfig;
   readonly clock: Clock;
-  readonly logger: Pick<FailureLog, 'current'>;
+  readonly logger: Pick<FailureLog, 'current' | 'ignored'>;
   readonly exceptions: Pick<ExceptionLog, 'count'>;
   readonly replica: Replica<Reply>;
   readonly machine: KvStateMachine;

@@ -101,6 +101,8 @@ export const portRowGroups = {
     row('waitaof', 4, 'slow noscript @connection', NO_KEYS),
     row('save', 1, 'slow admin noscript no_async_loading no_multi manage', NO_KEYS),
     row('bgsave', -1, 'slow admin noscript no_async_loading manage', NO_KEYS),
+    row('bgrewriteaof', 1, 'slow admin noscript no_async_loading manage', NO_KEYS),
+    row('memory|purge', 2, 'slow @none', NO_KEYS),
     row('shutdown', -1, `${ADMIN} no_multi allow_busy manage`, NO_KEYS),
     row('replconf', -1, `${ADMIN} allow_busy`, NO_KEYS),
     row('sync', 1, 'slow admin noscript no_async_loading no_multi manage', NO_KEYS),

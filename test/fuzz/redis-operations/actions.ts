@@ -1,7 +1,7 @@
 /** What operators do to a server. A seed chooses the configuration, the data and the order, but every run has every action. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { copyFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { copyFileSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Prng } from '#dist/base/prng.js';
 import { until } from '../../support/processes.ts';
@@ -13,8 +13,17 @@ const DATABASES = 16;
 /** The start of the year 2200, in seconds. */
 const FUTURE = 7258118400;
 
-/** The signals that operators and supervisors send. SIGUSR1 would open the debugger of Node.js, and SIGQUIT would write a core file. */
-const SIGNALS = ['SIGHUP', 'SIGINT', 'SIGKILL', 'SIGPIPE', 'SIGTERM', 'SIGUSR2', 'SIGWINCH'] as const;
+/** The signals that operators and supervisors send. SIGQUIT would write a core file. */
+const SIGNALS = [
+  'SIGHUP',
+  'SIGINT',
+  'SIGKILL',
+  'SIGPIPE',
+  'SIGTERM',
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGWINCH',
+] as const;
 
 const pick = <T>(prng: Prng, choices: readonly T[]): T => choices[prng.below(choices.length)]!;
 
@@ -91,6 +100,21 @@ class Operator {
     await this.#pair.both((side) => side.settle());
     await this.#compareInfo('saved');
     await this.#compareFiles(command);
+  }
+
+  async rewrite(): Promise<void> {
+    const pair = this.#pair;
+    await pair.both((side) => side.settle());
+    await pair.compare('reply', 'bgrewriteaof', (side) => side.ask('BGREWRITEAOF'));
+    await pair.both((side) => side.settle());
+    for (const field of ['aof_enabled', 'aof_rewrites', 'aof_last_bgrewrite_status'])
+      await pair.compare('INFO', field, (side) => side.info(field));
+    await pair.compare('files', 'append-only', ({ files }) => files);
+  }
+
+  async abandon(): Promise<void> {
+    await this.#pair.both((side) => side.ask('SHUTDOWN NOSAVE'));
+    await this.#pair.both(({ server }) => until('the server has exited', async () => server.exit));
   }
 
   async download(): Promise<void> {
@@ -196,6 +220,7 @@ export const changeFiles = (pair: Pair, prng: Prng): Promise<void> =>
     return [
       () => operator.tamper('restore-after-flush', flush, restore),
       () => operator.tamper('restore-after-save', () => write().then(() => operator.backUp('SAVE')), restore),
+      () => operator.tamper('restore-after-nosave', () => write().then(() => operator.abandon()), restore),
       () => operator.tamper('deleted-snapshot', write, (dump) => rmSync(dump)),
       () =>
         operator.tamper('truncated-snapshot', write, (dump) => truncateSync(dump, statSync(dump).size >> 1)),
@@ -212,14 +237,27 @@ export async function applyDirectives(pair: Pair, prng: Prng): Promise<void> {
       'maxmemory-policy': pick(prng, ['allkeys-lru', 'volatile-ttl']),
     },
     ...{ maxclients: 100 + prng.below(100), 'notify-keyspace-events': pick(prng, ['Ex', 'KA']) },
+    ...{
+      'tcp-keepalive': prng.below(600),
+      'tcp-backlog': 1_024 + prng.below(1_024),
+      hz: 1 + prng.below(100),
+    },
+    ...{ 'tracking-table-max-keys': prng.below(1_000), 'commandlog-slow-execution-max-len': prng.below(100) },
+    ...{ pidfile: 'redis.pid' },
     'client-output-buffer-limit': `replica 0 0 0 pubsub ${1 + prng.below(256)}mb 1mb 60`,
   };
   const operator = new Operator(pair, prng, directives);
   await operator.start('first');
   for (const name of [...Object.keys(directives), 'dbfilename'])
     await pair.compare('directive', name, (side) => side.parameter(name));
+  await pair.compare(
+    'files',
+    'pidfile',
+    async (side) => readFileSync(side.pathOf('redis.pid'), 'utf8') === `${await side.info('process_id')}\n`,
+  );
   await operator.write();
   await operator.awaitRule();
+  await operator.rewrite();
   await operator.write(databases);
   for (const index of [databases - 1, databases])
     await pair.compare('reply', 'select', (side) => side.ask(`SELECT ${index}`));

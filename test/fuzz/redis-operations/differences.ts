@@ -29,10 +29,9 @@ export interface Difference {
 
 export const differences: Readonly<Record<string, Difference>> = {
   Durability: {
-    text: 'kvraft syncs every write to its own files, and reports that as `appendonly yes` with `appendfsync always`. It keeps the writes that Redis would lose in a crash or with `SHUTDOWN NOSAVE`.',
+    text: 'kvraft syncs every write to its own files, and reports that as `appendfsync always`. It keeps the writes that Redis would lose in a crash or with `SHUTDOWN NOSAVE`.',
     cases: {
-      default: 'appendonly appendfsync',
-      INFO: 'aof_enabled',
+      default: 'appendfsync',
       reply: 'waitaof',
       data: 'SIGKILL SHUTDOWN-NOSAVE',
     },
@@ -42,16 +41,16 @@ export const differences: Readonly<Record<string, Difference>> = {
     cases: { data: 'deleted-snapshot' },
   },
   'Append-only files': {
-    text: 'BGREWRITEAOF is missing, and CONFIG GET omits the names of the append-only files.',
-    cases: { 'missing command': 'bgrewriteaof', 'missing parameter': 'appenddirname appendfilename' },
+    text: 'The append-only file is a single file, which only [saves](#snapshots) update.',
+    cases: { files: 'append-only' },
   },
   'Key patterns': {
     text: "A user's key and channel patterns must be prefixes. The server refuses to start with others.",
     cases: { start: 'patterns' },
   },
   Signals: {
-    text: 'SIGHUP stops the server like SIGTERM, and SIGUSR2 kills it. Redis survives both.',
-    cases: { exit: 'SIGHUP SIGUSR2' },
+    text: 'kvraft ignores SIGUSR1, which kills Redis.',
+    cases: { exit: 'SIGUSR1' },
   },
   'Replication and Cluster': {
     text: 'kvraft replicates by itself, so it lacks the commands for that, and the parameters are absent or fixed.',
@@ -93,10 +92,10 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   Process: {
-    text: 'CONFIG GET and CONFIG SET lack the parameters for the process and the log of Redis.',
+    text: 'CONFIG GET and CONFIG SET lack most parameters for the process and the log of Redis.',
     cases: {
       'missing parameter':
-        '*cpulist always-show-logo availability-zone crash-* disable-thp extended-* hide-* ignore-warnings locale-* log* oom-* pidfile *proc-title* shutdown-* supervised syslog-*',
+        '*cpulist always-show-logo availability-zone crash-* disable-thp extended-* hide-* ignore-warnings locale-* log* oom-* *proc-title* shutdown-* supervised syslog-*',
       'refused CONFIG SET':
         'availability-zone crash-* extended-* hide-* ignore-warnings locale-* log* oom-* proc-title-* shutdown-*',
     },
@@ -105,17 +104,17 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'The parameters that tune the internals and files of Redis have no effect. CONFIG GET omits most of them until CONFIG SET gives them a value, which it does not validate.',
     cases: {
       'missing parameter':
-        '*-max-listpack-* *-max-ziplist-* set-max-* list-compress-* hash-seed hll-* stream-* active* lazyfree-* jemalloc-* hz lfu-* maxmemory-samples maxmemory-eviction-* prefetch-* max-new-* tcp-backlog mptcp repl-* aof-* auto-aof-* rdb* sanitize-* stop-writes-*',
-      'accepted CONFIG SET': 'tcp-backlog mptcp repl-mptcp rdbchecksum',
+        '*-max-listpack-* *-max-ziplist-* set-max-* list-compress-* hash-seed hll-* stream-* active* lazyfree-* jemalloc-* hz lfu-* maxmemory-samples maxmemory-eviction-* prefetch-* max-new-* mptcp repl-* aof-* auto-aof-* rdb* sanitize-* stop-writes-*',
+      'accepted CONFIG SET': 'mptcp repl-mptcp rdbchecksum',
     },
   },
   'Fixed behavior': {
-    text: 'CONFIG SET logs a warning and changes nothing for the syncs, the threads, keep-alives, latency tracking and the time limit of scripts.',
+    text: 'CONFIG SET warns and changes nothing for the syncs, the threads, TCP, latency tracking and the time limit of scripts.',
     cases: {
       'ignored CONFIG SET':
-        'appendfsync no-appendfsync-* activedefrag io-threads tcp-keepalive latency-tracking lua-time-limit busy-reply-*',
+        'appendfsync no-appendfsync-* activedefrag io-threads tcp-* latency-tracking lua-time-limit busy-reply-*',
       'missing parameter': 'lua-time-limit busy-reply-*',
-      default: 'tcp-keepalive',
+      default: 'tcp-*',
     },
   },
   Limits: {

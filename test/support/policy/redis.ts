@@ -101,6 +101,7 @@ const keyRows: Readonly<Record<string, Row>> = {
   monitor: ['admin', ['totals'], 'monitor;reset;auth LOGIN'],
   save: ['admin', [], 'save', EXECUTED],
   bgsave: ['admin', [], 'bgsave', EXECUTED],
+  bgrewriteaof: ['admin', [], 'bgrewriteaof', EXECUTED],
   sync: ['admin', [], 'sync', EXECUTED],
   shutdown: ['admin', [], 'shutdown abort', EXECUTED],
   'config|resetstat': ['admin', [], 'config resetstat'],

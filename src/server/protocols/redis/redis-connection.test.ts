@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Redis } from 'ioredis';
 import { limits } from '../../../common/limits.ts';
-import { InertParameters } from '../../service/redis/inert-parameters.ts';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
 import { largeCase } from '#test/support/full.js';
 
@@ -301,20 +300,24 @@ test("a write at maxmemory fails with Redis's text, unless another quota can be 
   );
 });
 
-test('CONFIG SET keeps a tuning parameter for CONFIG GET, and warns of one whose lack of effect is visible', async (t) => {
-  const warn = t.mock.method(InertParameters.prototype, 'warn');
-  const redis = await (await redisStage(t)).open();
+test('CONFIG SET keeps a tuning parameter for CONFIG GET, and the status names one whose lack of effect is visible', async (t) => {
+  const { open, cluster } = await redisStage(t);
+  const [redis, client] = [await open(), await cluster.client()];
+  const ignored = async (): Promise<unknown> =>
+    ((await client.status()) as { ignoredSettings?: string[] }).ignoredSettings;
   await redis.expect(
     ['CONFIG SET hz 50 nosuch 1', /^-ERR/],
     ['CONFIG GET hz', '*0'],
     ['CONFIG SET HZ 20 hll-sparse-max-bytes 1 appendonly yes appendfsync no lua-time-limit 1', '+OK'],
     ['CONFIG GET hz appendfsync lua-time-limit', '*4 $2 hz $2 20 $11 appendfsync $6 always'],
   );
-  assert.deepEqual(
-    warn.mock.calls.map((call) => call.arguments),
-    [
-      ['appendfsync', 'no', 'always'],
-      ['lua-time-limit', '1', undefined],
-    ],
-  );
+  const script = 'ignoring CONFIG SET lua-time-limit: kvraft has no such setting';
+  assert.deepEqual(await ignored(), ["ignoring CONFIG SET appendfsync: its value stays 'always'", script]);
+  await redis.expect(['CONFIG SET appendfsync always', '+OK']);
+  assert.deepEqual(await ignored(), [script]);
+});
+
+test('the commands that only tune Redis succeed', async (t) => {
+  const redis = await (await redisStage(t)).open();
+  await redis.expect(['MEMORY PURGE', '+OK'], ['BGREWRITEAOF', /^\+Background append/]);
 });

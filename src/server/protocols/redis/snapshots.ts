@@ -24,6 +24,8 @@ export type SaveAtStop = 'default' | 'save' | 'nosave';
 
 export interface Snapshots {
   rules: readonly SaveRule[];
+  /** Whether each save also writes the append-only file. Turning it on starts a rewrite. */
+  isAppendOnly: boolean;
   /** The files, for CONFIG GET. */
   readonly parameters: Readonly<Record<string, string | number>>;
   /** The fields of INFO. */
@@ -34,6 +36,8 @@ export interface Snapshots {
   readonly isBusy: boolean;
   /** Resolves with the reason for a failure, or an empty string. */
   save(command: 'save' | 'bgsave'): Promise<string>;
+  /** Starts a save that includes the append-only file. Returns false if one has already been requested. */
+  rewrite(): boolean;
   /** Returns false if no save runs in the background. */
   cancel(): boolean;
   /** Rejects with a `KvraftError`. */

@@ -1,37 +1,31 @@
 import { copyText } from '../../../api/redis/encoding.ts';
-import type { Logger } from '../../../base/logger.ts';
+import type { FailureLog } from '../../../common/failure-log.ts';
 
 /** Redis has fewer such parameters, with shorter names and values. */
 const COUNT_MAX = 512;
 const TEXT_BYTES_MAX = 256;
 
-/** What CONFIG SET has given the parameters that have no effect, on one server and until it restarts. */
+/** What CONFIG SET or a directive has given the parameters that have no effect, on one server and until it restarts. */
 export class InertParameters {
   /** The values that CONFIG GET returns, so that a program which reconciles the configuration finds its work done. */
   readonly remembered = new Map<string, string>();
-  readonly #warned = new Map<string, string>();
-  readonly #logger: Logger;
+  readonly #logger: FailureLog;
 
-  constructor(logger: Logger) {
+  constructor(logger: FailureLog) {
     this.#logger = logger;
   }
 
   remember(name: string, value: string): void {
-    store(this.remembered, name, value);
+    const { remembered } = this;
+    if (name.length + value.length <= TEXT_BYTES_MAX && (remembered.size < COUNT_MAX || remembered.has(name)))
+      remembered.set(copyText(name), copyText(value));
   }
 
-  /** For a parameter whose lack of effect a client can notice. A repeated value is not logged again. */
-  warn(name: string, value: string, actual: string | undefined): void {
-    if (!store(this.#warned, name, value)) return;
+  /** For a parameter whose lack of effect a client can notice. `actual` is the value that applies anyway, if there is one. */
+  report(name: string, value: string, actual: string | undefined): void {
+    const setting = copyText(name.slice(0, TEXT_BYTES_MAX));
+    if (value.toLowerCase() === actual) return this.#logger.applied(setting);
     const reason = actual === undefined ? 'kvraft has no such setting' : `its value stays '${actual}'`;
-    this.#logger.warn({}, `ignoring CONFIG SET ${name}: ${reason}`);
+    this.#logger.ignoring(setting, `ignoring CONFIG SET ${setting}: ${reason}`);
   }
-}
-
-/** Returns false if the value was already there, or exceeds a limit. */
-function store(values: Map<string, string>, name: string, value: string): boolean {
-  const fits = name.length + value.length <= TEXT_BYTES_MAX && (values.size < COUNT_MAX || values.has(name));
-  if (!fits || values.get(name) === value) return false;
-  values.set(copyText(name), copyText(value));
-  return true;
 }

@@ -1,6 +1,7 @@
 import { databasePrefix, REDIS_PREFIX, type RedisRequest } from '../../../api/redis/request.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { silentLogger, type Logger } from '../../../base/logger.ts';
+import { FailureLog } from '../../../common/failure-log.ts';
 import type { KvraftError } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
 import { countsCommand, cursorsCommand, eventsCommand } from '../../../state/redis/commands/pubsub.ts';
@@ -56,7 +57,7 @@ export class RedisService {
     write: WriteAlone,
     logger: Logger = silentLogger,
   ) {
-    this.inertParameters = new InertParameters(logger);
+    this.inertParameters = new InertParameters(FailureLog.of(logger, clock));
     this.#write = write;
     this.#machine = hub.machine;
     this.statistics = new RedisStatistics(hub.machine.redis.keyStatistics);

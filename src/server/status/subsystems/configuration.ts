@@ -17,6 +17,8 @@ export interface ConfigurationFields {
   readonly differences?: readonly string[];
   /** The cluster-wide settings that this server takes from its configuration. Absent before version 0.5.0. */
   readonly configuredSettings?: ConfiguredSettings;
+  /** One message for each setting that this server does not apply as it was given. Absent before version 0.6.0. */
+  readonly ignoredSettings?: readonly string[];
 }
 
 export const fields: Fields<ConfigurationFields> = {
@@ -27,6 +29,7 @@ export const fields: Fields<ConfigurationFields> = {
     read: ({ config, machine }) => configuredSettings(config, machine.chosenSettings),
     othersSee: all,
   },
+  ignoredSettings: { read: ({ logger }) => logger.ignored },
 };
 
 type Status = ReplicationFields & ConfigurationFields & SecureFields & UpgradeFields;
@@ -122,5 +125,16 @@ export const problems = {
         })),
       ];
     },
+  },
+  'setting-ignored': {
+    severity: 'notice',
+    rank: 555,
+    meaning: 'A Redis directive or a CONFIG SET does not have its usual effect.',
+    find: ({ running }) =>
+      groupBy(running, ({ ignoredSettings = [] }) => ignoredSettings).map(([text, servers]) => ({
+        servers: idsOf(servers),
+        summary: `${listed('server', idsOf(servers))}: ${text}`,
+        nextStep: 'if you do not need the setting, remove it; the notice ends with the next restart',
+      })),
   },
 } satisfies Problems<Status>;

@@ -18,7 +18,6 @@ const reasons = new Map(
     'it tests the internals of Redis': 'pfdebug pfselftest',
     'hash fields cannot expire':
       'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
-    'every write is already on disk; for a backup, use kvraft backup': 'bgrewriteaof',
     'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',
     'use kvraft user and kvraft role': 'acl|setuser acl|deluser acl|load acl|save',
     'use LATENCY HISTORY': 'latency|graph',
@@ -30,7 +29,7 @@ const reasons = new Map(
     'use kvraft leader transfer <id>': 'failover sentinel|failover',
     'kvraft has no equivalent':
       'debug swapdb lolwut client|pause client|unpause ' +
-      'memory|doctor memory|stats memory|malloc-stats memory|purge script|debug',
+      'memory|doctor memory|stats memory|malloc-stats script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
 

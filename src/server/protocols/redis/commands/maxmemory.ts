@@ -9,6 +9,8 @@ import type { RedisClient } from '../redis-client.ts';
 
 const NO_EVICTION = 'noeviction';
 
+export const MAXMEMORY_PARAMETERS = ['maxmemory', 'maxmemory-policy'];
+
 export const maxmemoryParameters = (quota: ShownQuota | null): Fields => ({
   maxmemory: quota?.limits.bytes ?? 0,
   'maxmemory-policy': quota?.limits.evict ?? NO_EVICTION,
@@ -27,13 +29,12 @@ export function maxmemoryInfo({ db }: RedisClient, view: ReadView | null): Field
   };
 }
 
-/** Returns the limit that a parameter of CONFIG SET gives, the reason why its value is invalid, or null for another parameter. */
-export function parseMaxmemory(name: string, value: string): QuotaLimits | string | null {
+/** Returns the limit that one of `MAXMEMORY_PARAMETERS` gives, or the reason why its value is invalid. */
+export function parseMaxmemory(name: string, value: string): QuotaLimits | string {
   if (name === 'maxmemory') {
     const bytes = parseMemory(value);
     return bytes === null ? 'argument must be a memory value' : { bytes: bytes === 0 ? undefined : bytes };
   }
-  if (name !== 'maxmemory-policy') return null;
   const evict = EVICTION_POLICIES.find((policy) => policy === value.toLowerCase());
   return evict !== undefined || value.toLowerCase() === NO_EVICTION
     ? { evict }

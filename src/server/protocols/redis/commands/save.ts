@@ -1,4 +1,4 @@
-/** SAVE, BGSAVE and SHUTDOWN. Only a server that has taken the place of a Redis has files to write, and lets its clients stop it. */
+/** SAVE, BGSAVE, BGREWRITEAOF and SHUTDOWN. Only a server that has taken the place of a Redis has files to write, and lets its clients stop it. */
 import { OK, status } from '../../../../api/redis/reply.ts';
 import { encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { option } from '../../../../state/redis/arguments.ts';
@@ -57,6 +57,16 @@ function backgroundSave(
   });
 }
 
+/** Without such a file, the command asks only for what every checkpoint does to the log. */
+const rewriteAppendOnly = (client: RedisClient): ResultOrTask =>
+  asAdministrator(client, 'bgrewriteaof', (done) =>
+    done(
+      client.setup.cluster.snapshots?.rewrite() === false
+        ? error('ERR Background append only file rewriting already in progress')
+        : status('Background append only file rewriting started'),
+    ),
+  );
+
 /** NOW and SAFE have no effect, because there are no replicas to wait for. For the same reason, there is never a wait to ABORT. */
 function shutDown(client: RedisClient, args: readonly string[]): ResultOrTask {
   const words = new Set(args.slice(1).map(option));
@@ -77,5 +87,6 @@ function shutDown(client: RedisClient, args: readonly string[]): ResultOrTask {
 export const saveHandlers = {
   save,
   bgsave: backgroundSave,
+  bgrewriteaof: rewriteAppendOnly,
   shutdown: shutDown,
 } satisfies Handlers;

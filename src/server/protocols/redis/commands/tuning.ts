@@ -7,18 +7,21 @@ import { matchesGlob } from '../../../../state/redis/glob.ts';
 export const INTERNALS = `hash-max-* hash-seed list-max-* list-compress-depth set-max-* zset-max-* stream-* hll-sparse-max-bytes array-*
   vset-* lazyfree-* active-* activedefrag activerehashing jemalloc-bg-thread hz dynamic-hz lfu-* maxmemory-samples
   maxmemory-eviction-tenacity io-threads io-threads-do-reads events-per-io-thread prefetch-batch-max-size lookahead key-memory-histograms
-  lua-replicate-commands tcp-backlog tcp-keepalive mptcp max-new-* repl-*`;
+  lua-replicate-commands mptcp max-new-* repl-*`;
 
 export const FILE_TUNING = `appendfsync no-appendfsync-on-rewrite aof-* auto-aof-* rdb-* rdbchecksum rdbcompression
   stop-writes-on-bgsave-error sanitize-dump-payload key-load-delay loading-process-events-interval-bytes`;
 
 /** A client can notice that these have no effect. Earlier versions accepted them, so programs depend on that. */
-const NOTICEABLE = 'appendonly save lua-time-limit busy-reply-threshold latency-tracking*';
+const NOTICEABLE =
+  'appendonly save lua-time-limit busy-reply-threshold latency-tracking* tcp-backlog tcp-keepalive';
 
-const isAmong = (names: string, name: string): boolean =>
-  names.split(/\s+/).some((pattern) => matchesGlob(pattern, name));
+function among(names: string): (name: string) => boolean {
+  const patterns = names.split(/\s+/);
+  return (name) => patterns.some((pattern) => matchesGlob(pattern, name));
+}
 
 /** Whether a parameter only tunes how Redis does its work. */
-export const isTuning = (name: string): boolean => isAmong(INTERNALS, name) || isAmong(FILE_TUNING, name);
+export const isTuning = among(`${INTERNALS} ${FILE_TUNING}`);
 
-export const isNoticeable = (name: string): boolean => isAmong(NOTICEABLE, name);
+export const isNoticeable = among(NOTICEABLE);

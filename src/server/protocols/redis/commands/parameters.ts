@@ -1,0 +1,208 @@
+/** The parameters of CONFIG GET and CONFIG SET. They report only values that are true of kvraft. */
+import type { QuotaLimits } from '../../../../api/access-change.ts';
+import { parseInteger } from '../../../../api/redis/numbers.ts';
+import { parseSetting, settingFault, SETTINGS, type SettingName } from '../../../../api/settings.ts';
+import { limits } from '../../../../common/limits.ts';
+import { supports } from '../../../../common/releases.ts';
+import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
+import type { ReadView, SlowLogSettings } from '../../../service/kv-service.ts';
+import type { Fields } from '../cluster-view.ts';
+import type { RedisClient } from '../redis-client.ts';
+import { REPLICA_PRIORITY } from '../sentinel/roles.ts';
+import { formatSaveRules, parseSaveRules, type Snapshots } from '../snapshots.ts';
+import { LATENCY_PERCENTILES } from './info.ts';
+import { MAXMEMORY_PARAMETERS, maxmemoryParameters, parseMaxmemory } from './maxmemory.ts';
+import { formatOutputLimits, OUTPUT_LIMITS, parseOutputLimits, subscriberChanges } from './output-limits.ts';
+import { isNoticeable, isTuning } from './tuning.ts';
+
+/** What a CONFIG SET does once all its values have proved valid. */
+export class Changes {
+  maxmemory: QuotaLimits = {};
+  readonly settings: Partial<Record<SettingName, number>> = {};
+  events: string | null = null;
+  readonly slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
+  /** The changes of this server alone. */
+  readonly local: (() => void)[] = [];
+}
+
+/** Adds a value to the changes, or returns the reason why it is invalid. */
+type Setter = (value: string, changes: Changes) => string | undefined;
+
+interface Parameter {
+  readonly get: (view: ReadView) => string | number | undefined;
+  readonly set: Setter;
+}
+
+type Parameters = Readonly<Record<string, Parameter>>;
+
+/** Valkey's names for two parameters of the slow log. */
+export const SLOW_LOG_ALIASES: Readonly<Record<string, keyof SlowLogSettings>> = {
+  'commandlog-execution-slower-than': 'slowlog-log-slower-than',
+  'commandlog-slow-execution-max-len': 'slowlog-max-len',
+};
+
+export const slowLogMin = (name: string): number => (name === 'slowlog-log-slower-than' ? -1 : 0);
+
+const integerIn =
+  (min: number, max: number, set: (amount: number, changes: Changes) => void): Setter =>
+  (value, changes) => {
+    const amount = parseInteger(value);
+    if (amount === null) return "argument couldn't be parsed into an integer";
+    if (amount < min || amount > max)
+      return `argument must be between ${min} and ${max === Infinity ? 2n ** 63n - 1n : max} inclusive`;
+    set(Math.min(amount, Number.MAX_SAFE_INTEGER), changes);
+    return undefined;
+  };
+
+const mapValues = <T>(rows: Iterable<readonly [string, T]>, of: (value: T, name: string) => Parameter) =>
+  Object.fromEntries(Array.from(rows, ([name, value]) => [name.toLowerCase(), of(value, name)]));
+
+/** Redis accepts each parameter about replicas under an older name too. */
+const withOldNames = (fields: Fields): Fields =>
+  Object.fromEntries(
+    Object.entries(fields).flatMap(([name, value]) =>
+      [name, name.replace('replica', 'slave')].map((each) => [each, value]),
+    ),
+  );
+
+/** The values that CONFIG SET cannot change. */
+const fixedValues = ({ setup }: RedisClient): Fields => ({
+  databases: setup.service.store.settings.redisDatabases,
+  ...{ port: setup.cluster.own().port, maxclients: setup.admission.connectionsMax },
+  'proto-max-bulk-len': setup.settings.redisValueBytesMax,
+  ...{ save: '', appendonly: 'yes', appendfsync: 'always', 'cluster-enabled': 'no' },
+  ...{ 'no-appendfsync-on-rewrite': 'no', daemonize: 'no', unixsocket: '', 'protected-mode': 'no' },
+  ...{ 'enable-debug-command': 'no', 'enable-module-command': 'no', activedefrag: 'no' },
+  ...{ 'acllog-max-len': limits.redisAclLogEntriesMax, 'acl-pubsub-default': 'resetchannels', aclfile: '' },
+  ...{ 'latency-tracking': 'yes', 'latency-tracking-info-percentiles': LATENCY_PERCENTILES.join(' ') },
+  'client-query-buffer-limit': setup.service.store.settings.redisCommandBytesMax,
+  ...withOldNames({
+    ...{ 'replica-read-only': 'no', 'replica-serve-stale-data': 'no', 'replica-priority': REPLICA_PRIORITY },
+    'min-replicas-to-write': setup.cluster.quorum() - 1,
+  }),
+  ...setup.cluster.parameters,
+});
+
+/** Accepts any value, without an effect. `actual` is the value that applies anyway, if there is one. */
+function inert({ setup }: RedisClient, name: string, actual?: string | number): Parameter {
+  const { inertParameters } = setup.service.redis;
+  return {
+    get: () => actual ?? inertParameters.remembered.get(name),
+    set: (value, { local }) =>
+      void local.push(() =>
+        actual === undefined && !isNoticeable(name)
+          ? inertParameters.remember(name, value)
+          : inertParameters.report(name, value, actual?.toString()),
+      ),
+  };
+}
+
+const isInert = (name: string): boolean => isTuning(name) || isNoticeable(name);
+
+const fixed = (actual: string | number): Parameter => ({
+  get: () => actual,
+  set: (value) =>
+    value.toLowerCase() === String(actual).toLowerCase()
+      ? undefined
+      : `in kvraft, its value is always '${actual}'`,
+});
+
+const maxmemory = (name: string): Parameter => ({
+  get: (view) => maxmemoryParameters(view.redisQuota)[name],
+  set(value, changes) {
+    const limit = parseMaxmemory(name, value);
+    return typeof limit === 'string' ? limit : void Object.assign(changes.maxmemory, limit);
+  },
+});
+
+const setting = (name: SettingName, current: number): Parameter => ({
+  get: () => current,
+  set: (value, { settings }) =>
+    settingFault(name, (settings[name] = parseSetting(name, value) ?? NaN)) ?? undefined,
+});
+
+/** The parameters that all servers share. */
+function clusterParameters({ setup: { service } }: RedisClient): Parameters {
+  const { store, activity } = service;
+  const slowLog = (name: keyof SlowLogSettings): Parameter => ({
+    get: () => activity.slowLog.settings[name],
+    set: integerIn(slowLogMin(name), Infinity, (amount, changes) => (changes.slowLog[name] = amount)),
+  });
+  return {
+    ...Object.fromEntries(MAXMEMORY_PARAMETERS.map((name) => [name, maxmemory(name)])),
+    ...mapValues(Object.entries(service.settings.values), (value, name) =>
+      setting(name as SettingName, value),
+    ),
+    ...mapValues(Object.entries(activity.slowLog.settings), (_, name) =>
+      slowLog(name as keyof SlowLogSettings),
+    ),
+    ...mapValues(Object.entries(SLOW_LOG_ALIASES), slowLog),
+    'tracking-table-max-keys': setting('redisTrackedKeysMax', store.settings.redisTrackedKeysMax),
+    timeout: {
+      get: () => Math.ceil(store.settings.redisIdleMsMax / 1_000),
+      set: integerIn(0, SETTINGS.redisIdleMsMax.max / 1_000, (seconds, { settings }) => {
+        // Earlier cluster versions have no timeout, and accept 0.
+        if (seconds > 0 || supports(store.release, 'idleTimeout')) settings.redisIdleMsMax = 1_000 * seconds;
+      }),
+    },
+    [OUTPUT_LIMITS]: {
+      get: () => formatOutputLimits(store.settings),
+      set(value, { settings }) {
+        const parsed = parseOutputLimits(value);
+        if (typeof parsed === 'string') return parsed;
+        if (parsed.limitsOthers === true)
+          return 'kvraft pauses a normal client that does not read, so its limits are always 0';
+        // Earlier cluster versions accept only their fixed limits.
+        const { subscribers } = parsed;
+        const isSupported = supports(store.release, 'subscriberLimits');
+        return void Object.assign(
+          settings,
+          isSupported ? subscribers : subscriberChanges(store.settings, subscribers),
+        );
+      },
+    },
+    'notify-keyspace-events': {
+      get: (view) => view.redisEvents,
+      set: (value, changes) =>
+        (changes.events = normalizeEvents(value)) === null
+          ? "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+          : undefined,
+    },
+  };
+}
+
+const fileParameters = (snapshots: Snapshots): Parameters => ({
+  save: {
+    get: () => formatSaveRules(snapshots.rules),
+    set(value, { local }) {
+      const rules = parseSaveRules(value.split(' '));
+      return rules === null ? 'Invalid save parameters' : void local.push(() => (snapshots.rules = rules));
+    },
+  },
+  appendonly: {
+    get: () => (snapshots.isAppendOnly ? 'yes' : 'no'),
+    set: (value, { local }) =>
+      /^(yes|no)$/i.test(value)
+        ? void local.push(() => (snapshots.isAppendOnly = value.toLowerCase() === 'yes'))
+        : "argument must be 'yes' or 'no'",
+  },
+});
+
+/** The parameters that have a value, by their names in lower case. */
+export function parametersOf(client: RedisClient): Parameters {
+  const { cluster, service } = client.setup;
+  return {
+    ...mapValues(service.redis.inertParameters.remembered, (_, name) => inert(client, name)),
+    ...mapValues(Object.entries(fixedValues(client)), (value, name) =>
+      isInert(name) ? inert(client, name, value) : fixed(value),
+    ),
+    ...clusterParameters(client),
+    ...(cluster.snapshots !== undefined && fileParameters(cluster.snapshots)),
+  };
+}
+
+/** Returns null for an unknown parameter. */
+export function setterOf(client: RedisClient, known: Parameters, name: string): Setter | null {
+  const parameter = Object.hasOwn(known, name) ? known[name] : undefined;
+  return parameter?.set ?? (isInert(name) ? inert(client, name).set : null);
+}
