@@ -201,6 +201,8 @@ const FEATURES = {
   subscriberLimits: 6,
   /** The replicated setting `redisDatabases`. */
   databaseCount: 6,
+  /** The commands and options that Valkey 9 and Redis 8 add to strings, bitmaps, sorted sets, streams and geospatial indexes. */
+  newerCommands: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -16,6 +16,8 @@ const protocols: readonly FuzzProtocol[] = [
   new DifferentialTester(),
   new RedisTester('machine'),
   new RedisTester('port'),
+  new RedisTester('machine', {}, 'valkey'),
+  new RedisTester('machine', {}, 'redis-8'),
   new ConnectionsTester(),
 ];
 

@@ -18,20 +18,22 @@ interface Source {
   readonly kill: () => Promise<unknown>;
 }
 
+const PROGRAMS = { redis: 'redis-server', valkey: 'valkey-server', 'redis-8': 'redis-server-8' } as const;
+
 export async function startSource(
   t: TestContext,
-  program: 'redis' | 'valkey',
+  program: keyof typeof PROGRAMS,
   flags: readonly string[] = [],
   samePort?: number,
 ): Promise<Source> {
   const settings = ['--repl-diskless-sync-delay', '0', '--repl-backlog-size', '64mb', ...flags];
-  const { url, port, kill } = await RealRedis.start(t, `${program}-server`, settings, samePort);
+  const { url, port, kill } = await RealRedis.start(t, PROGRAMS[program], settings, samePort);
   return { url, port, source: redisClient(t, port), kill };
 }
 
 export async function startReplica(
   t: TestContext,
-  program: 'redis' | 'valkey',
+  program: keyof typeof PROGRAMS,
   masterPort: number,
 ): Promise<Source> {
   const replica = await startSource(t, program, ['--replicaof', '127.0.0.1', String(masterPort)]);

@@ -19,7 +19,7 @@ export async function redisPage(): Promise<string> {
   }
   const generated = [
     '## Differences in data commands\n',
-    'A seeded tester sends random commands to kvraft and to Redis 7.2, and fails on any difference but these.\n',
+    'A seeded tester sends random commands to kvraft and to Redis 7.2, or to Valkey 9.1 and Redis 8.8 for what they add, and fails on any difference but these.\n',
     ...Object.entries(differences).map(([title, { text }]) => `- **${title}.** ${text}`),
     '\n## Commands\n',
     ...[...groups].map(([group, names]) => `- **${group}:** ${[...names].sort().join(', ')}`),

@@ -96,17 +96,41 @@ export function parseLongDouble(text: string): LongDouble | null {
   return value === 'infinite' || value.significand === 0n ? null : value;
 }
 
-/** Returns the sum with up to 17 decimals, or null if it is not finite. */
-export function formatSum(a: LongDouble, b: LongDouble): string | null {
-  if (a === 'infinite' || b === 'infinite') return null;
+export type FiniteLongDouble = Exclude<LongDouble, 'infinite'>;
+
+export const LONG_DOUBLE_MAX: FiniteLongDouble = { significand: 2n ** 64n - 1n, exponent: EXPONENT_MAX };
+
+export const negated = ({ significand, exponent }: FiniteLongDouble): FiniteLongDouble => ({
+  significand: -significand,
+  exponent,
+});
+
+function exactSum(a: FiniteLongDouble, b: FiniteLongDouble): FiniteLongDouble {
   const low = Math.min(a.exponent, b.exponent, 0);
   const total = (a.significand << BigInt(a.exponent - low)) + (b.significand << BigInt(b.exponent - low));
-  const sum = rounded(total, 1n << BigInt(-low));
-  if (sum === 'infinite') return null;
-  const scaled = divided(magnitude(sum.significand) * 10n ** 17n, 1n, -sum.exponent);
+  return { significand: total, exponent: low };
+}
+
+export const isGreater = (a: FiniteLongDouble, b: FiniteLongDouble): boolean =>
+  exactSum(a, negated(b)).significand > 0n;
+
+export function roundedSum(a: FiniteLongDouble, b: FiniteLongDouble): LongDouble {
+  const { significand, exponent } = exactSum(a, b);
+  return rounded(significand, 1n << BigInt(-exponent));
+}
+
+/** Returns the sum with up to 17 decimals, or null if it is not finite. */
+export function formatSum(a: LongDouble, b: LongDouble): string | null {
+  const sum = a === 'infinite' || b === 'infinite' ? 'infinite' : roundedSum(a, b);
+  return sum === 'infinite' ? null : formatLongDouble(sum);
+}
+
+/** Prints up to 17 decimals. */
+export function formatLongDouble(value: FiniteLongDouble): string {
+  const scaled = divided(magnitude(value.significand) * 10n ** 17n, 1n, -value.exponent);
   const digits = String(scaled).padStart(18, '0');
   const fraction = digits.slice(-17).replace(/0+$/, '');
-  const sign = sum.significand < 0n && scaled !== 0n ? '-' : '';
+  const sign = value.significand < 0n && scaled !== 0n ? '-' : '';
   return sign + digits.slice(0, -17) + (fraction === '' ? '' : `.${fraction}`);
 }
 

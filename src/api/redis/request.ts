@@ -188,6 +188,8 @@ export interface Blocked {
   readonly timeoutMs: number;
   /** The command to run when one of the keys changes, if it differs from the original. */
   readonly retry?: readonly string[] | undefined;
+  /** The delay after which the command may find something even if no key changes. */
+  readonly retryMs?: number;
 }
 
 /** A key that a request has used or was denied. For a scan or a flush, it is the prefix. */

@@ -49,7 +49,7 @@ test('each file starts in database 0, and commands follow swapped databases', as
 test('a key that an unsupported command has written is a loss, wherever it goes', async () => {
   assert.deepEqual(
     await replayed(
-      'JSON.SET j $ 1; RENAME j k; SADD s a; BITOP DIFF b x y; APPEND b z; SUNIONSTORE u s k; SET ok 1',
+      'JSON.SET j $ 1; RENAME j k; SADD s a; BITOP NAND b x y; APPEND b z; SUNIONSTORE u s k; SET ok 1',
     ),
     [
       '0/b command (BITOP: ERR syntax error)',
@@ -58,6 +58,19 @@ test('a key that an unsupported command has written is a loss, wherever it goes'
       '0/s=a',
       '0/u command (JSON.SET)',
     ],
+  );
+});
+
+test('the commands of later servers are replayed', async () => {
+  const entries = [1, 2, 3, 4].map((id) => `XADD s ${id}-0 f v`);
+  const claims = [1, 2].map((id) => `XCLAIM s g c 0 ${id}-0 TIME 5 RETRYCOUNT 1 FORCE JUSTID LASTID ${id}-0`);
+  const deletions = 'XACKDEL s g IDS 1 1-0; XTRIM s ACKED MAXLEN = 0 LIMIT 9; XDELEX s IDS 2 2-0 3-0 DELREF';
+  const strings = 'MSETEX 2 a 3 b 1; BITOP DIFF1 b b a; SET c 1 IFNE 2; DELEX a';
+  const lines = await replayed([...entries, 'XGROUP CREATE s g 0', ...claims, deletions, strings].join('; '));
+  assert.deepEqual(lines.slice(0, 2), ['0/b=\x02', '0/c=1']);
+  assert.match(
+    lines.slice(2).join(),
+    /^0\/s=entry,4-0,f,v stream,4-0,4,3-0 group,g,2-0,2 consumer,g,c,\d+,\d+$/,
   );
 });
 

@@ -21,6 +21,7 @@ export class Survey {
   readonly #destination: Destination;
   /** The number of databases that the keys need, if the cluster has fewer. */
   #neededCount = 0;
+  #hasUnsupportedCommands = false;
 
   constructor(nowMs: number, destination: Destination) {
     this.#destination = destination;
@@ -29,8 +30,10 @@ export class Survey {
 
   add(items: readonly RdbItem[]): void {
     for (const item of items)
-      if (item.kind === 'loss') this.#losses.add(item);
-      else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs) this.#addKey(item);
+      if (item.kind === 'loss') {
+        this.#losses.add(item);
+        this.#hasUnsupportedCommands ||= item.what === 'command';
+      } else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs) this.#addKey(item);
   }
 
   #addKey(part: KeyPart): void {
@@ -59,7 +62,15 @@ export class Survey {
     const lines = this.#losses.lines();
     if (lines.length === 0 || skipUnsupported) return lines.map((line) => `not supported: ${line}`);
     const head = 'kvraft cannot represent the following; use --skip-unsupported to load the rest';
-    const advice = `to load all databases, set redisDatabases (databases in a redis.conf) to at least ${this.#neededCount}`;
-    throw invalid([head, ...lines, ...(this.#neededCount > 0 ? [advice] : [])].join('\n  '));
+    if (this.#neededCount > 0)
+      lines.push(
+        `to load all databases, set redisDatabases (databases in a redis.conf) to at least ${this.#neededCount}`,
+      );
+    if (this.#hasUnsupportedCommands)
+      lines.push(
+        'to keep the keys that these commands wrote, unless a module owns them, start Redis with these files, ' +
+          'and run BGREWRITEAOF and then SHUTDOWN once the rewrite has finished',
+      );
+    throw invalid([head, ...lines].join('\n  '));
   }
 }

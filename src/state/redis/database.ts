@@ -187,6 +187,11 @@ export class Database {
     return this.work.settings.redisDatabases;
   }
 
+  /** Whether the commands of Redis 7.2 accept the options that later versions have added. */
+  get hasNewerOptions(): boolean {
+    return supports(this.context.release, 'newerCommands');
+  }
+
   /** The prefixes of the large databases that have been flushed. Their stored keys no longer count. */
   get flushed(): ReadonlySet<string> {
     return this.#flushed ?? NONE_FLUSHED;
@@ -512,8 +517,9 @@ export class Database {
   }
 
   /** Notes what the command waits for, and returns the reply for a timeout. */
-  block(keys: readonly string[], timeoutMs: number, retry?: readonly string[]): Reply {
-    this.blocked = { keys: keys.map((key) => this.prefix + key), timeoutMs, retry };
+  block(keys: readonly string[], timeoutMs: number, retry?: readonly string[], retryMs?: number): Reply {
+    const blocked = { keys: keys.map((key) => this.prefix + key), timeoutMs, retry };
+    this.blocked = retryMs === undefined ? blocked : { ...blocked, retryMs };
     return NULL_ARRAY;
   }
 

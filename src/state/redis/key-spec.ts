@@ -10,6 +10,7 @@ export type KeyUse =
   | 'RO access'
   | 'RW access'
   | `${'RW' | 'RW access'} ${'insert' | 'update' | 'delete'}`
+  | 'RW update delete'
   | `OW ${'insert' | 'update'}`
   | 'RM delete';
 
@@ -28,7 +29,7 @@ export interface Positions {
 
 /** Describes for clients how to find the keys that `find` returns. */
 export type KeySearch = { readonly use: KeyUse } & (
-  | { readonly by: 'count'; readonly at: number }
+  | { readonly by: 'count'; readonly at: number; readonly step: number }
   /** The keyword is at index `from` or later. It precedes one key, or as many keys as there are arguments after them. */
   | { readonly by: 'keyword'; readonly keyword: string; readonly from: number; readonly keys: 'one' | 'half' }
   | { readonly by: 'unknown' }
@@ -68,14 +69,16 @@ export const channelsAt = (first: number, last: number): KeySpec => ({
 
 export const listedKeys = (listedPrefix: (args: Args) => string): KeySpec => ({ ...NO_KEYS, listedPrefix });
 
-/** The keys that follow their count, which is at index `at`. */
-export const countedKeys = (at: number, use: KeyUse, before = noKeys(use)): KeySpec => ({
+/** The keys that follow their count, which is at index `at`. Each takes `step` arguments. */
+export const countedKeys = (at: number, use: KeyUse, before = noKeys(use), step = 1): KeySpec => ({
   ...before,
   othersUse: use,
-  searches: [{ use, by: 'count', at }],
+  searches: [{ use, by: 'count', at, step }],
   find(args) {
     const count = parseInteger(args[at] ?? '') ?? 0;
-    return count > 0 && at + count < args.length ? args.slice(at + 1, at + 1 + count) : [];
+    const found =
+      count > 0 && at + step * count < args.length ? args.slice(at + 1, at + 1 + step * count) : [];
+    return step === 1 ? found : found.filter((_, index) => index % step === 0);
   },
 });
 

@@ -16,6 +16,7 @@ import { encodeNumber, encodeText, parseSortable32, Reader, sortable32 } from '.
 import type { Reply } from '../../api/redis/reply.ts';
 import { MEMORY } from './request-memory.ts';
 import type { Tree } from './tree.ts';
+import { costOfSorting } from './work.ts';
 
 /** The milliseconds in the high 64 bits, and the sequence number in the low ones. */
 export type StreamId = bigint;
@@ -53,6 +54,9 @@ export { formatId };
 /** Examining this many entries in order takes about as long as looking up one. */
 const FILTERED_PER_LOOKUP = 16;
 
+/** A trim that concerns pending entries examines at most this many at a time. */
+const TRIMMED_CHUNK_MAX = 4_096;
+
 const ID_BYTES = 16;
 const idBytes = Buffer.alloc(ID_BYTES);
 const bits = new DataView(idBytes.buffer);
@@ -89,9 +93,14 @@ export interface Entry {
   readonly id: StreamId;
   /** Null for a pending entry that has been deleted. */
   readonly fields: readonly string[] | null;
+  /** For XREADGROUP CLAIM: the time since the last delivery, and the number of earlier ones. */
+  readonly history?: readonly [idleMs: number, deliveries: number];
 }
 
-export const entryReply = ({ id, fields }: Entry): Reply => [formatId(id), fields ?? { type: 'null-array' }];
+export const entryReply = ({ id, fields, history }: Entry): Reply =>
+  history === undefined
+    ? [formatId(id), fields ?? { type: 'null-array' }]
+    : [formatId(id), fields, ...history];
 
 export interface Group {
   readonly name: string;
@@ -201,6 +210,47 @@ export class Stream {
 
   removeOldest(count: number): void {
     this.#entries.remove(0, count);
+  }
+
+  /** Removes up to `count` entries that all groups have read and acknowledged, oldest first, from those below an index. Returns their number. */
+  removeAcknowledged(count: number, below: number): number {
+    const groups = this.groups();
+    let end = below;
+    for (const { lastId } of groups) end = Math.min(end, span(this.#entries, '', 0n, lastId)[1]);
+    let removed = 0;
+    for (let at = 0; at < end && removed < count;) {
+      // The chunks grow with the number of entries that had to be skipped.
+      const stop = Math.min(end, at + Math.min(count - removed + at, TRIMMED_CHUNK_MAX));
+      const [first, last, before] = [this.idAt(at), this.idAt(stop - 1), this.length];
+      const pending = new Set<string>();
+      for (const group of groups)
+        this.#pending.scan(...span(this.#pending, prefixOf(group), first, last), false, (key) =>
+          pending.add(key.slice(-ID_BYTES)),
+        );
+      let left = count - removed;
+      if (pending.size === 0) this.#entries.remove(at, Math.min(stop, at + left));
+      else this.#entries.removeWhere(at, stop, (key) => !pending.has(key) && left-- > 0);
+      const gone = before - this.length;
+      [removed, at, end] = [removed + gone, stop - gone, end - gone];
+    }
+    return removed;
+  }
+
+  /** Acknowledges the oldest `count` entries in all groups. */
+  acknowledgeOldest(count: number): void {
+    if (count === 0) return;
+    const [first, last] = [this.idAt(0), this.idAt(count - 1)];
+    for (const group of this.groups())
+      for (let from = first; from <= last;) {
+        const chunk = this.pending(group, undefined, from, last, TRIMMED_CHUNK_MAX);
+        for (const { id } of chunk) if (this.has(id)) this.acknowledge(group, id);
+        from = (chunk.at(-1)?.id ?? last) + 1n;
+        this.#collection.work.memory.release();
+      }
+  }
+
+  has(id: StreamId): boolean {
+    return this.#entries.get(encodeId(id)) !== undefined;
   }
 
   /** Whether entries from this id on may have been deleted, so that counting the remaining ones is not enough. */
@@ -333,6 +383,32 @@ export class Stream {
       }
       return found.length < count;
     });
+    return found;
+  }
+
+  /**
+   * The `count` unacknowledged entries of a group that have been idle the longest, except deleted ones. They are not indexed by time,
+   * so this reads all pending entries, and keeps at most twice `count`.
+   */
+  idlest(group: Group, count: number, untilMs = Infinity): Delivery[] {
+    const { work } = this.#collection;
+    let found: Delivery[] = [];
+    let beforeMs = untilMs + 1;
+    const sort = (): void => {
+      work.charge(costOfSorting(found.length));
+      found = found.sort(work.pulsing((a, b) => a.atMs - b.atMs)).slice(0, count);
+      if (found.length === count) beforeMs = (found.at(-1) as Delivery).atMs;
+    };
+    let charged = 0;
+    this.#pending.scan(...span(this.#pending, prefixOf(group), 0n, ID_MAX), false, (key, value) => {
+      const reader = new Reader(value);
+      const [consumer, atMs] = [reader.text(), reader.number()];
+      if (atMs >= beforeMs || !this.has(decodeId(key))) return true;
+      if (charged++ < 2 * count) work.memory.use(MEMORY.pendingEntry + consumer.length);
+      if (found.push({ id: decodeId(key), consumer, atMs, count: reader.number() }) === 2 * count) sort();
+      return true;
+    });
+    sort();
     return found;
   }
 

@@ -9,6 +9,7 @@ import { dumpCommands } from './commands/dump.ts';
 import { geoCommands } from './commands/geo.ts';
 import { hashCommands } from './commands/hashes.ts';
 import { hyperLogLogCommands } from './commands/hyperloglogs.ts';
+import { increxCommands } from './commands/increx.ts';
 import { keyCommands } from './commands/keys.ts';
 import { listCommands } from './commands/lists.ts';
 import { objectCommands } from './commands/objects.ts';
@@ -37,7 +38,7 @@ import type { Permissions } from '../access/permissions.ts';
 /** By the group names of the Redis documentation. */
 export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   generic: [...keyCommands, ...sortCommands, ...dumpCommands, ...objectCommands],
-  string: stringCommands,
+  string: [...stringCommands, ...increxCommands],
   bitmap: bitCommands,
   hash: hashCommands,
   list: listCommands,

@@ -4,7 +4,9 @@ import { encodePayload } from '../../api/redis/rdb/payload.ts';
 import { collectionTypes } from '../../api/collections/commands.ts';
 import type { Prng } from '../../base/prng.ts';
 import { commandGroups } from '../../state/redis/table.ts';
-import { redisSyntax } from './redis-syntax.ts';
+import { xxh3 } from '../../state/redis/xxh3.ts';
+import { bytesOf } from '../../base/byte-strings.ts';
+import { redisSyntax, syntaxOf, type Dialect } from './redis-syntax.ts';
 
 export interface RedisProfile {
   /** The groups of the command table to draw from. */
@@ -16,6 +18,8 @@ export interface RedisProfile {
   readonly hasOnlyIntegers: boolean;
   /** The probability that a command has a random mistake. */
   readonly mistakes: number;
+  /** Limits the commands and options to those of one server. */
+  readonly dialect?: Dialect;
 }
 
 /** Each script calls the command in its arguments. */
@@ -79,7 +83,7 @@ const JUNK = [
   ),
 ];
 const ODD_MEMBERS = ['', ' ', 'A', 'nul\0byte', '\xff\xfe', 'a\r\nb', '-1', '01', '1.5', '*', '[a]'];
-const KEYWORDS = [...new Set([...redisSyntax.values()].join(' ').match(/\b[A-Z_]+\b/g))];
+const keywordsIn = (pattern = ''): string[] | null => pattern.match(/\b[A-Z_]+\b/g);
 
 /** 2100-01-01, in seconds. */
 const FUTURE = 4_102_444_800;
@@ -89,6 +93,11 @@ type Draw = (generator: RedisCommands, args: string[]) => void;
 export class RedisCommands {
   readonly profile: RedisProfile;
   readonly #prng: Prng;
+  readonly #syntax: ReadonlyMap<string, string>;
+  #keywords: readonly string[] | undefined;
+  /** The last value of each string that a SET has named, so that comparisons often succeed. */
+  readonly #values = new Map<string, string>();
+  #lastString = '';
   /** What `#` repeats by. */
   #count = 1;
   /** The first part of the highest stream id so far. */
@@ -96,6 +105,7 @@ export class RedisCommands {
 
   constructor(prng: Prng, profile: Partial<RedisProfile> = {}) {
     this.#prng = prng;
+    this.#syntax = profile.dialect === undefined ? redisSyntax : syntaxOf[profile.dialect];
     const others = Object.keys(commandGroups).filter(() => prng.chance(0.2));
     const members = this.#pick([4, 4, 12, 12, 40, 200, 600]);
     this.profile = {
@@ -109,8 +119,8 @@ export class RedisCommands {
   }
 
   /** The name and arguments of a random command. */
-  next(): string[] {
-    const args = this.valid(this.#name(this.profile.groups));
+  next(name = this.#name(this.profile.groups)): string[] {
+    const args = this.valid(name);
     while (this.#prng.chance(this.profile.mistakes)) this.#addMistake(args);
     return args;
   }
@@ -128,14 +138,15 @@ export class RedisCommands {
   /** A command that follows its syntax. It can still fail, for example on a key of another type. */
   valid(name: string): string[] {
     const args = name.split('|').map((word) => this.#anyCase(word));
-    let draw = RedisCommands.#compiled.get(name);
+    const pattern = this.#syntax.get(name);
+    if (pattern === undefined) throw new Error(`redis-syntax.ts has no pattern for ${name}`);
+    let draw = RedisCommands.#compiled.get(pattern);
     if (draw === undefined) {
-      const pattern = redisSyntax.get(name);
-      if (pattern === undefined) throw new Error(`redis-syntax.ts has no pattern for ${name}`);
       draw = RedisCommands.#alternatives(pattern.match(/[()|?*+#~]|[^ ()|?*+#~]+/g) ?? []);
-      RedisCommands.#compiled.set(name, draw);
+      RedisCommands.#compiled.set(pattern, draw);
     }
     draw(this, args);
+    if (name === 'set') this.#values.set(args[1] as string, args[2] as string);
     return args;
   }
 
@@ -171,13 +182,14 @@ export class RedisCommands {
     if (word === 'command') {
       const inner = this.valid(this.#name(this.profile.groups.filter((group) => group !== 'scripting')));
       for (const arg of inner) args.push(arg);
-    } else if (!/^[a-z]/.test(word)) args.push(this.#anyCase(word));
+    } else if (word === 'polygon') args.push(...this.#polygon());
+    else if (!/^[a-z]/.test(word)) args.push(this.#anyCase(word));
     else args.push((this.#kinds[word] as () => string | number)().toString());
   }
 
   readonly #kinds: Readonly<Record<string, () => string | number>> = {
     key: () => this.#key(this.#pick(this.profile.groups)),
-    string: () => this.#key('string'),
+    string: () => (this.#lastString = this.#key('string')),
     hash: () => this.#key('hash'),
     list: () => this.#key('list'),
     set: () => this.#key('set'),
@@ -199,6 +211,8 @@ export class RedisCommands {
     payload: () => this.#payload(),
     member: () => this.#member(),
     value: () => this.#value(),
+    operand: () => this.#operand(),
+    digest: () => this.#anyCase(xxh3(bytesOf(this.#operand())).toString(16).padStart(16, '0')),
     integer: () => this.#sometimes(0.25, INTEGERS) ?? this.#prng.below(41) - 20,
     float: () => this.#sometimes(0.5, FLOATS) ?? (this.#prng.below(2_001) - 1_000) / 100,
     score: () => this.#score(),
@@ -242,7 +256,7 @@ export class RedisCommands {
     const growing = GROWING[group];
     if (growing !== undefined && this.#prng.chance(0.25)) return this.#pick(growing);
     const { name } = this.#pick(commandGroups[group] ?? []);
-    return RARE.has(name) && this.#prng.chance(0.7) ? this.#name(groups) : name;
+    return !this.#syntax.has(name) || (RARE.has(name) && this.#prng.chance(0.7)) ? this.#name(groups) : name;
   }
 
   /** Usually a key that the group's commands have created. */
@@ -271,6 +285,21 @@ export class RedisCommands {
     return Array.from({ length: prng.below(12) }, () =>
       this.#pick(['a', 'b', 'c', '\x01', '\xff', '\x80']),
     ).join('');
+  }
+
+  /** Often the value of the key that the command has just named. */
+  #operand(): string {
+    return (this.#prng.chance(0.7) ? this.#values.get(this.#lastString) : undefined) ?? this.#value();
+  }
+
+  /** The number of vertices, and their coordinates. */
+  #polygon(): string[] {
+    const prng = this.#prng;
+    const size = this.#pick([0.02, 6, 80]);
+    const vertices = Array.from({ length: 3 + prng.below(4) }, () =>
+      [0, 1].map(() => (prng.float() - 0.5) * size),
+    );
+    return [vertices.length, ...vertices.flat()].map(String);
   }
 
   /** A serialized value of any type. */
@@ -326,8 +355,9 @@ export class RedisCommands {
     const prng = this.#prng;
     // Options are near the end, and a bulk command has hundreds of arguments before them.
     const at = Math.max(1, args.length - prng.below(Math.min(args.length, 12) + 1));
-    const own = redisSyntax.get(args[0]?.toLowerCase() ?? '')?.match(/\b[A-Z_]+\b/g) ?? KEYWORDS;
-    const other = this.#pick(this.#pick([JUNK, JUNK, INTEGERS, FLOATS, own, own, KEYWORDS, [this.#key('')]]));
+    const all = (this.#keywords ??= [...new Set(keywordsIn([...this.#syntax.values()].join(' ')))]);
+    const own = keywordsIn(this.#syntax.get(args[0]?.toLowerCase() ?? '')) ?? all;
+    const other = this.#pick(this.#pick([JUNK, JUNK, INTEGERS, FLOATS, own, own, all, [this.#key('')]]));
     const kind = prng.below(10);
     if (kind < 5) args.splice(at, 1, other);
     else if (kind < 7) args.splice(at, 0, other);

@@ -9,6 +9,7 @@ import { isOneKey } from '../../state/redis/key-spec.ts';
 import { commandGroups } from '../../state/redis/table.ts';
 
 const EXPIRY = 'EX seconds | PX ms | EXAT date | PXAT datems';
+const COMPARISON = '(IFEQ | IFNE) operand | (IFDEQ | IFDNE) digest';
 const CONDITION = '(NX | XX | GT | LT | XX GT | XX LT)?';
 const SCAN = '(MATCH pattern | COUNT size)*';
 const END = '(LEFT | RIGHT)';
@@ -174,6 +175,41 @@ const patterns: Readonly<Record<string, string>> = {
   'script|kill script|help': '',
 };
 
+const POLICY = '(KEEPREF | DELREF | ACKED | ACKED)';
+const IDS = 'IDS numkeys id#';
+const POLYGON = `geo BYPOLYGON polygon ${NEAREST}`;
+
+/** What later servers add. For a command that Redis 7.2 has, these are further alternatives. */
+// prettier-ignore
+const additions = {
+  valkey: {
+    set: `string value IFEQ operand (GET | KEEPTTL | ${EXPIRY})*`,
+    delifeq: 'string operand',
+    msetex: `numkeys (string value)# (NX | XX | KEEPTTL | ${EXPIRY})*`,
+    bitcount: 'string index',
+    bitpos: 'string (0 | 1) index',
+    geosearch: `${POLYGON} ${DETAILS}`,
+    geosearchstore: `(geo | zset) ${POLYGON} STOREDIST?`,
+  },
+  'redis-8': {
+    set: `string (value | operand) (${COMPARISON}) (GET | KEEPTTL | ${EXPIRY})*`,
+    delex: `string (${COMPARISON})?`,
+    digest: 'string',
+    increx: `string ((BYINT integer)? (LBOUND integer)? (UBOUND integer)? | BYFLOAT float (LBOUND float)? (UBOUND float)?) SATURATE? ((${EXPIRY}) ENX? | PERSIST)?`,
+    bitop: '(DIFF | DIFF1 | ANDOR | ONE) string string string*',
+    'zunion zinter': `${SOURCES} (WEIGHTS score#)? AGGREGATE COUNT WITHSCORES?`,
+    'zunionstore zinterstore': `zset ${SOURCES} AGGREGATE COUNT (WEIGHTS score#)?`,
+    xadd: `stream (${POLICY} ${TRIM} | ${TRIM} ${POLICY}) newid member value`,
+    xtrim: `stream (${POLICY} ${TRIM} | ${TRIM} ${POLICY})`,
+    xdelex: `stream (${POLICY}? ${IDS} | ${IDS} ${POLICY})`,
+    xackdel: `stream group (${POLICY}? ${IDS} | ${IDS} ${POLICY})`,
+    xreadgroup: `GROUP group consumer ${READ} CLAIM idle NOACK? streams stream# (> | > | > | id)#`,
+  },
+} satisfies Readonly<Record<string, Readonly<Record<string, string>>>>;
+
+/** A server whose commands kvraft has. */
+export type Dialect = 'redis-7' | keyof typeof additions;
+
 /** The groups whose keys have another name in a pattern. */
 const KEY_KINDS: Readonly<Record<string, string>> = { generic: 'key', 'sorted-set': 'zset' };
 
@@ -183,12 +219,29 @@ const simplePatterns = Object.entries(commandGroups).flatMap(([group, rows]) =>
     .map(({ name, arity }) => [name, (KEY_KINDS[group] ?? group) + ' member'.repeat(arity - 2)] as const),
 );
 
-const listedPatterns = Object.entries(patterns).flatMap(([names, pattern]) =>
-  names.split(' ').map((name) => [name, pattern] as const),
-);
+const byName = (listed: Readonly<Record<string, string>>): (readonly [name: string, pattern: string])[] =>
+  Object.entries(listed).flatMap(([names, pattern]) =>
+    names.split(' ').map((name) => [name, pattern] as const),
+  );
 
-/** By the name in the command table. */
-export const redisSyntax: ReadonlyMap<string, string> = new Map([
-  ...listedPatterns,
-  ...simplePatterns.filter(([name]) => !listedPatterns.some(([listed]) => listed === name)),
-]);
+/** The names of the commands that a server has added or extended. */
+export const addedBy = (dialect: Dialect): string[] =>
+  dialect === 'redis-7' ? [] : byName(additions[dialect]).map(([name]) => name);
+
+function syntaxWith(dialects: readonly (keyof typeof additions)[]): ReadonlyMap<string, string> {
+  const later = new Set(Object.values(additions).flatMap((listed) => byName(listed).map(([name]) => name)));
+  const syntax = new Map([...simplePatterns.filter(([name]) => !later.has(name)), ...byName(patterns)]);
+  for (const [name, pattern] of dialects.flatMap((dialect) => byName(additions[dialect])))
+    syntax.set(name, syntax.has(name) ? `(${syntax.get(name)}) | (${pattern})` : pattern);
+  return syntax;
+}
+
+/** All patterns, by the name in the command table. */
+export const redisSyntax = syntaxWith(['valkey', 'redis-8']);
+
+/** The patterns that each server accepts. */
+export const syntaxOf: Readonly<Record<Dialect, ReadonlyMap<string, string>>> = {
+  'redis-7': syntaxWith([]),
+  valkey: syntaxWith(['valkey']),
+  'redis-8': syntaxWith(['redis-8']),
+};

@@ -4,6 +4,7 @@ import { keysOf, rightOf, type Command } from '#dist/state/redis/command.js';
 import { differences, relativeTtls, withoutFields } from './differences.ts';
 import { rowOf, type Args, type Endpoint, type Step } from './endpoints.ts';
 import { isError, isNull, mapScalars, rowsOf, show } from './frames.ts';
+import type { Dialect } from '#dist/verification/generators/redis-syntax.js';
 import type { Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 /** An unlisted difference. `kind` stays the same while a sequence is shrunk. */
@@ -72,8 +73,10 @@ export class Comparison {
   readonly #kvraft: Endpoint;
   /** False if kvraft has its own clock. Commands whose effects depend on the time are then left out. */
   readonly #sharesClock: boolean;
+  readonly #dialect: Dialect;
 
-  constructor(redis: Endpoint, kvraft: Endpoint, sharesClock: boolean) {
+  constructor(redis: Endpoint, kvraft: Endpoint, sharesClock: boolean, dialect: Dialect) {
+    this.#dialect = dialect;
     this.#redis = redis;
     this.#kvraft = kvraft;
     this.#sharesClock = sharesClock;
@@ -121,7 +124,7 @@ export class Comparison {
 
   #canSend(args: Args): boolean {
     const name = nameOf(args);
-    if (Object.values(differences).some(({ avoids }) => avoids?.(name, args))) return false;
+    if (Object.values(differences).some(({ avoids }) => avoids?.(name, args, this.#dialect))) return false;
     if (name.startsWith('eval')) return this.#canSendInScript(scriptArgumentsOf(args));
     if (this.#sharesClock) return !relativeTtls(name, args).some((ms) => ms > 0 && ms < TTL_MS_MIN);
     const isShortIdle = (arg: string, at: number): boolean =>
@@ -135,7 +138,7 @@ export class Comparison {
     const name = nameOf(args);
     // See "Later options" among the differences.
     if (name.startsWith('xread') && has(args, 'block')) return false;
-    const isMasked = Object.values(differences).some(({ masks }) => masks?.(name, args));
+    const isMasked = Object.values(differences).some(({ masks }) => masks?.(name, args, this.#dialect));
     const isExact = !UNORDERED.test(name) && !TIMED.test(name) && this.#specialFor(args) === null;
     return this.#canSend(args) && isExact && (!isMasked || /^b?z/.test(name));
   }
@@ -149,10 +152,12 @@ export class Comparison {
     if (name.endsWith('scan')) return () => this.#compareScan(name, args);
     if (name.startsWith('sort') && has(args, 'by')) return () => this.#compareSort(args);
     if (name.includes('lex') || has(args, 'bylex')) return () => this.#compareLexRange(name, args);
+    if (/^x(add|trim)$/.test(name) && has(args, 'acked')) return () => this.#compareAckedTrim(name, args);
     if ((name === 'xadd' || name === 'xtrim') && args.includes('~'))
       return () => this.#compareTrim(name, args);
     if (/^geo(radius|search)/.test(name) && (has(args, 'count') || has(args, 'storedist')))
       return () => this.#compareSearch(name, args);
+    if (name === 'xreadgroup' && has(args, 'claim')) return () => this.#compareClaim(args);
     if (name === 'xreadgroup' && has(args, 'block')) return () => this.#compareWaitingRead(args);
     return null;
   }
@@ -205,7 +210,7 @@ export class Comparison {
   #masked(args: Args, given: Frame): Frame {
     let reply = nameOf(args).startsWith('eval') ? this.#masked(scriptArgumentsOf(args), given) : given;
     for (const { masks } of Object.values(differences))
-      reply = (masks?.(nameOf(args), args) || ((same) => same))(reply);
+      reply = (masks?.(nameOf(args), args, this.#dialect) || ((same) => same))(reply);
     return reply;
   }
 
@@ -352,6 +357,44 @@ export class Comparison {
     if (isNull(reply)) await this.#compare([[args.filter((_, at) => !isBlock(at) && !isBlock(at - 1))]]);
   }
 
+  /** CLAIM leaves the order open for entries that were delivered in the same millisecond, so they first get distinct times. */
+  async #compareClaim(args: Args): Promise<void> {
+    const group = args[args.findLastIndex((arg) => option(arg) === 'group') + 1] ?? '';
+    const keys = keysOf(rowOf(args) as Command, args);
+    if (new Set(keys).size < keys.length) return;
+    for (const key of keys) {
+      const { items } = await this.#ask(['xpending', key, group, '-', '+', '100000']);
+      const existing = new Set(
+        (await this.#ask(['xrange', key, '-', '+'])).items.map((entry) => entry.items[0]?.text),
+      );
+      const claims = items.flatMap(({ items: [id, owner] }, at) => {
+        const idleMs = 1 + ((at * 7_919) % 100_003) * 30;
+        const claim = [
+          'xclaim',
+          key,
+          group,
+          owner?.text ?? '',
+          '0',
+          id?.text ?? '',
+          'idle',
+          String(idleMs),
+          'justid',
+        ];
+        return existing.has(id?.text) ? [claim] : [];
+      });
+      await this.#compare([claims]);
+    }
+    await this.#compareWaitingRead(args);
+  }
+
+  /** MAXLEN is left out where pending entries can make Redis stop at the end of a node. */
+  async #compareAckedTrim(name: string, args: Args): Promise<void> {
+    const info = show(await this.#ask(['xinfo', 'stream', args[1] ?? '', 'full', 'count', '1']));
+    if (has(args, 'maxlen') && /"pel-count" :"[1-9]/.test(info) && !info.includes('"radix-tree-keys" :"1"'))
+      return;
+    await (args.includes('~') ? this.#compareTrim(name, args) : this.#compare([[args]]));
+  }
+
   /** `~` may keep more entries than the exact form, but no fewer: after the exact form, both must have the same entries. */
   async #compareTrim(name: string, args: Args): Promise<void> {
     const key = args[1] ?? '';
@@ -359,7 +402,8 @@ export class Comparison {
     const [reply] = await this.#compareBy(args, name === 'xadd' ? show : shapeOf);
     const at = args.findIndex((arg, at) => arg === '~' && /^(maxlen|minid)$/.test(option(args[at - 1])));
     if (isError(reply) || at < 0) return;
-    await this.#send([[['xtrim', key, args[at - 1] ?? '', args[at + 1] ?? '']]]);
+    const policy = args.filter((arg) => /^(delref|acked)$/i.test(arg)).slice(0, 1);
+    await this.#send([[['xtrim', key, args[at - 1] ?? '', args[at + 1] ?? '', ...policy]]]);
     await this.#compare([[['xlen', key]]]);
     await Promise.all([this.#redis.takeEvents(), this.#kvraft.takeEvents()]);
   }

@@ -1,5 +1,5 @@
 /**
- * The accepted differences between kvraft's data commands and those of Redis 7.2, by title. This is the only list of them: the
+ * The accepted differences between kvraft's data commands and those of the `originals`, by title. This is the only list of them: the
  * documentation shows the same texts. The tester fails on any other difference.
  */
 import { limits } from '#dist/common/limits.js';
@@ -9,14 +9,15 @@ import { NO_KEYS } from '#dist/state/redis/key-spec.js';
 import { formatDouble, parseInt64 } from '#dist/api/redis/numbers.js';
 import { rowOf, type Args } from './endpoints.ts';
 import { isError, isNull, mapScalars } from './frames.ts';
+import type { Dialect } from '#dist/verification/generators/redis-syntax.js';
 import type { Frame } from '#dist/verification/sim/redis/resp-frames.js';
 
 export interface Difference {
   readonly text: string;
   /** True for a command that the tester must not send. `name` is that of its row in the command table. */
-  readonly avoids?: (name: string, args: Args) => boolean;
+  readonly avoids?: (name: string, args: Args, dialect: Dialect) => boolean;
   /** Returns a function that removes the difference from both replies, or false if the command is not affected. */
-  readonly masks?: (name: string, args: Args) => false | ((reply: Frame) => Frame);
+  readonly masks?: (name: string, args: Args, dialect: Dialect) => false | ((reply: Frame) => Frame);
 }
 
 const integer = (text: string | undefined): number => Number(parseInt64(text ?? '') ?? NaN);
@@ -31,7 +32,7 @@ const hasOption = (args: Args, ...options: readonly string[]): boolean =>
 /** The times to live that a command may set, in milliseconds. */
 export function relativeTtls(name: string, args: Args): number[] {
   if (name === 'restore') return hasOption(args, 'absttl') ? [] : [integer(args[2])];
-  if (name === 'set' || name === 'getex')
+  if (/^(set|getex|msetex|increx)$/.test(name))
     return [...valuesAfter(args, 'ex').map((seconds) => 1_000 * seconds), ...valuesAfter(args, 'px')];
   return /^p?(setex|expire)$/.test(name) ? [integer(args[2]) * (name.startsWith('p') ? 1 : 1_000)] : [];
 }
@@ -41,6 +42,20 @@ const isBetween = (min: number, max: number) => (value: number) => value >= min 
 /** Masks the values of these fields in a map. */
 export const withoutFields = (pattern: RegExp) => (reply: Frame) =>
   mapScalars(reply, (text, siblings, at) => (pattern.test(siblings[at - 1]?.text ?? '') ? '' : text));
+
+/** Removes these fields from all maps in a reply. */
+const omittingFields =
+  (pattern: RegExp) =>
+  (reply: Frame): Frame => ({
+    ...reply,
+    items: reply.items
+      .filter((_, at) => !pattern.test(reply.items[at - (at % 2)]?.text ?? ''))
+      .map(omittingFields(pattern)),
+  });
+
+/** Both wordings of each error that a later server has changed. */
+const REWORDED =
+  /^ERR (Wrong number of args calling|member [^]* does not exist|could not decode requested|exactly one of BYRADIUS)/;
 
 export const differences: Readonly<Record<string, Difference>> = {
   'Size limits': {
@@ -71,9 +86,9 @@ export const differences: Readonly<Record<string, Difference>> = {
       ((reply) => mapScalars(reply, (text) => (Number(text) > 9e12 ? 'capped' : text))),
   },
   'SET with a time in the past': {
-    text: 'SET with EXAT or PXAT in the past deletes the key at once, and sends the event `del`. Redis 7.2 stores it until it is next used.',
+    text: 'SET and MSETEX with EXAT or PXAT in the past delete the key at once, and send the event `del`. Redis 7.2 stores it until it is next used.',
     avoids: (name, args) =>
-      name === 'set' &&
+      /^(set|msetex)$/.test(name) &&
       (valuesAfter(args, 'exat').some(isBetween(1, 4e9)) ||
         valuesAfter(args, 'pxat').some(isBetween(1, 4e12))),
   },
@@ -118,12 +133,39 @@ export const differences: Readonly<Record<string, Difference>> = {
   'Approximate trimming': {
     text: 'XADD and XTRIM with `~` remove small entries in nodes of 100, whatever `stream-node-max-entries` is. If 100 entries exceed 4 KiB, the excess that remains is less than 4 KiB and less than a tenth of the threshold.',
   },
+  'Trimming with ACKED': {
+    text: 'MAXLEN with ACKED removes acknowledged entries until the stream has that length. Redis can stop earlier, at the end of a node that has pending entries.',
+  },
+  'XREADGROUP CLAIM': {
+    text: 'CLAIM reads all pending entries of the group, and returns those that were delivered in the same millisecond in the order of their ids. A blocked consumer can get an entry 0.1 seconds late. If XCLAIM has backdated the entry meanwhile, it can be late by the minimum idle time, up to a minute.',
+  },
   'Later options': {
-    text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8, and a read-only script can call PFCOUNT. Redis 7.2 refuses them.',
-    avoids: (name, args) =>
+    text: 'HSCAN NOVALUES, ZSCAN NOSCORES, the id `+` in XREAD, and BLOCK in a script work as in Valkey 8, and a read-only script can call PFCOUNT. Redis 7.2 refuses them. As in Valkey, the end of BITCOUNT is optional, and BITCOUNT and BITPOS check their range before their key.',
+    avoids: (name, args, dialect) =>
+      (/^bit(count|pos)$/.test(name) && dialect !== 'valkey' && !isValidRange(name, args)) ||
       (name === 'xread' && args.includes('+')) ||
       (/^eval.*_ro$/.test(name) && hasOption(args, 'pfcount')) ||
       hasOption(args, 'novalues', 'noscores'),
+  },
+  'Later changes': {
+    text: 'Where later servers have changed an old command, kvraft behaves as Redis 7.2: it keeps the texts of errors, accepts hexadecimal floats, and does not cap ENTRIESREAD. SET accepts a repeated IFEQ, as Redis 8 does. SET with GET and an invalid digest returns an error, where Redis 8 sends two replies.',
+    avoids(name, args, dialect) {
+      if (dialect === 'redis-7') return false;
+      if (hasOption(args, 'entriesread') || args.some((arg) => /^0x./.test(arg))) return true;
+      if (name !== 'set') return false;
+      if (dialect === 'valkey') return args.filter((arg) => option(arg) === 'ifeq').length > 1;
+      return (
+        hasOption(args, 'get') &&
+        args.some((arg, at) => /^ifd/i.test(args[at - 1] ?? '') && arg.length !== 16)
+      );
+    },
+    masks: (_name, _args, dialect) =>
+      dialect !== 'redis-7' &&
+      ((reply) => (isError(reply) && REWORDED.test(reply.text) ? { ...reply, text: '' } : reply)),
+  },
+  'Released entries and idempotent producers': {
+    text: 'XNACK, XCFGSET, XIDMPRECORD and the options IDMP and IDMPAUTO of XADD return an error, and XINFO STREAM omits their fields.',
+    masks: (name) => name === 'xinfo|stream' && omittingFields(/^(idmp-|[ip]ids-|nacked-count)/),
   },
   'Blocked clients': {
     text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first.',
@@ -160,6 +202,15 @@ export const differences: Readonly<Record<string, Difference>> = {
       ((reply) => (isError(reply) ? { ...reply, text: reply.text.replace(/\0[^']*/g, '') } : reply)),
   },
 };
+
+/** Whether Redis 7.2 accepts the range of BITCOUNT or BITPOS. */
+const isValidRange = (name: string, args: Args): boolean =>
+  /^(|0|0 0|0 0 (byte|bit))$/.test(
+    args
+      .slice(name === 'bitcount' ? 2 : 3)
+      .map((arg) => (Number.isNaN(integer(arg)) ? option(arg) || '?' : '0'))
+      .join(' '),
+  ) && !(name === 'bitcount' && args.length === 3);
 
 /** Whether an argument of BITFIELD follows a type. */
 const isOffset = (args: Args, value: string): boolean =>

@@ -100,16 +100,17 @@ export class ServerEndpoint implements Endpoint {
     this.close = close;
   }
 
-  static async startRedis(program: string, findPorts: FindPorts): Promise<ServerEndpoint> {
-    return ServerEndpoint.#connect(await startRedis(program, findPorts), true);
+  /** The reply to INFO must match `version`. */
+  static async startRedis(program: string, findPorts: FindPorts, version: RegExp): Promise<ServerEndpoint> {
+    return ServerEndpoint.#connect(await startRedis(program, findPorts), true, version);
   }
 
   /** `build` is the directory of a built kvraft. */
   static async startKvraft(build: string, findPorts: FindPorts): Promise<ServerEndpoint> {
-    return ServerEndpoint.#connect(await startKvraft(build, findPorts), false);
+    return ServerEndpoint.#connect(await startKvraft(build, findPorts), false, /kvraft/);
   }
 
-  static async #connect(server: ServerProcess, isRedis: boolean): Promise<ServerEndpoint> {
+  static async #connect(server: ServerProcess, isRedis: boolean, version: RegExp): Promise<ServerEndpoint> {
     const open = async (): Promise<Connection> => new Connection(await server.connect());
     const close = (): Promise<void> => server.close();
     try {
@@ -118,7 +119,7 @@ export class ServerEndpoint implements Endpoint {
         ['info', 'server'],
         ['config', 'set', 'notify-keyspace-events', EVENTS],
       ]);
-      assert.match(info?.text ?? '', /redis_version:7\.2\./, 'the tester needs Redis 7.2');
+      assert.match(info?.text ?? '', version);
       await subscriber.send([['psubscribe', '__keyevent@*']]);
       return new ServerEndpoint(client, subscriber, isRedis, close);
     } catch (error) {

@@ -1,12 +1,14 @@
 /**
- * The differential tester for Redis: sends the same random commands to a real Redis 7.2 and to kvraft, and fails on every difference
+ * The differential tester for Redis: sends the same random commands to one of the `originals` and to kvraft, and fails on every difference
  * that `differences.ts` does not list.
  */
 import { join } from 'node:path';
 import type { Prng } from '#dist/base/prng.js';
 import type { RespVersion } from '#dist/api/redis/reply.js';
 import { RedisCommands } from '#dist/verification/generators/redis-commands.js';
-import { repeat } from '../choices.ts';
+import type { Dialect } from '#dist/verification/generators/redis-syntax.js';
+import { commandGroups } from '#dist/state/redis/table.js';
+import { pick, repeat } from '../choices.ts';
 import { installedProgram } from '../differential/servers.ts';
 import type { FuzzProtocol } from '../fuzz.ts';
 import { ephemeralPorts, type FindPorts } from '../server/fuzzed-server.ts';
@@ -14,6 +16,7 @@ import { shrinkList } from '../shrink-list.ts';
 import { Comparison, Mismatch } from './comparison.ts';
 import { MachineEndpoint, ServerEndpoint, type Args, type Endpoint, type Step } from './endpoints.ts';
 import { withLargeStrings, withLongKeys } from './enlarge.ts';
+import { originals } from './originals.ts';
 
 export interface Sequence {
   readonly resp: RespVersion;
@@ -22,15 +25,30 @@ export interface Sequence {
 }
 
 const STEPS = 200;
+const IN_SCRIPT = ['eval', 'return redis.pcall(unpack(ARGV))', '0'];
 /** The number of candidates to try. */
 const SHRINKING_BUDGET = 400;
 
-export function drawSequence(prng: Prng): Sequence {
-  const generator = new RedisCommands(prng);
+/** A sequence for a later server uses the additions to one or two groups. Some commands are called from a script. */
+function drawingFor(prng: Prng, dialect: Dialect): [generator: RedisCommands, next: () => Args] {
+  const { names } = originals[dialect];
+  const groupOf = (name: string): string =>
+    Object.keys(commandGroups).find((group) => commandGroups[group]?.some((row) => row.name === name)) ?? '';
+  const groups = names && repeat(2, () => groupOf(pick(prng, names)));
+  const generator = new RedisCommands(prng, { dialect, ...(groups && { groups }) });
+  const chosen = names?.filter(
+    (name) => groups?.includes(groupOf(name)) === true || groupOf(name) === 'generic',
+  );
+  if (chosen === undefined) return [generator, () => generator.next()];
+  return [generator, () => [...(prng.chance(0.05) ? IN_SCRIPT : []), ...generator.next(pick(prng, chosen))]];
+}
+
+export function drawSequence(prng: Prng, dialect: Dialect = 'redis-7'): Sequence {
+  const [generator, next] = drawingFor(prng, dialect);
   const steps = repeat(STEPS, (at): Step => {
     if (at < 2 || prng.chance(0.02)) return generator.growth();
     if (prng.chance(0.015)) return [];
-    return repeat(prng.chance(0.1) ? 2 + prng.below(5) : 1, () => generator.next());
+    return repeat(prng.chance(0.1) ? 2 + prng.below(5) : 1, next);
   });
   const resp = prng.chance(0.5) ? 2 : 3;
   const hasLargeStrings = generator.profile.groups.some((group) => /^(string|bitmap)$/.test(group));
@@ -50,21 +68,28 @@ export class RedisTester implements FuzzProtocol {
   readonly hasTimeouts = true;
   readonly #usesPort: boolean;
   readonly #options: TesterOptions;
+  readonly #dialect: Dialect;
   readonly #endpoints: Endpoint[] = [];
   #comparison: Comparison | null = null;
 
   /** The state machine is faster and has Redis's clock. The port adds the parser, MULTI, cursors and the delivery of notifications. */
-  constructor(target: 'machine' | 'port', options: Partial<TesterOptions> = {}) {
+  constructor(
+    target: 'machine' | 'port',
+    options: Partial<TesterOptions> = {},
+    dialect: Dialect = 'redis-7',
+  ) {
     this.#usesPort = target === 'port';
-    this.name = this.#usesPort ? 'redis-port' : 'redis-commands';
+    this.#dialect = dialect;
+    const { program } = originals[dialect];
+    this.name = `${dialect === 'redis-7' ? 'redis' : dialect}-${this.#usesPort ? 'port' : 'commands'}`;
     const what = this.#usesPort ? "a server's Redis port" : 'the state machine';
-    this.about = `${what} against a real Redis, ${STEPS} steps per input; FUZZ_REDIS selects redis-server`;
-    const redis = process.env['FUZZ_REDIS'] ?? installedProgram('redis-server');
+    this.about = `${what} against ${program}, ${STEPS} steps per input; FUZZ_REDIS selects the executable`;
+    const redis = process.env['FUZZ_REDIS'] ?? installedProgram(program);
     this.#options = { redis, findPorts: ephemeralPorts, ...options };
   }
 
   async run(prng: Prng): Promise<void> {
-    const sequence = drawSequence(prng);
+    const sequence = drawSequence(prng, this.#dialect);
     const mismatch = await this.compare(sequence);
     if (mismatch !== null) throw new Error(await this.report(sequence, mismatch));
   }
@@ -122,14 +147,14 @@ export class RedisTester implements FuzzProtocol {
 
   async #start(): Promise<Comparison> {
     const { redis: program, findPorts } = this.#options;
-    const redis = await ServerEndpoint.startRedis(program, findPorts);
+    const redis = await ServerEndpoint.startRedis(program, findPorts, originals[this.#dialect].version);
     this.#endpoints.push(redis);
     const build = join(import.meta.dirname, '..', '..', '..', '..');
     const kvraft = this.#usesPort
       ? await ServerEndpoint.startKvraft(build, findPorts)
       : new MachineEndpoint(redis);
     this.#endpoints.push(kvraft);
-    return new Comparison(redis, kvraft, !this.#usesPort);
+    return new Comparison(redis, kvraft, !this.#usesPort, this.#dialect);
   }
 }
 

@@ -89,6 +89,11 @@ test('load takes the files of Redis', async (t) => {
     assert.deepEqual(await redis.keys('*'), ['k']);
   });
 
+  await t.test('the advice for a command that kvraft lacks keeps its stream', async (t) => {
+    const directory = directoryWith(t, { log: aofOf('XADD orders IDMP producer 1 1-0 f v') });
+    await refused(/redis\/0\/orders\n.*run BGREWRITEAOF/, join(directory, 'log'));
+  });
+
   await t.test('databases can be mapped, but not merged', async (t) => {
     const files = {
       'dump.rdb': fileOf(`${KEY}\xfe\x01\0\x01k\x012`),

@@ -53,6 +53,8 @@ test('commands are translated, skipped or refused', () => {
     'xadd s KEEPREF maxlen = 1 limit 9 1-1 limit 2': '0 xadd s maxlen 1 1-1 limit 2',
     'xdelex s keepref ids 2 1-1 1-2': '0 XDEL s 1-1 1-2',
     'xdelex s acked ids 1 1-1': '0 xdelex s acked ids 1 1-1',
+    'xdelex s ids 1 1-1 delref': '0 xdelex s ids 1 1-1 delref',
+    'xtrim s acked maxlen = 1 limit 9': '0 xtrim s acked maxlen 1',
     'move k 1': '0 move k 1',
     'move k 2': '0 DEL k',
     'copy a db': '0 copy a db',

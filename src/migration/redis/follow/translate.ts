@@ -64,7 +64,14 @@ export function warningFor(name: string, args: Args): string | null {
     return 'Redis has loaded functions, which kvraft does not support';
   if (name === 'zremrangebylex')
     return 'ZREMRANGEBYLEX can select other members than in Redis unless their scores are equal';
+  if ((name === 'xadd' || name === 'xtrim') && trimsAcknowledged(args))
+    return 'MAXLEN with ACKED can remove more acknowledged entries than in Redis while older ones are pending';
   return null;
+}
+
+function trimsAcknowledged(args: Args): boolean {
+  const options = args.slice(2, 9).map((arg) => wordOf(arg.slice(0, 8)));
+  return options.includes('acked') && options.includes('maxlen');
 }
 
 function isChosen(database: number, selection: Selection): boolean {
@@ -110,6 +117,9 @@ function hsetex(args: Args): Commands {
   return [['HSET', args[1] as string, ...args.slice(at + 2, end)]];
 }
 
+/** Whether an option of a deletion changes what it does about consumer groups. */
+const isPolicy = (arg: string): boolean => /^(delref|acked)$/i.test(arg);
+
 /** Redis makes an approximate trim exact, but leaves its LIMIT, which only a replica accepts. KEEPREF is the default. */
 function exactTrim(args: Args): Commands {
   const kept = args.slice(0, 2);
@@ -118,13 +128,14 @@ function exactTrim(args: Args): Commands {
     if (option === 'limit') at++;
     else if (option === 'maxlen' || option === 'minid')
       kept.push(option, args[(at += args[at + 1] === '=' ? 2 : 1)] as string);
+    else if (isPolicy(option)) kept.push(option);
     else if (option !== 'keepref' && option !== 'nomkstream') return [kept.concat(args.slice(at))];
   }
 }
 
 function xdelex(args: Args): Commands {
   const [word, , ...ids] = args.slice(2).filter((arg) => wordOf(arg) !== 'keepref');
-  return [wordOf(word) === 'ids' ? ['XDEL', args[1] as string, ...ids] : args];
+  return [wordOf(word) === 'ids' && !ids.some(isPolicy) ? ['XDEL', args[1] as string, ...ids] : args];
 }
 
 const REWRITES = new Map<string, (args: Args) => Commands>([

@@ -30,6 +30,7 @@ export class BlockedCommand implements Waiter {
   readonly #client: RedisClient;
   readonly #submitter: Submitter;
   readonly #timer: Timer | null;
+  #retryTimer: Timer | null = null;
 
   constructor(
     client: RedisClient,
@@ -61,22 +62,27 @@ export class BlockedCommand implements Waiter {
         : setup.clock.setTimer(timeoutMs, () => principal.guard.run(() => submitter.unblock(false)));
   }
 
-  /** Waits for a change of a key after this version of the store. The caller must call `end` if that is refused. */
-  wait(triedAt: number): KvraftError | null {
+  /** Waits for a change of a key after this version of the store, or for `retryMs`. The caller must call `end` if that is refused. */
+  wait(triedAt: number, retryMs: number | undefined): KvraftError | null {
+    const { clock, service } = this.#client.setup;
     this.isRetrying = false;
     this.#client.isBlocked = true;
-    return this.#client.setup.service.redis.waiters.wait(this, triedAt);
+    if (retryMs !== undefined)
+      this.#retryTimer = clock.setTimer(retryMs, () => service.redis.waiters.wake(this));
+    return service.redis.waiters.wait(this, triedAt);
   }
 
   retry(isEarly: boolean): void {
     this.isRetrying = true;
     this.isEarly = isEarly;
+    this.#retryTimer?.cancel();
     this.#submitter.resubmit();
   }
 
   end(): void {
     this.#client.isBlocked = false;
     this.#timer?.cancel();
+    this.#retryTimer?.cancel();
     this.#client.setup.service.redis.waiters.remove(this);
   }
 }

@@ -262,7 +262,7 @@ export class DataCommands implements Submitter {
     // An early attempt must follow the write that it expects into the log.
     step.isPoll = false;
     if (blocked.retry !== undefined) step.request = { ...step.request, commands: [blocked.retry] };
-    const refusal = this.#blocked.wait(this.#submittedAt);
+    const refusal = this.#blocked.wait(this.#submittedAt, blocked.retryMs);
     if (refusal === null) pipeline.isBusy = true;
     else this.#fail(refusal);
   }

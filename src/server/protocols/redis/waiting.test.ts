@@ -312,3 +312,12 @@ test('a subscriber that does not read is closed', largeCase, async (t) => {
   slow.socket.resume();
   while ((await slow.next()) !== CLOSED);
 });
+
+test('a consumer that waits with CLAIM gets an entry once it is idle, even one that was delivered meanwhile', async (t) => {
+  const stage = await redisStage(t);
+  const redis = await stage.open();
+  await redis.expect(['XGROUP CREATE s g 1 MKSTREAM', '+OK'], ['XADD s 1 f v', '$3 1-0']);
+  const [claimer] = await block(stage, 'XREADGROUP GROUP g second BLOCK 0 CLAIM 150 STREAMS s >');
+  await redis.expect(['XCLAIM s g first 0 1 FORCE JUSTID', '*1 $3 1-0']);
+  assert.match((await claimer?.next()) ?? '', /1-0 \*2 \$1 f \$1 v :(1[5-9]\d|[2-9]\d\d|\d{4,}) :1$/);
+});

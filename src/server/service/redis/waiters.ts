@@ -85,6 +85,11 @@ export class Waiters {
     return null;
   }
 
+  /** Starts an attempt of a waiter that has none in flight, although its keys have not changed. */
+  wake(waiter: Waiter): void {
+    this.#retry(waiter, false);
+  }
+
   remove(waiter: Waiter): void {
     const triedAt = this.#triedAt.get(waiter);
     if (!this.#triedAt.delete(waiter)) return;

@@ -53,11 +53,19 @@ function setbit(db: Database, [, key, at, bit]: Args): Reply {
   return previous;
 }
 
-/** Converts the inclusive range at index `at`, in bytes or bits, to a half-open range of bits. */
-function bitRange(args: Args, at: number, { length }: StringView): [from: number, to: number] {
-  const start = integer(args[at]);
+/** An inclusive range in bytes or bits. */
+type Range = readonly [start: number, end: number, isBits: boolean];
+
+/** Parses the range at index `at`, if there is one. */
+function rangeAt(args: Args, at: number): Range {
+  if (args.length > at + 3) syntaxError();
+  const start = args.length > at ? integer(args[at]) : 0;
   const isBits = args.length === at + 3 && choice(args[at + 2], 'byte', 'bit') === 1;
-  const end = args.length > at + 1 ? integer(args[at + 1]) : -1;
+  return [start, args.length > at + 1 ? integer(args[at + 1]) : -1, isBits];
+}
+
+/** Converts a range to a half-open range of bits. */
+function bitRange([start, end, isBits]: Range, { length }: StringView): [from: number, to: number] {
   if (isBits) return byteRange(start, end, 8 * length);
   const [from, to] = byteRange(start, end, length);
   return [8 * from, 8 * to];
@@ -66,11 +74,13 @@ function bitRange(args: Args, at: number, { length }: StringView): [from: number
 const ONES = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
 
 function bitcount(db: Database, args: Args): Reply {
+  // Redis 7.2 requires an end, and ignores the range of a missing key.
+  const range = db.hasNewerOptions ? rangeAt(args, 2) : null;
   const value = db.stringView(args[1]);
   if (db.typeOf(args[1]) === null) return 0;
-  if (args.length === 3 || args.length > 5) syntaxError();
-  if (args.length > 2 && int64(args[2]) > int64(args[3]) && int64(args[2]) < 0n) return 0;
-  const [from, to] = args.length === 2 ? [0, 8 * value.length] : bitRange(args, 2, value);
+  if (range === null && (args.length === 3 || args.length > 5)) syntaxError();
+  if (args.length > 3 && int64(args[2]) > int64(args[3]) && int64(args[2]) < 0n) return 0;
+  const [from, to] = bitRange(range ?? rangeAt(args, 2), value);
   db.work.charge((to - from) >>> 3);
   const part = value.slice(from >>> 3, Math.ceil(to / 8));
   const end = to - (from & ~7);
@@ -88,10 +98,10 @@ const SEARCH_STEP_BITS = 8 * 4_096;
 function bitpos(db: Database, args: Args): Reply {
   const bit = integer(args[2]);
   if (bit !== 0 && bit !== 1) fail('The bit argument must be 1 or 0.');
+  const range = db.hasNewerOptions ? rangeAt(args, 3) : null;
   const value = db.stringView(args[1]);
   if (db.typeOf(args[1]) === null) return bit === 1 ? -1 : 0;
-  if (args.length > 6) syntaxError();
-  const [from, to] = args.length === 3 ? [0, 8 * value.length] : bitRange(args, 3, value);
+  const [from, to] = bitRange(range ?? rangeAt(args, 3), value);
   // A large string is read in steps, because the bit is often near the start.
   const stepBits = typeof value === 'string' ? Infinity : SEARCH_STEP_BITS;
   for (let start = from; start < to; start += stepBits) {
@@ -108,21 +118,57 @@ function bitpos(db: Database, args: Args): Reply {
   return bit === 0 && args.length <= 4 && from < to ? to : -1;
 }
 
+const REDIS_7_OPERATORS = ['and', 'or', 'xor', 'not'];
+/** These compare the first source with the union of the others. */
+const WITH_UNION = ['diff', 'diff1', 'andor'];
+const OPERATORS = [...REDIS_7_OPERATORS, ...WITH_UNION, 'one'];
+
+/** Combines each byte of `result` with that of another source, which counts as padded with zeros. */
+function combine(result: Buffer, other: string, operator: string): Buffer {
+  const operation = REDIS_7_OPERATORS.indexOf(operator);
+  for (let at = 0; at < result.length; at++) {
+    const a = result[at] as number;
+    const b = at < other.length ? other.charCodeAt(at) : 0;
+    result[at] = operation === 0 ? a & b : operation === 1 ? a | b : a ^ b;
+  }
+  return result;
+}
+
+/** The bits that are set in exactly one source. */
+function inOne(result: Buffer, others: readonly string[]): Buffer {
+  const repeated = Buffer.alloc(result.length);
+  for (const other of others)
+    for (let at = 0; at < other.length; at++) {
+      const several = (repeated[at] as number) | ((result[at] as number) & other.charCodeAt(at));
+      repeated[at] = several;
+      result[at] = ((result[at] as number) | other.charCodeAt(at)) & ~several;
+    }
+  return result;
+}
+
+function resultOf(operator: string, first: string, others: readonly string[], length: number): Buffer {
+  const padded = (): Buffer => bytesOf(first.padEnd(length, '\0'));
+  if (operator === 'not') return combine(padded(), '\xff'.repeat(length), 'xor');
+  if (operator === 'one') return inOne(padded(), others);
+  if (!WITH_UNION.includes(operator))
+    return others.reduce((result, other) => combine(result, other, operator), padded());
+  const union = others.reduce<Buffer>((result, other) => combine(result, other, 'or'), Buffer.alloc(length));
+  if (operator === 'andor') return combine(union, first, 'and');
+  if (operator === 'diff') return combine(combine(union, first, 'and'), first, 'xor');
+  return combine(combine(union, first, 'or'), first, 'xor');
+}
+
 function bitop(db: Database, [, name, destination, ...keys]: Args): Reply {
-  const operation = choice(name, 'and', 'or', 'xor', 'not');
-  if (operation === 3 && keys.length > 1) fail('BITOP NOT must be called with a single source key.');
+  const operator = option(name);
+  choice(operator, ...(db.hasNewerOptions ? OPERATORS : REDIS_7_OPERATORS));
+  if (operator === 'not' && keys.length > 1) fail('BITOP NOT must be called with a single source key.');
+  if (WITH_UNION.includes(operator) && keys.length < 2)
+    fail(`BITOP ${operator.toUpperCase()} must be called with at least two source keys.`);
   const [first = '', ...others] = keys.map((key) => db.string(key) ?? '');
   const length = others.reduce((longest, other) => Math.max(longest, other.length), first.length);
   db.work.charge(length * keys.length);
   db.work.memory.use(2 * length);
-  const result = bytesOf(first.padEnd(length, '\0'));
-  for (const other of operation === 3 ? ['\xff'.repeat(length)] : others) {
-    for (let at = 0; at < length; at++) {
-      const a = result[at] as number;
-      const b = at < other.length ? other.charCodeAt(at) : 0;
-      result[at] = operation === 0 ? a & b : operation === 1 ? a | b : a ^ b;
-    }
-  }
+  const result = resultOf(operator, first, others, length);
   if (length === 0) db.delete(destination, 'del');
   else {
     db.set(destination, textOf(result));

@@ -69,7 +69,7 @@ function radiusCommands(name: string, arity: number, isByMember: boolean): Comma
 
 function geosearch(db: Database, args: Args, key: string, destination: string | null): Reply {
   const sorted = sortedSetAt(db, key);
-  return answer(db, sorted, searchQuery(sorted, args, destination), 'geosearchstore');
+  return answer(db, sorted, searchQuery(sorted, args, destination, db.hasNewerOptions), 'geosearchstore');
 }
 
 function geoadd(db: Database, args: Args): Reply {
@@ -132,11 +132,12 @@ function scanMatches(
   visit: Visit,
 ): void {
   let left = isAny ? count : Infinity;
-  db.work.charge(GEO_COST.cells);
+  const edges = 'vertices' in shape ? shape.vertices.length : 0;
+  db.work.charge(GEO_COST.cells + GEO_COST.distance * edges);
   for (const [min, max] of rangesCovering(shape, center)) {
     if (left === 0) return;
     sorted.scanScores(min, max, (member, score) => {
-      db.work.charge(GEO_COST.distance);
+      db.work.charge(GEO_COST.distance + edges);
       const meters = metersWithin(shape, center, pointOf(score));
       if (meters === null) return true;
       visit(member, score, meters);

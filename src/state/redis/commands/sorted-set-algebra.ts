@@ -14,6 +14,8 @@ import { byScore, scoredReply, storeSorted } from './sorted-sets.ts';
 interface Input {
   readonly members: Dictionary;
   weight: number;
+  /** False with AGGREGATE COUNT, which treats every input like a plain set. */
+  hasScores: boolean;
 }
 
 interface Query {
@@ -81,6 +83,7 @@ function queryOf(db: Database, args: Args, countAt: number, options: readonly st
     return {
       members: new Dictionary(db.collection(key, db.typeOf(key) === 'set' ? 'set' : 'zset')),
       weight: 1,
+      hasScores: true,
     };
   });
   const query: Query = { inputs: inputs as [Input, ...Input[]], aggregate: sum, withScores: false, limit: 0 };
@@ -88,16 +91,19 @@ function queryOf(db: Database, args: Args, countAt: number, options: readonly st
     const name = options[choice(args[at++], ...options)];
     if (name === 'withscores') query.withScores = true;
     else if (name === 'limit') query.limit = atLeast(0, args[at++], "LIMIT can't be negative");
-    else if (name === 'aggregate')
-      query.aggregate = AGGREGATES[choice(args[at++], 'sum', 'min', 'max')] ?? sum;
-    else if (at + count > args.length) syntaxError();
+    else if (name === 'aggregate') {
+      const counts = db.hasNewerOptions && option(args[at]) === 'count';
+      query.aggregate = counts ? sum : (AGGREGATES[choice(args[at], 'sum', 'min', 'max')] ?? sum);
+      for (const input of inputs) input.hasScores = !counts;
+      at++;
+    } else if (at + count > args.length) syntaxError();
     else for (const input of inputs) input.weight = float(args[at++], 'weight value is not a float');
   }
   return query;
 }
 
-const weighted = ({ weight }: Input, stored: string): number =>
-  weight * (stored === '' ? 1 : decodeScore(stored));
+const weighted = ({ weight, hasScores }: Input, stored: string): number =>
+  weight * (stored === '' || !hasScores ? 1 : decodeScore(stored));
 
 const scoresOf = (input: Input, range: HashRange): Scored[] =>
   input.members.entriesIn(range).map(([member, stored]) => [member, orZero(weighted(input, stored))]);

@@ -1,12 +1,22 @@
 /** Commands that change the consumer groups of streams. */
 import { atLeast, choice, fail, integer, option, type Args } from '../arguments.ts';
-import { blocking, write, type Command } from '../command.ts';
+import { blocking, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { oneKey, subcommandKey } from '../key-spec.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, looseId, parseId, strictId } from '../stream.ts';
 import type { Consumer, Entry, Group, Stream, StreamId } from '../stream.ts';
-import { readOptionsOf, readReply, streamAt, streamKeys, type ReadOptions } from './streams.ts';
+import {
+  deleteEntry,
+  deletionOf,
+  groupsFor,
+  OUTCOME,
+  readOptionsOf,
+  readReply,
+  streamAt,
+  streamKeys,
+  type ReadOptions,
+} from './streams.ts';
 
 export const streamGroupCommands: readonly Command[] = [
   write('xgroup|create', -5, 'slow', 'enforced', subcommandKey('RW insert'), createGroup),
@@ -18,6 +28,7 @@ export const streamGroupCommands: readonly Command[] = [
   write('xack', -4, 'fast', 'waived', oneKey('RW update'), xack),
   write('xclaim', -6, 'fast random', 'waived', oneKey('RW update'), xclaim),
   write('xautoclaim', -6, 'fast random', 'waived', oneKey('RW delete'), xautoclaim),
+  ...since('newerCommands', [write('xackdel', -6, 'fast', 'waived', oneKey('RW update delete'), xackdel)]),
 ];
 
 export function groupAt(db: Database, key: string, name: string, context = ''): [Stream, Group] {
@@ -150,8 +161,8 @@ function groupNameOf(args: readonly string[]): string {
 }
 
 function xreadgroup(db: Database, args: Args): Reply {
-  const options = readOptionsOf(args, true);
-  const { keys, ids, blockMs, count } = options;
+  const options = readOptionsOf(db, args, true);
+  const { keys, ids, blockMs, count, claimMs } = options;
   const [groupName, consumerName] = options.group ?? fail('Missing GROUP option for XREADGROUP');
   const starts = keys.map((key, at) => {
     groupAt(db, key, groupName, ' in XREADGROUP with GROUP option');
@@ -159,13 +170,16 @@ function xreadgroup(db: Database, args: Args): Reply {
   });
   const found: [string, Entry[]][] = [];
   const idle: string[] = [];
+  let claims = claimMs !== null;
   for (const [at, key] of keys.entries()) {
     const [stream, group] = groupAt(db, key, groupName);
     const consumer = consumerOf(db, key, stream, group, consumerName);
     const after = starts[at] ?? null;
     const isNew = after === null || after === ID_MAX;
+    // As in Redis, reading the history of one stream cancels CLAIM for the later ones.
+    claims &&= isNew;
     const entries = isNew
-      ? deliverNew(db, stream, group, consumer, options)
+      ? (claims ? claimAndDeliver : deliverNew)(db, stream, group, consumer, options)
       : stream.pending(group, consumer, after + 1n, ID_MAX, count).map((delivery) => {
           const entry = stream.entry(delivery.id);
           if (entry.fields !== null) stream.deliver(group, consumer, entry.id, db.nowMs, delivery.count + 1);
@@ -174,7 +188,8 @@ function xreadgroup(db: Database, args: Args): Reply {
     if (isNew && entries.length === 0) idle.push(key);
     else {
       found.push([key, entries]);
-      finish(db, key, stream, group, consumer, isNew && !options.isAcknowledged);
+      const hasClaimed = claims && stream.delivery(group, entries[0]?.id ?? 0n) !== undefined;
+      finish(db, key, stream, group, consumer, hasClaimed || (isNew && !options.isAcknowledged));
     }
   }
   const waits = found.length === 0 && blockMs !== null;
@@ -184,7 +199,26 @@ function xreadgroup(db: Database, args: Args): Reply {
     if (!waits || consumer.seenMs < db.nowMs - (db.nowMs % SEEN_PERIOD_MS))
       finish(db, key, stream, group, consumer, false);
   }
-  return waits ? db.block(keys, blockMs) : readReply(db, found);
+  if (!waits) return readReply(db, found);
+  return db.block(
+    keys,
+    blockMs,
+    undefined,
+    claimMs === null ? undefined : claimDelayMs(db, keys, groupName, claimMs),
+  );
+}
+
+/** Each attempt of a waiting consumer goes through the log, so the attempts of CLAIM are between these delays. */
+const CLAIM_DELAY_MS = { min: 100, max: 60_000 } as const;
+
+/** The time until an entry has been idle for `claimMs`, even if it has yet to be delivered. */
+function claimDelayMs(db: Database, keys: readonly string[], groupName: string, claimMs: number): number {
+  let sinceMs = db.nowMs;
+  for (const key of keys) {
+    const [stream, group] = groupAt(db, key, groupName);
+    sinceMs = Math.min(sinceMs, stream.idlest(group, 1)[0]?.atMs ?? Infinity);
+  }
+  return Math.max(CLAIM_DELAY_MS.min, Math.min(sinceMs + claimMs - db.nowMs, CLAIM_DELAY_MS.max));
 }
 
 /**
@@ -211,6 +245,23 @@ function deliverNew(
   return entries;
 }
 
+/** XREADGROUP CLAIM delivers the idle entries before new ones. NOACK applies only to the new ones. */
+function claimAndDeliver(
+  db: Database,
+  stream: Stream,
+  group: Group,
+  consumer: Consumer,
+  options: ReadOptions,
+): Entry[] {
+  const idle = stream.idlest(group, options.count, db.nowMs - (options.claimMs ?? 0));
+  const claimed = idle.map(({ id, atMs, count }): Entry => {
+    stream.deliver(group, consumer, id, db.nowMs, count + 1);
+    return { id, fields: stream.entry(id).fields, history: [db.nowMs - atMs, count] };
+  });
+  const added = deliverNew(db, stream, group, consumer, { ...options, count: options.count - idle.length });
+  return claimed.concat(added.map(({ id, fields }) => ({ id, fields, history: [0, 0] })));
+}
+
 /** Moves a group to its next entry. */
 function advance(stream: Stream, group: Group, id: StreamId): void {
   // Entries before the first one may have been trimmed without being read.
@@ -227,6 +278,22 @@ function xack(db: Database, [, key, name, ...ids]: Args): Reply {
   const acknowledged = ids.map(strictId).filter((id) => stream.acknowledge(group, id)).length;
   if (acknowledged > 0) db.touch(key);
   return acknowledged;
+}
+
+function xackdel(db: Database, args: Args): Reply {
+  const [, key, name] = args;
+  const stream = streamAt(db, key);
+  const { policy, ids } = deletionOf(args, 3);
+  const group = stream.group(name);
+  if (group === undefined) return ids.map(() => OUTCOME.missing);
+  const [groups, { length }] = [groupsFor(stream, policy), stream];
+  const outcomes = ids.map(strictId).map((id) => {
+    if (!stream.acknowledge(group, id)) return OUTCOME.missing;
+    db.touch(key);
+    return deleteEntry(db, key, groups, policy, id) === OUTCOME.spared ? OUTCOME.spared : OUTCOME.deleted;
+  });
+  if (stream.length < length) db.changed(key, 'xdel');
+  return outcomes;
 }
 
 function xclaim(db: Database, args: Args): Reply {

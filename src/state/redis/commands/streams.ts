@@ -1,12 +1,12 @@
 /** Commands that add, read and remove the entries of streams. */
 import { limits } from '../../../common/limits.ts';
-import { arityError, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
-import { blocking, read, write, type Command } from '../command.ts';
+import { arityError, atLeast, choice, fail, integer, option, syntaxError, type Args } from '../arguments.ts';
+import { blocking, read, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { noKeys, oneKey, type KeySpec } from '../key-spec.ts';
 import { map, NULL_ARRAY, OK, type Reply } from '../../../api/redis/reply.ts';
 import { boundId, entryReply, formatId, ID_MAX, PART_MAX, Stream, strictId } from '../stream.ts';
-import type { Entry, StreamId } from '../stream.ts';
+import type { Entry, Group, StreamId } from '../stream.ts';
 
 /** Redis trims with `~` by whole nodes, which have these limits, and by at most a hundred full nodes at once. */
 const NODE_ENTRIES_MAX = 100;
@@ -36,6 +36,7 @@ export const streamCommands: readonly Command[] = [
   read('xrange', -4, 'slow', oneKey('RO access'), (db, args) => xrange(db, args, false)),
   read('xrevrange', -4, 'slow', oneKey('RO access'), (db, args) => xrange(db, args, true)),
   blocking('stream', read('xread', -4, 'slow', streamKeys(1), xread)),
+  ...since('newerCommands', [write('xdelex', -5, 'fast', 'waived', oneKey('RW delete'), xdelex)]),
 ];
 
 export function streamAt(db: Database, key: string): Stream {
@@ -53,7 +54,14 @@ function nonNegative(text: string | undefined, message: string): number {
   return value < 0 ? fail(message) : value;
 }
 
+/** What a deletion does about consumer groups: nothing, remove the entry from their pending ones, or spare it if one still needs it. */
+const POLICIES = ['keepref', 'delref', 'acked'] as const;
+type Policy = (typeof POLICIES)[number];
+
+const isPolicy = (name: string): name is Policy => (POLICIES as readonly string[]).includes(name);
+
 interface Trimming {
+  policy: Policy | null;
   lengthMax: number | null;
   idMin: StreamId | null;
   isApproximate: boolean;
@@ -63,8 +71,9 @@ interface Trimming {
   end: number;
 }
 
-function trimmingOf(args: Args, isAdd: boolean): Trimming {
+function trimmingOf(db: Database, args: Args, isAdd: boolean): Trimming {
   const options: Trimming = {
+    policy: null,
     lengthMax: null,
     idMin: null,
     isApproximate: false,
@@ -85,6 +94,7 @@ function trimmingOf(args: Args, isAdd: boolean): Trimming {
       else options.lengthMax = nonNegative(args[++at], 'The MAXLEN argument must be >= 0.');
     } else if (name === 'limit' && left > 0)
       options.limit = nonNegative(args[++at], 'The LIMIT argument must be >= 0.');
+    else if (isPolicy(name) && options.policy === null && db.hasNewerOptions) options.policy = name;
     else if (!isAdd) syntaxError();
     else if (name === 'nomkstream') options.creates = false;
     else break;
@@ -126,16 +136,19 @@ function trim(
   db: Database,
   key: string,
   stream: Stream,
-  { lengthMax, idMin, isApproximate, limit }: Trimming,
+  { policy, lengthMax, idMin, isApproximate, limit }: Trimming,
 ): number {
   let count =
     idMin === null ? Math.max(0, stream.length - (lengthMax ?? Infinity)) : stream.countBelow(idMin);
+  const below = idMin === null ? stream.length : count;
   if (isApproximate) {
     const kept = stream.length - count;
     count = Math.min(count, (limit ?? TRIMMED_MAX) || Infinity);
-    if (count < stream.length) count -= untrimmed(stream, count, kept);
+    if (count < stream.length && policy !== 'acked') count -= untrimmed(stream, count, kept);
   }
-  stream.removeOldest(count);
+  if (policy === 'delref') stream.acknowledgeOldest(count);
+  if (policy !== 'acked') stream.removeOldest(count);
+  else if (count > 0) count = stream.removeAcknowledged(count, below);
   if (count > 0) db.changed(key, 'xtrim');
   return count;
 }
@@ -144,7 +157,7 @@ function trim(
 const givenId = (text: string): StreamId => strictId(text.endsWith('-*') ? `${text.slice(0, -1)}0` : text);
 
 function xadd(db: Database, args: Args): Reply {
-  const options = trimmingOf(args, true);
+  const options = trimmingOf(db, args, true);
   const text = args[options.end] ?? '*';
   const fields = args.slice(options.end + 1);
   if (fields.length < 2 || fields.length % 2 === 1) throw arityError('xadd');
@@ -167,7 +180,7 @@ function xadd(db: Database, args: Args): Reply {
 }
 
 function xtrim(db: Database, args: Args): Reply {
-  const options = trimmingOf(args, false);
+  const options = trimmingOf(db, args, false);
   return trim(db, args[1], streamAt(db, args[1]), options);
 }
 
@@ -177,6 +190,56 @@ function xdel(db: Database, [, key, ...ids]: Args): Reply {
   const deleted = ids.map(strictId).filter((id) => stream.delete(id)).length;
   if (deleted > 0) db.changed(key, 'xdel');
   return deleted;
+}
+
+/** Parses the policy and the list of ids of XDELEX or XACKDEL, which start at index `from`. */
+export function deletionOf(args: Args, from: number): { policy: Policy; ids: readonly string[] } {
+  let policy: Policy | null = null;
+  let ids: readonly string[] = [];
+  for (let at = from; at < args.length; at++) {
+    const name = option(args[at]);
+    if (isPolicy(name) && policy === null) policy = name;
+    else if (name !== 'ids') syntaxError();
+    else {
+      const count = atLeast(1, args[++at], 'Number of IDs must be a positive integer');
+      if (at + count >= args.length) fail('The `numids` parameter must match the number of arguments');
+      ids = args.slice(at + 1, (at += count) + 1);
+    }
+  }
+  return ids.length === 0 ? fail('IDS option is required') : { policy: policy ?? 'keepref', ids };
+}
+
+/** The reply of XDELEX and XACKDEL for each id. */
+export const OUTCOME = { missing: -1, deleted: 1, spared: 2 } as const;
+
+/** Deletes an entry as the policy says, given the stream's `groups`, and returns an `OUTCOME`. */
+export function deleteEntry(
+  db: Database,
+  key: string,
+  groups: readonly Group[],
+  policy: Policy,
+  id: StreamId,
+): number {
+  const stream = streamAt(db, key);
+  const needs = (group: Group): boolean => group.lastId < id || stream.delivery(group, id) !== undefined;
+  if (policy === 'acked' && groups.some(needs)) return OUTCOME.spared;
+  if (policy === 'delref') for (const group of groups) if (stream.acknowledge(group, id)) db.touch(key);
+  return stream.delete(id) ? OUTCOME.deleted : OUTCOME.missing;
+}
+
+/** The groups that a policy concerns. */
+export const groupsFor = (stream: Stream, policy: Policy): Group[] =>
+  policy === 'keepref' ? [] : stream.groups();
+
+function xdelex(db: Database, args: Args): Reply {
+  const [, key] = args;
+  const stream = streamAt(db, key);
+  const { policy, ids } = deletionOf(args, 2);
+  if (db.typeOf(key) === null) return ids.map(() => OUTCOME.missing);
+  const groups = groupsFor(stream, policy);
+  const outcomes = ids.map(strictId).map((id) => deleteEntry(db, key, groups, policy, id));
+  if (outcomes.includes(OUTCOME.deleted)) db.changed(key, 'xdel');
+  return outcomes;
 }
 
 function xsetid(db: Database, args: Args): Reply {
@@ -225,23 +288,27 @@ export interface ReadOptions {
   count: number;
   group: readonly [group: string, consumer: string] | null;
   isAcknowledged: boolean;
+  /** With CLAIM, the idle time from which pending entries are delivered again. */
+  claimMs: number | null;
   keys: readonly string[];
   ids: readonly string[];
 }
 
 /** The arguments of XREAD or XREADGROUP. */
-export function readOptionsOf(args: Args, hasGroup: boolean): ReadOptions {
+export function readOptionsOf(db: Database, args: Args, hasGroup: boolean): ReadOptions {
   const options: ReadOptions = {
     blockMs: null,
     count: Infinity,
     group: null,
     isAcknowledged: false,
+    claimMs: null,
     keys: [],
     ids: [],
   };
   for (let at = 1; options.keys.length === 0; at++) {
     const name = option(args[at]);
     const left = args.length - 1 - at;
+    const isClaim = name === 'claim' && left > 0 && db.hasNewerOptions;
     if (name === 'block' && left > 0) {
       options.blockMs = integer(args[++at], 'timeout is not an integer or out of range');
       if (options.blockMs < 0) fail('timeout is negative');
@@ -254,11 +321,14 @@ export function readOptionsOf(args: Args, hasGroup: boolean): ReadOptions {
         );
       options.keys = args.slice(at + 1, at + 1 + left / 2);
       options.ids = args.slice(at + 1 + left / 2);
-    } else if (name !== 'noack' && (name !== 'group' || left < 2)) syntaxError();
+    } else if (name !== 'noack' && (name !== 'group' || left < 2) && !isClaim) syntaxError();
     else if (!hasGroup)
       fail(`The ${name.toUpperCase()} option is only supported by XREADGROUP. You called XREAD instead.`);
     else if (name === 'noack') options.isAcknowledged = true;
-    else options.group = [args[++at] as string, args[++at] as string];
+    else if (isClaim) {
+      options.claimMs = integer(args[++at], 'min-idle-time is not an integer or out of range');
+      if (options.claimMs < 0) fail('min-idle-time must be a positive integer');
+    } else options.group = [args[++at] as string, args[++at] as string];
   }
   return options;
 }
@@ -273,7 +343,7 @@ export function readReply(
 }
 
 function xread(db: Database, args: Args): Reply {
-  const { blockMs, count, keys, ids } = readOptionsOf(args, false);
+  const { blockMs, count, keys, ids } = readOptionsOf(db, args, false);
   const sources = keys.map((key, at) => {
     const stream = streamAt(db, key);
     if (ids[at] === '>')

@@ -1,6 +1,7 @@
 /** Commands for strings, which are ordinary keys to the other protocols. */
 import {
   arityError,
+  atLeast,
   fail,
   int64,
   integer,
@@ -9,9 +10,9 @@ import {
   syntaxError,
   type Args,
 } from '../arguments.ts';
-import { read, write, type Command } from '../command.ts';
+import { read, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
-import { allKeys, oneKey, twoKeys, type KeySpec } from '../key-spec.ts';
+import { allKeys, countedKeys, noKeys, oneKey, twoKeys, type KeySpec } from '../key-spec.ts';
 import {
   EXPONENT_MAX,
   formatSum,
@@ -24,16 +25,28 @@ import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { expireAt, expiryTime, persist } from './keys.ts';
 import { COST, costOfBytes } from '../work.ts';
 import { PagedString, type StringView } from '../paged-string.ts';
+import { xxh3 } from '../xxh3.ts';
+import { bytesOf } from '../../../base/byte-strings.ts';
 
 const SET_KEY: KeySpec = {
   ...oneKey('RW access update'),
   useWith: (args) => (args.slice(3).map(option).includes('get') ? 'RW access update' : 'OW update'),
 };
 
+const DELEX_KEY: KeySpec = {
+  ...oneKey('RW delete'),
+  useWith: (args) => (COMPARISONS.includes(option(args[2])) ? 'RW delete' : 'RM delete'),
+};
+
 export const stringCommands: readonly Command[] = [
   read('get', 2, 'fast whole_values', oneKey('RO access'), (db, [, key]) => db.string(key) ?? null),
   write('set', -3, 'slow', 'enforced', SET_KEY, (db, args) =>
-    set(db, args[1], args[2], args.length === 3 ? PLAIN : optionsOf(db, args, 3)),
+    set(
+      db,
+      args[1],
+      args[2],
+      args.length === 3 ? PLAIN : optionsOf(db, args, 3, db.hasNewerOptions ? SET_WORDS : REDIS_7_SET_WORDS),
+    ),
   ),
   write('setnx', 3, 'fast', 'enforced', oneKey('OW insert'), (db, [, key, value]) =>
     Number(set(db, key, value, { ...PLAIN, when: 'nx' }) !== null),
@@ -69,6 +82,17 @@ export const stringCommands: readonly Command[] = [
   ),
   write('incrbyfloat', 3, 'fast', 'enforced', oneKey('RW access update'), incrementFloat),
   read('lcs', -3, 'slow', twoKeys('RO access'), lcs),
+  ...since('newerCommands', [
+    write('msetex', -4, 'slow', 'enforced', countedKeys(1, 'OW update', noKeys('OW update'), 2), msetex),
+    write('delifeq', 3, 'fast', 'waived', oneKey('RM delete'), (db, [, key, value]) =>
+      Number(db.string(key) === value && db.delete(key, 'del')),
+    ),
+    write('delex', -2, 'fast', 'waived', DELEX_KEY, delex),
+    read('digest', 2, 'fast whole_values', oneKey('RO access'), (db, [, key]) => {
+      const value = db.string(key);
+      return value === undefined ? null : digestOf(db, value);
+    }),
+  ]),
 ];
 
 export const stringOrNull = (db: Database, key: string): string | null =>
@@ -93,7 +117,10 @@ export function update<T extends string | PagedString>(
 }
 
 interface SetOptions {
+  /** `nx`, `xx`, one of the `COMPARISONS`, or empty. */
   readonly when: string;
+  /** The value or digest of a comparison. */
+  readonly operand?: string;
   readonly returnsOld: boolean;
   /** `keepttl`, `persist`, a wall-clock time, or empty. */
   readonly expiry: string | number;
@@ -102,29 +129,46 @@ interface SetOptions {
 }
 
 const PLAIN: SetOptions = { when: '', returnsOld: false, expiry: '' };
-const EXPIRY_OPTIONS = ['ex', 'px', 'exat', 'pxat'];
+export const EXPIRY_OPTIONS = ['ex', 'px', 'exat', 'pxat'];
+const COMPARISONS = ['ifeq', 'ifne', 'ifdeq', 'ifdne'];
 
-/** Parses the options of SET, which start at index 3, or of GETEX. `beforeExpiry` runs between the checks of syntax and of the time. */
-function optionsOf(db: Database, args: Args, from: number, beforeExpiry = (): boolean => true): SetOptions {
-  const isSet = from === 3;
+/** The options of each command besides the `EXPIRY_OPTIONS`. */
+const GETEX_WORDS = ['persist'];
+const MSETEX_WORDS = ['nx', 'xx', 'keepttl'];
+const REDIS_7_SET_WORDS = [...MSETEX_WORDS, 'get'];
+const SET_WORDS = [...REDIS_7_SET_WORDS, ...COMPARISONS];
+
+/** Parses the options from index `from` on: an expiry time, and these `words`. `beforeExpiry` runs between the checks of syntax and of the time. */
+function optionsOf(
+  db: Database,
+  args: Args,
+  from: number,
+  words: readonly string[],
+  beforeExpiry = (): boolean => true,
+): SetOptions {
   let { when, returnsOld } = PLAIN;
+  let operand = '';
   let unit = '';
   let amount: string | undefined;
   for (let at = from; at < args.length; at++) {
     const name = option(args[at]);
-    if (isSet && (name === 'nx' || name === 'xx') && (when || name) === name) when = name;
-    else if (isSet && name === 'get') returnsOld = true;
-    else if ((unit || name) !== name) syntaxError();
-    else if (name === (isSet ? 'keepttl' : 'persist')) unit = name;
-    else if (EXPIRY_OPTIONS.includes(name)) [unit, amount] = [name, args[++at] ?? syntaxError()];
-    else syntaxError();
+    const hasAmount = EXPIRY_OPTIONS.includes(name);
+    if (!hasAmount && !words.includes(name)) syntaxError();
+    if (name === 'get') returnsOld = true;
+    else if (hasAmount || name === 'keepttl' || name === 'persist') {
+      unit = (unit || name) === name ? name : syntaxError();
+      if (hasAmount) amount = args[++at] ?? syntaxError();
+    } else {
+      when = (when || name) === name ? name : syntaxError();
+      if (COMPARISONS.includes(name)) operand = args[++at] ?? syntaxError();
+    }
   }
   const isTimed = beforeExpiry() && amount !== undefined;
   const expiry = isTimed ? expiring(db, args[0], unit, amount).expiry : unit;
-  return { when, returnsOld, expiry, isAbsolute: unit.endsWith('at') };
+  return { when, operand, returnsOld, expiry, isAbsolute: unit.endsWith('at') };
 }
 
-function expiring(db: Database, name: string, unit: string, text: string | undefined): SetOptions {
+export function expiring(db: Database, name: string, unit: string, text: string | undefined): SetOptions {
   const amount = int64(text);
   const atMs = expiryTime(amount, unit.startsWith('e') ? 1_000n : 1n, unit.endsWith('at') ? 0 : db.nowMs);
   if (amount <= 0n || atMs === null) fail(`invalid expire time in '${option(name)}' command`);
@@ -132,13 +176,43 @@ function expiring(db: Database, name: string, unit: string, text: string | undef
 }
 
 function set(db: Database, key: string, value: string, options: SetOptions): Reply {
-  const { when, returnsOld, expiry, isAbsolute = false } = options;
+  const { when, operand, returnsOld, expiry, isAbsolute = false } = options;
   const old = returnsOld ? (db.string(key) ?? null) : null;
-  if (when !== '' && (db.typeOf(key) === null) !== (when === 'nx')) return old;
+  if (when !== '' && !holds(db, key, when, operand)) return old;
   db.set(key, value, expiry === 'keepttl');
   db.notify('$', 'set', key);
   if (typeof expiry === 'number') expireAt(db, key, expiry, isAbsolute);
   return returnsOld ? old : OK;
+}
+
+const DIGEST_CHARS = 16;
+
+function digestOf(db: Database, value: string): string {
+  db.work.charge(COST.hash + value.length);
+  db.work.memory.use(value.length);
+  return xxh3(bytesOf(value)).toString(16).padStart(DIGEST_CHARS, '0');
+}
+
+/** Evaluates `SetOptions.when`. A missing key differs from every value. */
+function holds(db: Database, key: string, when: string, operand = ''): boolean {
+  if (when === 'nx' || when === 'xx') return (db.typeOf(key) === null) === (when === 'nx');
+  const value = db.string(key);
+  const wantsEqual = when.endsWith('eq');
+  if (value === undefined || !when.startsWith('ifd')) return (value === operand) === wantsEqual;
+  if (operand.length !== DIGEST_CHARS) fail(`must be exactly ${DIGEST_CHARS} hexadecimal characters`);
+  return (digestOf(db, value) === operand.toLowerCase()) === wantsEqual;
+}
+
+function delex(db: Database, args: Args): Reply {
+  const [, key, condition, operand] = args;
+  if (args.length !== 2 && args.length !== 4) throw arityError('delex');
+  const type = db.typeOf(key);
+  if (type !== null && args.length === 4) {
+    if (type !== 'string') fail('Key should be of string type if conditions are specified');
+    if (!COMPARISONS.includes(option(condition))) fail('Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE');
+    if (!holds(db, key, option(condition), operand)) return 0;
+  }
+  return Number(db.delete(key, 'del'));
 }
 
 const SECONDS_OR_MS = /^[1-9]\d{0,8}$/;
@@ -167,7 +241,13 @@ function getdel(db: Database, [, key]: Args): Reply {
 
 function getex(db: Database, args: Args): Reply {
   const [, key] = args;
-  const { expiry, isAbsolute = false } = optionsOf(db, args, 2, () => db.string(key) !== undefined);
+  const { expiry, isAbsolute = false } = optionsOf(
+    db,
+    args,
+    2,
+    GETEX_WORDS,
+    () => db.string(key) !== undefined,
+  );
   const value = db.string(key) ?? null;
   if (typeof expiry === 'number') expireAt(db, key, expiry, isAbsolute);
   else if (expiry === 'persist') persist(db, key);
@@ -184,6 +264,19 @@ function msetnx(db: Database, args: Args): Reply {
   if (args.length % 2 === 0) throw arityError('msetnx');
   if (args.some((key, at) => at % 2 === 1 && db.typeOf(key) !== null)) return 0;
   mset(db, args);
+  return 1;
+}
+
+function msetex(db: Database, args: Args): Reply {
+  const invalid = 'invalid numkeys value or out of range';
+  const count = atLeast(1, args[1], invalid);
+  if (count >= 2 ** 31) fail(invalid);
+  const end = 2 + 2 * count;
+  if (end > args.length) syntaxError();
+  const { when, ...options } = optionsOf(db, args, end, MSETEX_WORDS);
+  for (let at = 2; at < end && when !== ''; at += 2) if (!holds(db, args[at] as string, when)) return 0;
+  const always = { when: '', ...options };
+  for (let at = 2; at < end; at += 2) set(db, args[at] as string, args[at + 1] as string, always);
   return 1;
 }
 

@@ -3,7 +3,7 @@ import { formatFixed } from '../../../api/redis/numbers.ts';
 import { fail, float, integer, option, syntaxError, type Args } from '../arguments.ts';
 import type { SortedSet } from '../sorted-set.ts';
 import { LATITUDES, LONGITUDES, pointOf, type Point } from './geohash.ts';
-import type { Shape } from './shapes.ts';
+import { centerOf, type Shape } from './shapes.ts';
 
 export type Detail = (typeof DETAILS)[number];
 
@@ -50,6 +50,14 @@ function boxAt(args: Args, at: number): Shape {
     halfHeight: height / 2,
     unitMeters: unitMetersOf(args[at + 2]),
   };
+}
+
+/** The count at index `at`, and the vertices after it. */
+function verticesAt(args: Args, at: number): Point[] {
+  const length = integer(args[at], 'invalid number of vertices');
+  if (length < -(2 ** 31) || length >= 2 ** 31) fail('invalid number of vertices');
+  if (length < 3 || at + 2 * length >= args.length) fail('GEOSEARCH BYPOLYGON must have at least 3 vertices');
+  return Array.from({ length }, (_, index) => pointAt(args, at + 1 + 2 * index));
 }
 
 const pointOfMember = (sorted: SortedSet, member: string): Point =>
@@ -124,8 +132,13 @@ const AREA_OPTIONS = new Map([
   ['bybox', { length: 3, rival: 'byradius' }],
 ]);
 
-/** GEOSEARCH or, with a destination, GEOSEARCHSTORE. */
-export function searchQuery(sorted: SortedSet, args: Args, destination: string | null): Query {
+/** GEOSEARCH or, with a destination, GEOSEARCHSTORE. A polygon excludes all of the `AREA_OPTIONS`. */
+export function searchQuery(
+  sorted: SortedSet,
+  args: Args,
+  destination: string | null,
+  allowsPolygon: boolean,
+): Query {
   const query = { ...newQuery(), destination };
   const given = new Set<string>();
   for (let at = destination === null ? 2 : 3; at < args.length; at++) {
@@ -133,8 +146,15 @@ export function searchQuery(sorted: SortedSet, args: Args, destination: string |
     const area = AREA_OPTIONS.get(name);
     given.add(name);
     if (name === 'storedist' && destination !== null) query.storesDistances = true;
-    else if (area === undefined) at += readOption(query, args, at);
-    else if (given.has(area.rival) || at + area.length >= args.length) syntaxError();
+    else if (name === 'bypolygon' && allowsPolygon) {
+      if (at + 2 >= args.length || [...AREA_OPTIONS.keys()].some((rival) => given.has(rival))) syntaxError();
+      const vertices = verticesAt(args, at + 1);
+      query.shape = { vertices, unitMeters: 1 };
+      query.center = centerOf(vertices);
+      at += 1 + 2 * vertices.length;
+    } else if (area === undefined) at += readOption(query, args, at);
+    else if (given.has(area.rival) || given.has('bypolygon') || at + area.length >= args.length)
+      syntaxError();
     else if (name === 'byradius') query.shape = circleAt(args, at + 1);
     else if (name === 'bybox') query.shape = boxAt(args, at + 1);
     else if (name === 'fromlonlat') query.center = pointAt(args, at + 1);
@@ -142,6 +162,7 @@ export function searchQuery(sorted: SortedSet, args: Args, destination: string |
     at += area?.length ?? 0;
   }
   refuseStoredDetails(query, 'GEOSEARCHSTORE');
+  if (given.has('bypolygon')) return completed(query);
   if (!given.has('frommember') && !given.has('fromlonlat'))
     fail(`exactly one of FROMMEMBER or FROMLONLAT can be specified for ${args[0]}`);
   if (!given.has('byradius') && !given.has('bybox'))

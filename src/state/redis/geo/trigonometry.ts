@@ -90,3 +90,13 @@ function arcsineSeries(value: number): number {
   }
   return sum;
 }
+
+/** The angle of the point (`x`, `y`), from −π to π. The arcsine is taken only where it is well conditioned. */
+export function atan2(y: number, x: number): number {
+  const radius = Math.sqrt(x * x + y * y);
+  if (radius === 0) return 0;
+  const [across, up] = [Math.abs(x), Math.abs(y)];
+  const acute = up <= across ? asin(up / radius) : Math.PI / 2 - asin(across / radius);
+  const angle = x < 0 ? Math.PI - acute : acute;
+  return y < 0 ? -angle : angle;
+}

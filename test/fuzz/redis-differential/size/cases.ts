@@ -5,6 +5,8 @@ import { payloadOfRows } from '../../../support/rdb.ts';
 import type { Args } from '../endpoints.ts';
 
 export interface Fixture {
+  /** The server to compare with, if Valkey lacks the commands. */
+  readonly program?: 'redis-server-8';
   /** Yields the commands that create the data of this size. */
   readonly fill: (size: number) => Iterable<Args>;
   /** Replies with a number that shows the effect of a write. The data is created again once that has fallen by a tenth. */
@@ -64,6 +66,14 @@ function* batches(head: string, count: number, item: (at: number) => Args, batch
 const lines = (text: string): string[] => text.trim().split(/\s*[;\n]\s*/);
 
 const ADD_ENTRIES = "for i = 1, #ARGV do redis.call('xadd', KEYS[1], ARGV[i], 'field', 'value') end";
+
+function* fillStream(size: number): Generator<Args> {
+  for (const [, ...ids] of batches('', size, (at) => [`${at + 1}-0`], 1_000))
+    yield ['EVAL', ADD_ENTRIES, '1', 'k', ...ids];
+  yield ['XGROUP', 'CREATE', 'k', 'g', '0'];
+  for (let at = 0; at < size; at += 500)
+    yield ['XREADGROUP', 'GROUP', 'g', at % 1_000 === 0 ? 'a' : 'b', 'COUNT', '500', 'STREAMS', 'k', '>'];
+}
 
 export const fixtures: Readonly<Record<string, Fixture>> = {
   list: {
@@ -154,16 +164,10 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       GEORADIUSBYMEMBER_RO k x 1 km DESC`),
     linear: lines(`
       GEOSEARCH k FROMLONLAT 9 0 BYRADIUS 9000 km ASC WITHDIST; GEOSEARCH k FROMLONLAT 9 0 BYBOX 9000 9000 km COUNT 10
-      GEOSEARCHSTORE out k FROMMEMBER $e BYRADIUS 9000 km DESC STOREDIST; GEOPOS k $many`),
+      GEOSEARCHSTORE out k FROMMEMBER $e BYRADIUS 9000 km DESC STOREDIST; GEOPOS k $many; GEOSEARCH k BYPOLYGON 3 9 -1 12 -1 10.5 40 COUNT 10`),
   },
   stream: {
-    *fill(size) {
-      for (const [, ...ids] of batches('', size, (at) => [`${at + 1}-0`], 1_000))
-        yield ['EVAL', ADD_ENTRIES, '1', 'k', ...ids];
-      yield ['XGROUP', 'CREATE', 'k', 'g', '0'];
-      for (let at = 0; at < size; at += 500)
-        yield ['XREADGROUP', 'GROUP', 'g', at % 1_000 === 0 ? 'a' : 'b', 'COUNT', '500', 'STREAMS', 'k', '>'];
-    },
+    fill: fillStream,
     probe: 'XLEN k',
     constant: lines(`
       XADD k $n-1 f v; XDEL k 7-0; XSETID k $n-5; XLEN k; XRANGE k $h + COUNT 100; XREVRANGE k + - COUNT 100
@@ -174,12 +178,26 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       DUMP k; RESTORE out 0 $stream
       XRANGE k - +; XPENDING k g IDLE 100000000 - + 10; XPENDING k g IDLE 100000000 - + 10 a; COPY k out; XGROUP DELCONSUMER k g a`),
   },
+  'additions of Redis 8': {
+    program: 'redis-server-8',
+    *fill(size) {
+      yield* fillStream(size);
+      yield ['SET', 'text', 'x'.repeat(8 * size)];
+    },
+    probe: 'XLEN k',
+    constant: lines(`
+      XACKDEL k g ACKED IDS 2 7-0 $h-0; XDELEX k DELREF IDS 1 9-0; XACK k g 2-0 5-0; XTRIM k ACKED MINID 20
+      XADD k DELREF MINID 30 $n-1 f v; INCREX n BYINT 5 UBOUND 3 SATURATE; DELEX n IFEQ 3`),
+    linear: lines(`
+      DIGEST text; XREADGROUP GROUP g c CLAIM 100000000 STREAMS k >; XTRIM k ACKED MINID $n
+      XTRIM k DELREF MAXLEN $h; BITOP ONE out text text`),
+  },
   keys: {
     fill: (size) => batches('MSET', size, (at) => [element(at), '1'], 1_000),
     probe: 'DBSIZE',
     constant: lines(`
       GET $e; SET $e 2; SETNX x 1; SETEX x 100000 1; PSETEX x 100000000 1; GETSET x 2; GETEX x PERSIST; GETDEL x; MGET $e x
-      MSET x 1 y 1; MSETNX x 1 z 1; INCR x; DECR x; INCRBY x 2; DECRBY x 2; INCRBYFLOAT x 0.5; LCS x y; EXISTS $e; TOUCH $e
+      MSETEX 2 x 1 y 1 EX 100000; DELIFEQ x 1; MSET x 1 y 1; MSETNX x 1 z 1; INCR x; DECR x; INCRBY x 2; DECRBY x 2; INCRBYFLOAT x 0.5; LCS x y; EXISTS $e; TOUCH $e
       PEXPIRE x 100000000; EXPIREAT x 9000000000; PEXPIREAT x 9000000000000; TTL x; PTTL x; EXPIRETIME x; PEXPIRETIME x
       RENAMENX x out; MOVE y 1; SCAN 0 COUNT 100; RANDOMKEY; DBSIZE; SELECT 0; PING; ECHO x; TIME; PUBLISH c m; SPUBLISH c m`),
     linear: lines('KEYS *; KEYS *7; FLUSHDB; FLUSHALL'),

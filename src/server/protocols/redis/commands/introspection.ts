@@ -27,9 +27,11 @@ const reasons = new Map(
       'sentinel|reset sentinel|debug sentinel|simulate-failure sentinel|info-cache ' +
       'sentinel|is-master-down-by-addr sentinel|is-primary-down-by-addr',
     'use kvraft leader transfer <id>': 'failover sentinel|failover',
+    'the database is part of the name of each key, so a swap would rewrite them all': 'swapdb',
+    'a pending entry always has a consumer: use XCLAIM with IDLE': 'xnack',
+    'streams have no idempotent producers': 'xcfgset xidmprecord',
     'kvraft has no equivalent':
-      'debug swapdb lolwut client|pause client|unpause ' +
-      'memory|doctor memory|stats memory|malloc-stats script|debug',
+      'debug lolwut client|pause client|unpause memory|doctor memory|stats memory|malloc-stats script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
 

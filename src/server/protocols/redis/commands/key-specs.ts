@@ -14,7 +14,7 @@ const at = (index: number): Reply => step('index', { index });
 const after = (keyword: string, startfrom: number): Reply => step('keyword', { keyword, startfrom });
 const range = (lastkey: number, keystep = 1, limit = 0): Reply => step('range', { lastkey, keystep, limit });
 const UNKNOWN = step('unknown');
-const COUNTED = step('keynum', { keynumidx: 0, firstkey: 1, keystep: 1 });
+const counted = (keystep: number): Reply => step('keynum', { keynumidx: 0, firstkey: 1, keystep });
 
 const spec = (flags: string, begin: Reply, find: Reply): Reply =>
   map(['flags', flagSet(flags), 'begin_search', begin, 'find_keys', find]);
@@ -41,7 +41,7 @@ export function keySpecs({
 }
 
 function searchSpec(search: KeySearch): Reply {
-  if (search.by === 'count') return spec(search.use, at(search.at), COUNTED);
+  if (search.by === 'count') return spec(search.use, at(search.at), counted(search.step));
   if (search.by === 'unknown') return spec(search.use, UNKNOWN, UNKNOWN);
   return spec(
     search.use,
