@@ -108,7 +108,7 @@ export const TASKS = {
   'redis-dump': [
     LASTING_ERROR,
     "has not updated Redis's files",
-    'no write is lost; remove the cause and send BGSAVE, or if you need no dumps, send CONFIG SET save ""',
+    'no write is lost; remove the cause and send BGSAVE, or if you need no dumps, send CONFIG SET save "" appendonly no',
   ],
   repair: [
     LASTING,

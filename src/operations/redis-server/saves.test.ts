@@ -91,6 +91,16 @@ test("a rule needs its time and its changes, leaves a break after a long save, a
   );
 });
 
+test('an append-only file is brought up to date without rules, hourly and at a stop', async (t) => {
+  const { state, saves, pass, read } = await stage(t, '--save', '', '--appendonly', 'yes');
+  state.version = 1;
+  await pass(3_600_000);
+  assert.equal(read('appendonly.aof'), 'version 1');
+  state.version = 2;
+  await saves.leave('default');
+  assert.equal(read('appendonly.aof'), 'version 2');
+});
+
 test('a save that would take too much of the disk is a problem, until one succeeds', async (t) => {
   const { state, saves, logger, pass, read } = await stage(t, '--save', '1 1');
   Object.assign(state, { version: 1, freeBytes: 219 });

@@ -25,6 +25,8 @@ const CHECK_EVERY_MS = 500;
 /** After a save, the rules wait this many times as long as it took, so that large dumps do not follow each other without a break. */
 const BREAK_FACTOR = 4;
 const RETRY_MS = 5_000;
+/** For a server that has an append-only file instead of rules, so that a job which copies that file does not get the same data forever. */
+const APPEND_ONLY_RULES: readonly SaveRule[] = [{ seconds: 3_600, changes: 1 }];
 
 type Kind = Exclude<keyof typeof SAVE_POLICIES, 'offline'>;
 
@@ -90,7 +92,7 @@ export class Saves implements Snapshots {
     };
     this.#rules = translation.saveRules;
     this.#isAppendOnly = translation.files.isAppendOnly;
-    this.#noteStaleFile();
+    this.#noteSettings();
     this.#savedVersion = volume.record.version;
     this.#savedMs = clock.monotonicMs();
     this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
@@ -103,7 +105,7 @@ export class Saves implements Snapshots {
 
   set rules(rules: readonly SaveRule[]) {
     this.#rules = rules;
-    if (rules.length === 0) this.#parts.logger.forget('redis-dump');
+    this.#noteSettings();
   }
 
   get isAppendOnly(): boolean {
@@ -113,7 +115,7 @@ export class Saves implements Snapshots {
   set isAppendOnly(isOn: boolean) {
     if (isOn && !this.#isAppendOnly) this.rewrite();
     this.#isAppendOnly = isOn;
-    this.#noteStaleFile();
+    this.#noteSettings();
   }
 
   get isBusy(): boolean {
@@ -183,15 +185,20 @@ export class Saves implements Snapshots {
     return this.#parts.server.redisHost();
   }
 
+  get #appliedRules(): readonly SaveRule[] {
+    return this.#rules.length === 0 && this.#isAppendOnly ? APPEND_ONLY_RULES : this.#rules;
+  }
+
   get #changes(): number {
     const { version } = this.#parts.server;
     return this.#savedVersion === null ? Math.max(1, version) : version - this.#savedVersion;
   }
 
-  /** Redis would keep this file current, so a backup job may copy it without sending a command. */
-  #noteStaleFile(): void {
+  #noteSettings(): void {
     const { logger } = this.#parts;
+    if (this.#appliedRules.length === 0) logger.forget('redis-dump');
     if (!this.#isAppendOnly) return logger.applied('appendonly');
+    // Redis would keep this file current, so a backup job may copy it without sending a command.
     logger.ignoring(
       'appendonly',
       'every write is on disk, but only saves and BGREWRITEAOF update the append-only file: let a backup job send SAVE, and copy the snapshot',
@@ -209,7 +216,7 @@ export class Saves implements Snapshots {
     this.#abort(({ kind }) => kind !== 'stop');
     await Promise.allSettled([this.#last]);
     const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
-    const isDue = this.#rules.length > 0 && (this.#changes > 0 || !exists);
+    const isDue = this.#appliedRules.length > 0 && (this.#changes > 0 || !exists);
     if (mode === 'nosave' || (mode === 'default' && !isDue)) return true;
     return (await this.save(mode === 'save' ? 'save' : 'stop')) === '';
   }
@@ -217,7 +224,7 @@ export class Saves implements Snapshots {
   readonly #checkRules = (): void => {
     const { clock } = this.#parts;
     const nowMs = clock.monotonicMs();
-    const isDue = this.#rules.some(
+    const isDue = this.#appliedRules.some(
       ({ seconds, changes }) => this.#changes >= changes && nowMs - this.#savedMs >= 1_000 * seconds,
     );
     if (isDue && this.#runs.size === 0 && nowMs >= this.#rulesResumeMs) void this.save('rule');
