@@ -7,6 +7,7 @@ import type { BackupEntry } from '../state/backup/backup-block.ts';
 import type { Args } from '../state/redis/arguments.ts';
 import type { Collection } from '../state/redis/collection.ts';
 import type { Command } from '../state/redis/command.ts';
+import { hashExpiryCommands } from '../state/redis/commands/hash-expiry.ts';
 import { hashCommands } from '../state/redis/commands/hashes.ts';
 import { listCommands } from '../state/redis/commands/lists.ts';
 import { setCommands } from '../state/redis/commands/sets.ts';
@@ -23,12 +24,14 @@ import { Aborted } from '../state/redis/aborted.ts';
 import { Work } from '../state/redis/work.ts';
 import { StateHash } from '../state/format/state-hash.ts';
 import type { StateKey, StateStorage } from '../replication/store/store.ts';
-import type { BackupHead } from '../state/backup/format.ts';
+import type { FieldClock } from '../state/redis/expiring-hash.ts';
+import { wallTimeOf, type BackupHead } from '../state/backup/format.ts';
 import { openTemporaryFile } from '../common/own-directories.ts';
 
 /** The whole table would bring Lua into the client package. */
 const rows = [
   hashCommands,
+  hashExpiryCommands,
   listCommands,
   setCommands,
   sortedSetCommands,
@@ -53,6 +56,12 @@ export class SavedCollections implements Disposable {
     // Read-only commands only look up pages.
     const storage: Pick<StateStorage, 'get'> = { get: (key) => this.#read(key) };
     this.#state = new RedisState(storage as StateStorage, new StateHash());
+  }
+
+  /** Hides the fields that had expired when the backup was taken. */
+  get clock(): FieldClock {
+    const { logTimeMs } = this.#head;
+    return { epochMs: wallTimeOf(this.#head) - logTimeMs, offsets: NO_OFFSETS, hiddenThroughMs: logTimeMs };
   }
 
   /** The size of the pages. */
@@ -80,11 +89,10 @@ export class SavedCollections implements Disposable {
 
   /** Runs commands on a record, whatever key they name. Its pages must not have been dropped. */
   sendTo(record: Uint8Array): Send {
-    const { logTimeMs: stampMs, takenAt } = this.#head;
     const context = {
-      ...{ state: this.#state, stampMs, epochMs: Date.parse(takenAt) - stampMs, valueBytesMax: Infinity },
+      ...{ state: this.#state, stampMs: this.#head.logTimeMs, valueBytesMax: Infinity },
       ...{ release: RELEASE, permissions: null, user: '', seed: 0, record: () => record, scan: () => [] },
-      offsets: NO_OFFSETS,
+      ...this.clock,
       mayHaveDeletedIn: () => false,
       redisQuota: () => null,
       evictionOf: () => undefined,

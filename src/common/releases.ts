@@ -203,6 +203,8 @@ const FEATURES = {
   databaseCount: 6,
   /** The commands and options that Valkey 9 and Redis 8 add to strings, bitmaps, sorted sets, streams and geospatial indexes. */
   newerCommands: 6,
+  /** The fields of Redis hashes can expire, with the commands for that, and HGETDEL. */
+  fieldExpiry: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

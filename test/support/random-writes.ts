@@ -16,6 +16,8 @@ const TEMPLATES = `
   ZADD $z $n $v 0.5 $v | ZADD $z GT $n $v | ZINCRBY $z 0.1 $v | ZPOPMIN $z | ZREM $z $v | ZREMRANGEBYRANK $z 5 6
   ZUNIONSTORE $z 2 $z $z WEIGHTS 1 0.5 | ZDIFFSTORE $z 2 $z $z | ZMPOP 1 $z MAX | GEOADD $g 13.$n 52.$n $v
   HSET $h $v $v $n $n | HDEL $h $v | HINCRBY $h $n 3 | HINCRBYFLOAT $h $n 0.25 | HSETNX $h $v $v | HGETDEL $h FIELDS 1 $n
+  HSETEX $h PX $ttl FIELDS 2 $v $v $n $n | HPEXPIRE $h $ttl FIELDS 2 $n $v | HPEXPIRE $h $ttl LT FIELDS 2 $n $v
+  HGETEX $h PX $ttl FIELDS 1 $v | HPERSIST $h FIELDS 1 $v | HSETEX $h KEEPTTL FIELDS 1 $n $n
   HSETEX $h FIELDS 1 $v $v | MSETEX 1 $s $v PX $ttl | DELEX $s IFNE $v | DELIFEQ $s $v | PFADD $p $v $n | PFMERGE $p $p
   XADD $x * f $v | XADD $x * f $v g $n | XADD $x MAXLEN ~ 8 * f $v | XADD $x $id f $v | XDEL $x $id | XTRIM $x MAXLEN 6
   XTRIM $x MINID $id | XGROUP CREATE $x $c 0 MKSTREAM | XGROUP CREATE $x $c $ MKSTREAM | XGROUP SETID $x $c $id

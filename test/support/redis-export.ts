@@ -8,6 +8,8 @@ interface Tolerance {
   readonly ignoresDeliveryTimes?: boolean;
   /** Redis 6.2 has neither PEXPIRETIME nor the counters of streams. */
   readonly isRedis6?: boolean;
+  /** True if both sides have HPEXPIRETIME. */
+  readonly hasFieldTimes?: boolean;
 }
 
 const READS: Readonly<Record<string, string>> = {
@@ -64,7 +66,14 @@ async function dump(send: Send, tolerance: Tolerance, ending: Set<string>): Prom
       database,
       READS[type]!.split(' ').map((word) => (word === '#' ? name : word)),
     );
-    contents[key] = [type, atMs ?? ttlMs === -1, normalized(type, reply as string[], tolerance)];
+    const fields = type === 'hash' && tolerance.hasFieldTimes ? pairsOf(reply as string[]).sort() : [];
+    const head = ['HPEXPIRETIME', name, 'FIELDS', String(fields.length)];
+    const [times = []] = (
+      fields.length === 0 ? [] : await call(send, database, head.concat(fields.map(([field]) => field)))
+    ) as (number | string)[][];
+    const capped = times.map((time) => Math.min(Number(time), 2 ** 46 - 1));
+    if (capped.some((time) => time !== -1 && time < Date.now() + 30_000)) return void ending.add(key);
+    contents[key] = [type, atMs ?? ttlMs === -1, normalized(type, reply as string[], tolerance), capped];
   };
   for (let database = 0; database < 16; database++) {
     const [names] = await call(send, database, ['KEYS', '*']);

@@ -1,7 +1,7 @@
 /**
  * Reads a collection with ordinary Redis commands, so the source can be kvraft, a backup or Redis. A collection is a sequence of rows:
  *
- *     hash      field, value
+ *     hash      field, value, and its wall-clock expiry time in ms if it has one
  *     list      value
  *     set       member
  *     zset      member, score
@@ -17,6 +17,7 @@
  * An entry can stay pending after its deletion, but only an existing entry can be made pending. Such an entry therefore appears
  * without fields, and a later "deleted" or "trim" row removes it.
  */
+import { hasCode } from '../../common/errors.ts';
 import {
   call,
   ReplyError,
@@ -140,7 +141,7 @@ async function* readSized(
   }
 }
 
-/** Reads all elements. The pages are not a snapshot: the caller must check that the key has not changed. */
+/** Reads all elements, without the expiry times of fields. The pages are not a snapshot: the caller must check that the key has not changed. */
 export async function* readPages(source: Source): AsyncGenerator<readonly Row[], undefined> {
   for await (const { rows } of readSized(source, START, PAGE_ROWS.first)) yield rows;
 }
@@ -157,6 +158,57 @@ export async function readBoundedPage(
     if (pageBytes(page) >= max.bytes) break;
   }
   return page;
+}
+
+/** Redis refuses later expiry times for hash fields, so copies are capped at this one, in the year 4199. */
+export const FIELD_EXPIRY_MS_MAX = 2 ** 46 - 1;
+
+/** Fields and values of one hash. */
+interface Fields {
+  readonly name: string;
+  readonly rows: readonly Row[];
+}
+
+/** Returns the rows of each hash with their expiry times, and without the fields that have gone since. Null if the server has no such times. */
+export async function withExpiryTimes(
+  send: Send,
+  database: number,
+  hashes: readonly Fields[],
+): Promise<(readonly Row[] | ReplyError)[] | null> {
+  const commands = hashes.map(({ name, rows }) =>
+    ['HPEXPIRETIME', name, 'FIELDS', String(rows.length)].concat(rows.map(([field = '']) => field)),
+  );
+  const replies = await send(database, commands).catch((error: unknown) => {
+    if (hasCode(error, 'UNSUPPORTED_VERSION') || isUnknownCommand(error)) return null;
+    throw error;
+  });
+  if (replies === null || isUnknownCommand(replies[0])) return null;
+  return hashes.map(({ rows }, index) => {
+    const times = replies[index] as readonly number[] | ReplyError;
+    if (times instanceof ReplyError) return times;
+    return rows.flatMap((row, at) => {
+      const atMs = Number(times[at]);
+      return atMs === -2 ? [] : [atMs < 0 ? row : [...row, String(Math.min(atMs, FIELD_EXPIRY_MS_MAX))]];
+    });
+  });
+}
+
+const isUnknownCommand = (error: unknown): boolean =>
+  error instanceof ReplyError && error.message.startsWith('ERR unknown command');
+
+/** Adds the expiry times to a page of a hash. Any other page stays as it is. */
+export async function withTimesOf(
+  { type, name, database, send }: Source,
+  rows: readonly Row[],
+): Promise<readonly Row[]> {
+  if (type !== 'hash' || rows.length === 0) return rows;
+  const [timed = rows] = (await withExpiryTimes(send, database, [{ name, rows }])) ?? [];
+  if (timed instanceof ReplyError) throw timed;
+  return timed;
+}
+
+async function* readElements(source: Source): AsyncGenerator<readonly Row[], undefined> {
+  for await (const rows of readPages(source)) yield await withTimesOf(source, rows);
 }
 
 /** Converts a reply of XINFO. Redis before 7.0 lacks the counters. */
@@ -246,7 +298,7 @@ export interface Part {
 
 /** Reads all rows. There is no part if the key does not exist. */
 export const readParts = (source: Source): AsyncGenerator<Part, undefined> =>
-  inParts(source.type === 'stream' ? readStream(source) : readPages(source));
+  inParts(source.type === 'stream' ? readStream(source) : readElements(source));
 
 export async function* inParts(
   pages: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,

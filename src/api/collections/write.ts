@@ -1,8 +1,8 @@
 /** Writes a collection from its rows (`read.ts`). */
-import { KvraftError } from '../../common/errors.ts';
+import { hasCode, KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { call, type CollectionType, type Commands, type RedisKey, type Send } from './commands.ts';
-import type { Row } from './read.ts';
+import { FIELD_EXPIRY_MS_MAX, type Row } from './read.ts';
 
 /** The temporary key of an interrupted write expires after this time. */
 const PARTIAL_TTL_MS = 600_000;
@@ -30,17 +30,37 @@ const streamRows: Readonly<Record<string, readonly [number, (key: string, args: 
 };
 
 export function isRowOf(type: CollectionType, [kind = '', ...args]: Row): boolean {
-  if (type !== 'stream') return args.length === (type === 'hash' || type === 'zset' ? 1 : 0);
+  if (type === 'hash')
+    return args.length === 1 || (args.length === 2 && /^[1-9]\d{0,15}$/.test(args[1] ?? ''));
+  if (type !== 'stream') return args.length === (type === 'zset' ? 1 : 0);
   if (kind === 'entry') return args.length % 2 === 1;
   return Object.hasOwn(streamRows, kind) && args.length === streamRows[kind]?.[0];
 }
 
 const ADD = { hash: 'HSET', list: 'RPUSH', set: 'SADD', zset: 'ZADD' } as const;
 
+const hasExpiryTimes = (type: CollectionType, rows: readonly Row[]): boolean =>
+  type === 'hash' && rows.some(({ length }) => length > 2);
+
+/** One command for each distinct expiry time among the rows of a hash. */
+export function expiryCommands(key: string, rows: readonly Row[]): Commands {
+  const byTime = new Map<number, string[]>();
+  for (const [field = '', , time] of rows) {
+    if (time === undefined) continue;
+    const atMs = Math.min(Number(time), FIELD_EXPIRY_MS_MAX);
+    if (byTime.get(atMs)?.push(field) === undefined) byTime.set(atMs, [field]);
+  }
+  return Array.from(byTime, ([atMs, fields]) =>
+    ['HPEXPIREAT', key, String(atMs), 'FIELDS', String(fields.length)].concat(fields),
+  );
+}
+
 /** The commands that add rows to a key. */
 export function commandsFor(type: CollectionType, key: string, rows: readonly Row[]): Commands {
   if (type === 'stream')
     return rows.map(([kind = '', ...args]) => streamRows[kind]?.[1](key, args) as string[]);
+  if (hasExpiryTimes(type, rows))
+    return [['HSET', key].concat(rows.flatMap((row) => row.slice(0, 2))), ...expiryCommands(key, rows)];
   return [[ADD[type], key].concat(rows.flatMap((row) => (type === 'zset' ? row.toReversed() : row)))];
 }
 
@@ -63,6 +83,8 @@ export class CollectionWriter {
   readonly #partial: string;
   readonly #groups: Row[] = [];
   #isStarted = false;
+  /** True if a hash has a field named like the temporary key, which keeps it alive while its other fields expire. */
+  #hasAnchor = false;
 
   constructor(send: Send, key: RedisKey, type: CollectionType) {
     this.#send = send;
@@ -79,9 +101,13 @@ export class CollectionWriter {
       ['XGROUP', 'CREATE', partial, '', '0', 'MKSTREAM'],
       ['XGROUP', 'DESTROY', partial, ''],
     ];
+    const anchor =
+      !this.#hasAnchor && hasExpiryTimes(this.#type, rows) ? [['HSET', partial, partial, '']] : [];
+    this.#hasAnchor ||= anchor.length > 0;
     const [existed] = await this.#call(
       ['EXISTS', partial],
       ...(isFirst && this.#type === 'stream' ? emptyStream : []),
+      ...anchor,
       ...commandsFor(this.#type, partial, rows),
       ...(this.#type === 'stream' ? this.#readCounts(rows) : []),
       ['PEXPIRE', partial, String(PARTIAL_TTL_MS)],
@@ -100,7 +126,12 @@ export class CollectionWriter {
     const { name } = this.#key;
     // A time in the past deletes the key, so it is set after the rename.
     const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', name, String(expiresAtMs)]];
-    await this.#call(['PERSIST', this.#partial], ['RENAME', this.#partial, name], ...expiry);
+    await this.#call(
+      ['PERSIST', this.#partial],
+      ['RENAME', this.#partial, name],
+      ...this.#anchorRemoval,
+      ...expiry,
+    );
   }
 
   /** Tries to delete the temporary key, which otherwise expires. */
@@ -111,10 +142,14 @@ export class CollectionWriter {
   /** Like `add` followed by `finish`, but a small collection takes only one request. */
   async finishWith(rows: readonly Row[], ttlMs: () => number | null, replaces: boolean): Promise<boolean> {
     // A block continues after an error, so the rename can share it only with a single command that creates the whole key.
-    if (!this.#isStarted && this.#type !== 'stream')
+    if (!this.#isStarted && this.#type !== 'stream' && !hasExpiryTimes(this.#type, rows))
       return this.#rename(commandsFor(this.#type, this.#partial, rows), ttlMs(), replaces);
     await this.add(rows);
     return this.finish(ttlMs(), replaces);
+  }
+
+  get #anchorRemoval(): Commands {
+    return this.#hasAnchor ? [['HDEL', this.#key.name, this.#partial]] : [];
   }
 
   /** Redis 8 caps a group's count of read entries at that of the stream's added entries, so it is set again once that is known. */
@@ -139,8 +174,13 @@ export class CollectionWriter {
       ttlMs === null ? ['PERSIST', partial] : ['PEXPIRE', partial, String(Math.max(1, Math.round(ttlMs)))],
       [replaces ? 'RENAME' : 'RENAMENX', partial, this.#key.name],
       ['DEL', partial],
-    );
-    return replies.at(-2) !== 0;
+      ...this.#anchorRemoval,
+    ).catch((error: unknown) => {
+      // The anchor cannot be removed from a key of another type, which RENAMENX has kept.
+      if (this.#hasAnchor && !replaces && hasCode(error, 'WRONG_TYPE')) return null;
+      throw error;
+    });
+    return replies !== null && replies[before.length + 1] !== 0;
   }
 
   async #call(...commands: Commands): ReturnType<typeof call> {

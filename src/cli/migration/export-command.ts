@@ -1,4 +1,5 @@
 import { Option, type Command } from 'commander';
+import { WRITTEN_VERSIONS } from '../../api/redis/rdb/format.ts';
 import type { Send } from '../../api/collections/commands.ts';
 import { collectionLines } from '../../api/export/collection-lines.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
@@ -71,8 +72,8 @@ export function registerExport(program: Command, session: ClientSession): void {
     .addOption(
       new Option(
         '--rdb-version <version>',
-        'for an older Redis (default: the oldest that loses nothing)',
-      ).choices(['9', '10', '11']),
+        'for a particular Redis, or 80 for Valkey 9 (default: the oldest that loses nothing)',
+      ).choices(WRITTEN_VERSIONS),
     )
     .addOption(
       new Option(

@@ -25,7 +25,10 @@ export function registerRedisServer(program: Command): void {
     .usage('[redis.conf | -] [--directive value ...]')
     .argument('[arguments...]')
     .option('--write-back', "write the data to Redis's files, and exit")
-    .option('--rdb-version [version]', 'with --write-back: 9 for Redis 6, 10 for 7.0, or 11')
+    .option(
+      '--rdb-version [version]',
+      'with --write-back: 9 for Redis 6, 10 for 7.0, 11 for 7.2, 12 for 7.4, or 80 for Valkey 9',
+    )
     .option('--skip-unsupported', "load Redis's data without what kvraft cannot represent")
     .option('--use-data [choice]', 'choose between two states, when a message asks for it')
     .helpOption(false)

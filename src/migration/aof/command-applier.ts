@@ -7,7 +7,7 @@ import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { keysOf, rightOf } from '../../state/redis/command.ts';
 import { rowOf } from '../../state/redis/table.ts';
-import { destinationOf, indexOfWord, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
+import { destinationOf, rewrite, wordOf, type Write } from '../redis/follow/translate.ts';
 import { databaseArgument } from '../redis/selection.ts';
 import { causeAt, placeholderCommands, type Cause } from './placeholders.ts';
 import type { TemporaryRedis } from './temporary-redis.ts';
@@ -82,9 +82,7 @@ export class CommandApplier {
     else if (name === 'swapdb') this.#swap(databaseIn(args[1]), databaseIn(args[2]));
     else if (name === 'function') this.#addFunction(args);
     else if (name === 'eval' || name === 'evalsha') throw invalid(SCRIPTS);
-    else if (name === 'hpexpireat') this.#loseFieldTtl(args);
-    else if (name === 'hsetex') this.#addWrite('hset', this.#asHset(args));
-    else if (name !== 'hpersist') this.#addWrite(name, args);
+    else this.#addWrite(name, args);
   }
 
   #addWrite(name: string, original: Args): void {
@@ -127,18 +125,6 @@ export class CommandApplier {
     if (!/^(load|restore)$/i.test(args[1] ?? '')) return;
     const name = /name=(\S+)/.exec(args.slice(2).join(' '))?.[1] ?? '';
     this.#lose({ kind: 'loss', what: 'functions', name, database: null, isSkipped: false });
-  }
-
-  #loseFieldTtl([, name = '']: Args): void {
-    this.#lose({ kind: 'loss', what: 'fieldTtl', name, database: this.#selected, isSkipped: false });
-  }
-
-  #asHset(args: Args): Args {
-    const at = indexOfWord(args, 'fields', 2);
-    const end = at + 2 + 2 * Number(args[at + 1]);
-    const options = [...args.slice(2, at), ...args.slice(end)];
-    if (options.some((option) => /^[ep]x(at)?$/i.test(option))) this.#loseFieldTtl(args);
-    return ['HSET', args[1] ?? '', ...args.slice(at + 2, end)];
   }
 
   /** An unknown command is assumed to write its first argument, as those of the common modules do. */

@@ -36,6 +36,14 @@ test('keys expire only after the last command', async () => {
   );
 });
 
+test('hash fields expire only after the last command', async () => {
+  const commands = [
+    'HSETEX h PXAT 9 FIELDS 3 a 1 b 2 c 3; HINCRBY h a 1; HPERSIST h FIELDS 1 b',
+    `HPEXPIREAT h ${LATER_MS} GT FIELDS 2 a b; HSETEX gone FIELDS 1 f v PXAT 9`,
+  ];
+  assert.deepEqual(await replayed(commands.join('; ')), [`0/h=a,2,${LATER_MS} b,2`, '1 expired']);
+});
+
 test('each file starts in database 0, and commands follow swapped databases', async () => {
   assert.deepEqual(
     await replayed([
@@ -83,22 +91,20 @@ test('it is no loss once it has been deleted, replaced or has expired', async ()
   assert.deepEqual(await replayed('APPEND large x', large), ['0/large largeValue']);
 });
 
-test('functions, field TTLs, long names and high databases are reported', async () => {
+test('functions, long names and high databases are reported', async () => {
   const commands = [
     'FUNCTION LOAD #!lua\tname=lib\ncode',
-    'HSETEX h PXAT 9 FIELDS 1 f v; HPEXPIREAT h 9 FIELDS 1 f; HPERSIST h FIELDS 1 f',
     `SET ${'n'.repeat(9_000)} v; SET away 1; MOVE away 10000`,
     'SELECT 10000; SET high 1; INCR high; COPY high low DB 2',
   ];
   assert.deepEqual(await replayed(commands.join('; ')), [
     ...[
       'null/lib functions',
-      '0/h fieldTtl',
       '10000/away database above 9999',
       '10000/high database above 9999',
       '0/nnnnnnnnn longKey',
     ],
-    ...['0/h=f,v', '2/low database above 9999'],
+    ...['2/low database above 9999'],
   ]);
 });
 

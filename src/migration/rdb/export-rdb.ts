@@ -7,7 +7,13 @@ import type { FileTarget } from '../../backup/target.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
-import { lossOfVersion, RdbEncoder, versionNeededBy, type RdbFormat } from '../../state/redis/rdb-encoder.ts';
+import {
+  RdbEncoder,
+  versionNeededBy,
+  versionToWrite,
+  warningForVersion,
+  type RdbFormat,
+} from '../../state/redis/rdb-encoder.ts';
 import { SavedState } from '../saved-state.ts';
 import { savedValues } from './saved-parts.ts';
 
@@ -43,12 +49,12 @@ export async function exportRdb(
   const run = { ...request, state };
   await withProgress('reading', reporter, (progress) => download(run, progress));
   const { keys, version: needed } = await survey(run);
-  const version = Number(options.rdbVersion ?? needed);
+  const version = versionToWrite(needed, options);
   const location = await withProgress('exporting', reporter, (progress) =>
     target.write(chunksOf(run, { keys, version }, progress)),
   );
-  const loss = lossOfVersion(version, needed);
-  if (loss !== null) reporter.warn(loss);
+  const warning = warningForVersion(version, needed, options);
+  if (warning !== null) reporter.warn(warning);
   return { keys, version, location };
 }
 
@@ -83,7 +89,7 @@ async function survey({ state, prefix, signal }: Run): Promise<Contents> {
   let version: number = VERSION.streams;
   for await (const values of savedValues(await state.open(), prefix)) {
     stopIfAborted(signal);
-    for (const { value } of values) {
+    for (const value of values) {
       keys++;
       version = Math.max(version, versionNeededBy(value));
     }

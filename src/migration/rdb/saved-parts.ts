@@ -29,6 +29,7 @@ export async function* savedValues(
   prefix: string,
 ): AsyncGenerator<Iterable<SavedValue>, void> {
   using collections = new SavedCollections(file.head);
+  const { clock } = collections;
   const selected = namespaces.record + prefix;
   let databases = DEFAULT_DATABASES;
   function* valuesIn(entries: readonly BackupEntry[]): Generator<SavedValue, void> {
@@ -43,7 +44,8 @@ export async function* savedValues(
       if (key !== null) {
         const type = collectionType(record);
         const value = type === undefined ? rawValue(record) : collections.open(type, record);
-        yield { database: key.database, name: key.name, expiresAtMs: expiryOf(record, file.head), value };
+        const expiresAtMs = expiryOf(record, file.head);
+        yield { database: key.database, name: key.name, expiresAtMs, value, clock };
       }
       if (collections.bytes > 0) collections.dropPages();
     }
@@ -76,6 +78,7 @@ function* partsOf({
   name,
   expiresAtMs,
   value,
+  clock,
 }: SavedValue): Generator<readonly [KeyPart, bytes: number], void> {
   const contents = value instanceof Uint8Array ? textOf(value) : value;
   let rows: Row[] = [];
@@ -90,7 +93,7 @@ function* partsOf({
     isFirst,
     hasMore,
   });
-  for (const row of rowsOf(contents)) {
+  for (const row of rowsOf(contents, clock)) {
     const size = rowBytes(row);
     if (isPartFull(rows.length, bytes + size)) {
       yield [part(true), bytes];

@@ -8,13 +8,14 @@ const onKey =
     lines.split(/,\s*/).map((line) => line.split(' ').map((word) => (word === '$' ? key : word)));
 
 export const readProbes: (key: string) => Commands = onKey(
-  `SCAN 0 COUNT 1, TYPE $, EXISTS $, PTTL $, GET $, STRLEN $, HGETALL $, HSCAN $ 0, LRANGE $ 0 0, SMEMBERS $, SSCAN $ 0,
+  `SCAN 0 COUNT 1, TYPE $, EXISTS $, PTTL $, GET $, STRLEN $, HGETALL $, HSCAN $ 0, HPEXPIRETIME $ FIELDS 1 f,
+  LRANGE $ 0 0, SMEMBERS $, SSCAN $ 0,
   ZRANGE $ 0 0, XRANGE $ - +, XINFO STREAM $, XINFO GROUPS $, XINFO CONSUMERS $ g, XPENDING $ g`,
 );
 
 export const writeProbes: (key: string) => Commands = onKey(
   `SET $ v, SETRANGE $ 0 v, DEL $, UNLINK $, RENAME $ $, MOVE $ 0, PERSIST $, PEXPIRE $ 1, PEXPIREAT $ 1, HSET $ f v, HDEL $ f,
-  LPUSH $ v, RPUSH $ v, LINSERT $ BEFORE v v, LSET $ 0 v, LREM $ 0 v, LTRIM $ 0 0, SADD $ v, SREM $ v, ZADD $ 0 v, ZREM $ v,
+  HPEXPIREAT $ 1 FIELDS 1 f, LPUSH $ v, RPUSH $ v, LINSERT $ BEFORE v v, LSET $ 0 v, LREM $ 0 v, LTRIM $ 0 0, SADD $ v, SREM $ v, ZADD $ 0 v, ZREM $ v,
   XADD $ 1 f v, XDEL $ 1, XTRIM $ MAXLEN 0, XSETID $ 1, XACK $ g 1, XCLAIM $ g c 0 1, XGROUP CREATE $ g 0`,
 );
 

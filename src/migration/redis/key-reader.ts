@@ -1,6 +1,6 @@
 /** Reads many keys of Redis or kvraft with a few requests. */
 import { call, ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
-import { pairsOf, rowBytes, START, type Row } from '../../api/collections/read.ts';
+import { pairsOf, rowBytes, START, withExpiryTimes, type Row } from '../../api/collections/read.ts';
 import { hasCode } from '../../common/errors.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { readInfo } from './redis-info.ts';
@@ -52,6 +52,16 @@ export const timeOn = ({ clock }: Side): number => Date.now() + clock.aheadMs;
 export function clockShiftMs({ clock: from }: Side, { clock: to }: Side): number {
   const shiftMs = to.aheadMs - from.aheadMs;
   return Math.abs(shiftMs) <= CLOCK_TOLERANCE_MS + from.errorMs + to.errorMs ? 0 : shiftMs;
+}
+
+/** Adds `shiftMs` to the expiry times of the hash fields that are read from a side. */
+export function withShiftedFields(side: Side, shiftMs: number): Side {
+  const shifted = (atMs: RedisReply): RedisReply => (Number(atMs) < 0 ? atMs : Number(atMs) + shiftMs);
+  const send: Side['send'] = async (database, commands) =>
+    (await side.send(database, commands)).map((reply, at) =>
+      commands[at]?.[0] === 'HPEXPIRETIME' && Array.isArray(reply) ? reply.map(shifted) : reply,
+    );
+  return shiftMs === 0 ? side : { ...side, send };
 }
 
 export interface KeyState {
@@ -151,6 +161,21 @@ export async function readContents(side: Side, database: number, keys: readonly 
       else
         key.rows = key.type === 'hash' || key.type === 'zset' ? pairsOf(reply) : reply.map((item) => [item]);
     }
+    await addExpiryTimes(side, database, batch);
+  }
+}
+
+/** A hash whose times cannot be read counts as a large one, so the error surfaces when it is read alone. */
+async function addExpiryTimes(side: Side, database: number, keys: readonly KeyState[]): Promise<void> {
+  const hashes = keys.filter(
+    (key): key is KeyState & { rows: Row[] } => key.type === 'hash' && key.rows !== null,
+  );
+  if (hashes.length === 0 || !side.hasExpiryTimes) return;
+  const timed = await withExpiryTimes((_, commands) => readAll(side, database, commands), database, hashes);
+  for (const [at, rows] of timed?.entries() ?? []) {
+    const key: KeyState = hashes[at] as KeyState;
+    key.rows = rows instanceof ReplyError ? null : rows;
+    if (key.rows?.length === 0) Object.assign(key, { type: 'none', rows: null });
   }
 }
 

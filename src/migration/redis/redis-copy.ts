@@ -23,6 +23,7 @@ import {
   readContents,
   scanKeys,
   timeOn,
+  withShiftedFields,
   type KeyState,
   type Side,
 } from './key-reader.ts';
@@ -85,10 +86,10 @@ export class RedisCopy {
   /** `map` is the one that `to` applies. */
   constructor(from: Side, to: Side, signal: AbortSignal, map = new DatabaseMap()) {
     this.#map = map;
-    this.#from = from;
     this.#to = to;
     this.#signal = signal;
     this.#shiftMs = clockShiftMs(from, to);
+    this.#from = withShiftedFields(from, this.#shiftMs);
     this.#toleranceMs =
       this.#shiftMs === 0 && from.hasExpiryTimes && to.hasExpiryTimes ? 0 : EXPIRY_TOLERANCE_MS;
   }
@@ -138,13 +139,21 @@ export class RedisCopy {
     });
   }
 
-  /** Returns the keys that differ. A key that is about to expire can already be gone on one side. */
+  /** Returns the keys that differ. A key or a field that is about to expire can already be gone on one side. */
   async differing(database: number, names: readonly string[]): Promise<string[]> {
     const isExpiring = ({ from, to }: Pair): boolean =>
       (from.type === 'none' && isEnding(this.#to, to)) || (to.type === 'none' && isEnding(this.#from, from));
     const lasting = (pairs: readonly Pair[]): string[] =>
       pairs.filter((pair) => !isExpiring(pair)).map(({ from }) => from.name);
-    const unequal = lasting(await this.#unequal(database, await this.#describe(database, names)));
+    const startMs = timeOn(this.#to);
+    let unequal = lasting(await this.#unequal(database, await this.#describe(database, names)));
+    // The second reading must end before the first of the fields that it compares does.
+    const nowMs = timeOn(this.#to);
+    const endingMs = nowMs + 2 * (nowMs - startMs) + EXPIRY_TOLERANCE_MS;
+    const hashes = (await this.#describe(database, unequal)).filter(isHashOrNone);
+    const other = new Set(await this.#unequal(database, hashes, endingMs));
+    const equal = new Set(hashes.flatMap((pair) => (other.has(pair) ? [] : pair.from.name)));
+    unequal = unequal.filter((name) => !equal.has(name));
     // A key can also expire while its contents are read.
     return lasting(await this.#describe(database, unequal));
   }
@@ -191,12 +200,19 @@ export class RedisCopy {
     return sources.map((from, at) => ({ from, to: targets[at] as KeyState }));
   }
 
-  /** Reads the contents only of keys whose types and expiry times match. */
-  async #unequal(database: number, pairs: readonly Pair[]): Promise<Pair[]> {
+  /** Reads the contents only of keys whose types and expiry times match. With `endingMs`, it ignores the fields that expire by then. */
+  async #unequal(database: number, pairs: readonly Pair[], endingMs = 0): Promise<Pair[]> {
+    const normalize = (type: string, row: Row): Row | null => {
+      if (type !== 'hash') return comparable(type as CollectionType, row);
+      if (row[2] === undefined) return row;
+      // Times that have been converted between clocks are not exact.
+      return Number(row[2]) <= endingMs ? null : this.#toleranceMs === 0 ? row : row.with(2, '');
+    };
+    const mayBeEmptied = (pair: Pair): boolean => endingMs > 0 && pair.from.type !== pair.to.type;
     const alike: Pair[] = [];
     const large: Pair[] = [];
     const unequal: Pair[] = [];
-    for (const pair of pairs) (this.#isAlike(pair) ? alike : unequal).push(pair);
+    for (const pair of pairs) (this.#isAlike(pair) || mayBeEmptied(pair) ? alike : unequal).push(pair);
     await Promise.all([
       readContents(
         this.#from,
@@ -212,12 +228,17 @@ export class RedisCopy {
     for (const pair of alike) {
       const { from, to } = pair;
       if (from.rows === null || to.rows === null) large.push(pair);
-      else if (!areSameRows(from.type, from.rows, to.rows)) unequal.push(pair);
+      else if (!areSameRows(from.type, from.rows, to.rows, normalize)) unequal.push(pair);
     }
     await this.#forEach(large, async (pair) => {
       const [a, b] = await Promise.all([
-        contentOf(this.#from, database, pair.from),
-        contentOf(this.#to, database, pair.to),
+        contentOf(
+          this.#from,
+          database,
+          isHashOrNone(pair) ? { ...pair.from, type: 'hash' } : pair.from,
+          normalize,
+        ),
+        contentOf(this.#to, database, isHashOrNone(pair) ? { ...pair.to, type: 'hash' } : pair.to, normalize),
       ]);
       if (a !== b) unequal.push(pair);
     });
@@ -321,6 +342,10 @@ export const isWithinKeyLimit = (database: number, name: string): boolean =>
 const collectionOf = ({ type }: KeyState): CollectionType | undefined =>
   collectionTypes.find((each) => each === type);
 
+/** True for two hashes, and for a hash that the other side lacks. */
+const isHashOrNone = ({ from, to }: Pair): boolean =>
+  /^(hash (hash|none)|none hash)$/.test(`${from.type} ${to.type}`);
+
 const isUnread = ({ type, rows }: KeyState): boolean => type !== 'none' && rows === null;
 
 const isEnding = (side: Side, { type, expiresAtMs }: KeyState): boolean =>
@@ -344,23 +369,31 @@ function writeCommands(key: KeyState, expiresAtMs: number, replaces: boolean): C
   return commands;
 }
 
-function areSameRows(type: string, a: readonly Row[], b: readonly Row[]): boolean {
-  if (a.length !== b.length) return false;
+/** Returns the form in which a row is compared, or null to ignore it. */
+type Normalize = (type: string, row: Row) => Row | null;
+
+function areSameRows(type: string, a: readonly Row[], b: readonly Row[], normalize: Normalize): boolean {
   const areSame = (x: readonly Row[], y: readonly Row[]): boolean =>
-    x.every((row, at) => row[0] === y[at]?.[0] && row[1] === y[at]?.[1]);
+    x.length === y.length &&
+    x.every((row, at) => row[0] === y[at]?.[0] && row[1] === y[at]?.[1] && row[2] === y[at]?.[2]);
   if (areSame(a, b)) return true;
-  const normalized = (rows: readonly Row[]): Row[] =>
-    type === 'zset'
-      ? rows.map((row) => comparable(type, row))
-      : rows.toSorted(([x = ''], [y = '']) => (x < y ? -1 : 1));
+  const normalized = (rows: readonly Row[]): Row[] => {
+    const kept = rows.map((row) => normalize(type, row)).filter((row) => row !== null);
+    return type === 'zset' ? kept : kept.sort(([x = ''], [y = '']) => (x < y ? -1 : 1));
+  };
   return type !== 'list' && areSame(normalized(a), normalized(b));
 }
 
 /** Returns a string or the digest of a collection. An error reply is returned too, and is equal to nothing. */
-async function contentOf({ send }: Side, database: number, key: KeyState): Promise<unknown> {
+async function contentOf(
+  { send }: Side,
+  database: number,
+  key: KeyState,
+  normalize: Normalize,
+): Promise<unknown> {
   const [{ name }, type] = [key, collectionOf(key)];
   if (type === undefined) return (await send(database, [['GET', name]]))[0];
-  return digestOf({ database, name, type, send }).catch((error: unknown) => {
+  return digestOf({ database, name, type, send }, (row) => normalize(type, row)).catch((error: unknown) => {
     if (error instanceof ReplyError) return error;
     throw error;
   });

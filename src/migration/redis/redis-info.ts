@@ -5,7 +5,6 @@ import { invalid, KvraftError } from '../../common/errors.ts';
 export interface DatabaseInfo {
   readonly database: number;
   readonly keys: number;
-  readonly hashesWithFieldTtls: number;
 }
 
 export interface RedisInfo {
@@ -19,15 +18,14 @@ export async function readInfo(send: Send, ...sections: readonly string[]): Prom
 }
 
 export function parseInfo(text: string): RedisInfo {
-  const databases = text.matchAll(/^db(\d+):keys=(\d+)(?:.*(?:subexpiry|keys_with_volatile_items)=(\d+))?/gm);
+  const databases = text.matchAll(/^db(\d+):keys=(\d+)/gm);
   return {
     fields: new Map(
       Array.from(text.matchAll(/^([^#:\s]+):(.*)/gm), ([, name = '', value = '']) => [name, value]),
     ),
-    databases: Array.from(databases, ([, database, keys, hashes]) => ({
+    databases: Array.from(databases, ([, database, keys]) => ({
       database: Number(database),
       keys: Number(keys),
-      hashesWithFieldTtls: Number(hashes ?? 0),
     })),
   };
 }
@@ -46,6 +44,10 @@ export function refuseIfStale(info: RedisInfo): void {
   const reason = whyStale(info);
   if (reason !== null) throw new KvraftError('UNREACHABLE', `${reason}, so its keys may be old or missing`);
 }
+
+/** False before Redis 7.4 and Valkey 9. Needs the section `stats`. */
+export const canExpireFields = (fields: RedisInfo['fields']): boolean =>
+  fields.has('expired_subkeys') || fields.has('expired_fields');
 
 export const isReplica = ({ fields }: RedisInfo): boolean => fields.get('role') === 'slave';
 

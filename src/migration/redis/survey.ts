@@ -16,11 +16,9 @@ const OPERATIONAL =
 
 /** The data that kvraft cannot hold, as far as INFO shows it. */
 export function lossesIn({ databases }: RedisInfo, selection: Selection): string[] {
-  return databases.flatMap(({ database, keys, hashesWithFieldTtls: hashes }) => {
-    if (!selection.wants(database)) return [];
-    const obstacle = selection.obstacleTo(database);
-    if (obstacle !== null) return `${counted(keys, 'key')} of database ${database}, because ${obstacle}`;
-    return hashes === 0 ? [] : `the TTLs of hash fields in ${counted(hashes, 'key')} of database ${database}`;
+  return databases.flatMap(({ database, keys }) => {
+    const obstacle = selection.wants(database) ? selection.obstacleTo(database) : null;
+    return obstacle === null ? [] : `${counted(keys, 'key')} of database ${database}, because ${obstacle}`;
   });
 }
 

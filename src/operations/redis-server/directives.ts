@@ -1,4 +1,5 @@
 /** What kvraft does with each directive of Redis 6 to 8 and Valkey. docs/redis-server.md is generated from this table. */
+import { WRITTEN_VERSIONS } from '../../api/redis/rdb/format.ts';
 import { SETTINGS } from '../../api/settings.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { PORT_MAX } from '../../server/config/listeners.ts';
@@ -422,7 +423,7 @@ const own: readonly Row[] = [
   translated(
     'rdb-version',
     'the format that it writes: 9 for Redis 6, 10 for 7.0, or 11',
-    ({ rdb }, value) => (rdb.rdbVersion = oneOf(value, ['9', '10', '11'])),
+    ({ rdb }, value) => (rdb.rdbVersion = oneOf(value, WRITTEN_VERSIONS)),
   ),
   translated(
     'rdb-listpacks',

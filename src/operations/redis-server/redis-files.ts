@@ -4,7 +4,7 @@ import { createReadStream, existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { isWrittenByKvraft } from '../../api/redis/rdb/file-writer.ts';
-import { MAGIC_BYTES, VERSION } from '../../api/redis/rdb/format.ts';
+import { isValkey, MAGIC_BYTES, VERSION } from '../../api/redis/rdb/format.ts';
 import { textOf } from '../../base/byte-strings.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -67,8 +67,8 @@ async function hashOf(path: string): Promise<string> {
 }
 
 /**
- * The newest format that the Redis of these files can read, or undefined if it reads all that kvraft writes, or is unknown. Files that
- * kvraft has written leave it at `before`.
+ * The `originVersion` of these files, or undefined if they can come from Valkey, or from any server. Files that kvraft has written leave it
+ * at `before`.
  */
 export async function rdbVersionOf(
   directory: string,
@@ -86,7 +86,8 @@ export async function rdbVersionOf(
   // Without a snapshot, only a manifest shows that this is at least Redis 7.0.
   const hasManifest = files.some(({ name }) => name.endsWith('.manifest'));
   const newest = Math.max(hasManifest ? VERSION.streamCounters : VERSION.streams, ...versions);
-  return files.length > 0 && newest < VERSION.activeTimes ? String(newest) : undefined;
+  const isUnknown = files.length === 0 || newest === VERSION.activeTimes || isValkey(newest);
+  return isUnknown ? undefined : String(Math.min(newest, VERSION.fieldTtls));
 }
 
 /** Returns the file that Redis would load, or null. Throws if that would leave newer data behind. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { SavedFiles } from '../../server/protocols/redis/snapshots.ts';
-import { lossOfVersion, type RdbFormat } from '../../state/redis/rdb-encoder.ts';
+import { warningForVersion, type RdbFormat } from '../../state/redis/rdb-encoder.ts';
 import { writeDump, type DumpJob } from './dump-writer.ts';
 import { entriesIn, stampsOf } from './redis-files.ts';
 import type { FileNames } from './settings.ts';
@@ -26,7 +26,8 @@ export async function saveFiles(
   job: SaveJob,
 ): Promise<SavedFiles & { readonly version: number }> {
   const { directory } = volume;
-  const { names, rdbListpacks, rdbVersion = volume.record.rdbVersion } = job;
+  const { names, rdbListpacks, rdbVersion } = job;
+  const format = { rdbVersion, rdbListpacks, originVersion: volume.record.rdbVersion };
   // All versions of Redis accept a snapshot as their append-only file, and convert it if they need to.
   const written = names.isAppendOnly ? [...new Set([names.snapshot, names.appendFile])] : [names.snapshot];
   const freedBytes = (await checkFiles(volume, job)).own
@@ -34,7 +35,7 @@ export async function saveFiles(
     .reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
   return volume.withStaging(async (staging) => {
     const paths = written.map((name) => join(staging, name));
-    const dump = await job.host.openDump({ rdbVersion, rdbListpacks });
+    const dump = await job.host.openDump(format);
     const hash = await writeDump(dump, paths, freedBytes, job).finally(() => dump.close());
     const model = join(directory, entriesIn(directory, names)[0] ?? '.');
     for (const path of paths) await inheritAccess(path, model);
@@ -56,11 +57,11 @@ export async function saveFiles(
     const files = written.map((name) => ({ name, hash, ...stampsOf(join(directory, name)) }));
     volume.recordSync({ files, version, isWriteBack: true });
     const wrote = `wrote ${counted(totals.keys, 'key')} to ${written.map((name) => join(directory, name)).join(' and ')}`;
-    const loss = lossOfVersion(totals.rdbVersion, totals.neededRdbVersion);
+    const warning = warningForVersion(totals.rdbVersion, totals.neededRdbVersion, format);
     return {
       version,
       summary: archive === null ? wrote : `${wrote}\nthe replaced files are in ${archive}`,
-      warnings: loss === null ? [] : [loss],
+      warnings: warning === null ? [] : [warning],
     };
   });
 }

@@ -23,6 +23,7 @@ export const namespaces = {
   elapsedExpiry: 'X',
   wallExpiry: 'W',
   importedExpiry: 'I',
+  fieldExpiry: 'f',
   session: 's',
   change: 'c',
   lease: 'l',

@@ -2,6 +2,7 @@
  * All administrative requests. The command line and other servers send the rows that need the `secret` to the LogPort; their names and
  * fields are the wire format, which every release must keep. HTTP and the etcd API call the other rows on behalf of a user.
  */
+import { WRITTEN_VERSIONS } from '../../api/redis/rdb/format.ts';
 import { kindsOfHolding } from '../../api/http/holders.ts';
 import { invalid } from '../../common/errors.ts';
 import { isEndpoints } from '../../replication/net/server-address.ts';
@@ -421,7 +422,7 @@ export const adminRequests = {
     shape: fields({
       isAppendOnly: flag,
       choices: list(text, CHOICES_MAX),
-      rdbVersion: optional(oneOf('9', '10', '11')),
+      rdbVersion: optional(oneOf(...WRITTEN_VERSIONS)),
       rdbListpacks: optional(oneOf('padded', 'compact')),
     }),
     audit: () => ({ action: 'save', target: '' }),

@@ -166,7 +166,7 @@ export class ReadView {
   }
 
   /** The sizes of the Redis databases that have keys. Unless the principal runs INFO as an administrator, it must be able to read all of one. */
-  redisDatabases(): (DatabaseExpiries & { readonly database: number; readonly keys: number })[] {
+  redisDatabases(): (DatabaseExpiries & Readonly<Record<'database' | 'keys' | 'expiringHashes', number>>)[] {
     this.#admit(AUTHENTICATED);
     const { machine, originOf } = this.#source;
     const permissions = this.#principal.enforcedPermissions;
@@ -177,7 +177,12 @@ export class ReadView {
       const request = { database, resp: 2, commands: [['dbsize']] } as const;
       const { reply: keys } = machine.redis.read(request, originOf(this.#principal), this.stampMs, null);
       return typeof keys === 'number' && keys > 0
-        ? { database, keys, ...machine.redis.expiriesOf(database, this.stampMs) }
+        ? {
+            database,
+            keys,
+            expiringHashes: machine.redis.expiringHashesIn(database),
+            ...machine.redis.expiriesOf(database, this.stampMs),
+          }
         : [];
     });
   }

@@ -18,6 +18,7 @@ import { REPLICATED_SETTINGS_KEY } from '../cluster/settings.ts';
 import {
   changeRecord,
   isPagedString,
+  rebaseFields,
   recordLease,
   recordTimeBase,
   timeBase,
@@ -93,12 +94,13 @@ export class StateBackup {
 function* takenEntries(state: SavedState, stampMs: number): Generator<Step, undefined> {
   const reserved = state.get(RESERVED_KEY);
   if (reserved !== undefined) yield [RESERVED_KEY, reserved];
+  const offsets = savedOffsets(state);
   for (const live of liveRecords(state, stampMs)) {
     if (typeof live === 'number') {
       yield live;
       continue;
     }
-    const record = withEndInLogTime(live);
+    const record = rebaseFields(withEndInLogTime(live), timeBase.log, offsets);
     if (isPagedString(record)) yield [live.key, withValue(state, record)];
     else {
       yield* livePages(state, record);

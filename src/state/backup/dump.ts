@@ -4,14 +4,17 @@ import { VERSION } from '../../api/redis/rdb/format.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import type { MemoryAccount } from '../../common/memory-account.ts';
 import type { HeldState, SavedState } from '../../replication/store/store.ts';
+import { savedOffsets } from '../cluster/clock.ts';
 import { collectionField, COLLECTION, collectionType, contentBytes } from '../format/records.ts';
-import { isPagedString, rawValue } from '../format/records.ts';
+import { hasExpiringFields, isPagedString, rawValue } from '../format/records.ts';
 import { StateHash } from '../format/state-hash.ts';
 import { PageStore, type PageStorage } from '../pages/pages.ts';
 import { joinPages } from '../pages/string-pages.ts';
+import type { FieldClock } from '../redis/expiring-hash.ts';
 import {
   RdbEncoder,
   versionNeededBy,
+  versionToWrite,
   wallTimeAt,
   type RdbFormat,
   type SavedValue,
@@ -42,6 +45,7 @@ export class StateDump {
   readonly #memory: MemoryAccount;
   readonly #logTimeMs: number;
   readonly #wallTimeMs: number;
+  readonly #clock: FieldClock;
   /** Reads a large record from its file only if its value is needed. */
   readonly #records: SavedState;
   readonly #values: SavedState;
@@ -61,6 +65,11 @@ export class StateDump {
     this.#memory = memory;
     this.#logTimeMs = stampMs;
     this.#wallTimeMs = wallTimeMs;
+    this.#clock = {
+      epochMs: wallTimeMs - stampMs,
+      offsets: held.read(savedOffsets),
+      hiddenThroughMs: stampMs,
+    };
     this.#records = held.read(withStandIns);
     this.#values = held.read(withValues);
     const reserved = held.read((state) => state.get(RESERVED_KEY));
@@ -80,15 +89,15 @@ export class StateDump {
     this.#held.close();
   }
 
-  *#encode({ rdbVersion, rdbListpacks }: RdbFormat): Generator<Buffer, void> {
+  *#encode(format: RdbFormat): Generator<Buffer, void> {
     const { totals } = this;
     // The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own.
     for (const live of this.#scan()) {
       if (live === null) yield NOTHING;
       else this.#count(live);
     }
-    totals.rdbVersion = Number(rdbVersion ?? totals.neededRdbVersion);
-    const encoder = new RdbEncoder(totals.rdbVersion, this.#wallTimeMs, rdbListpacks);
+    totals.rdbVersion = versionToWrite(totals.neededRdbVersion, format);
+    const encoder = new RdbEncoder(totals.rdbVersion, this.#wallTimeMs, format.rdbListpacks);
     for (const live of this.#scan()) {
       const saved = live && this.#read(live);
       if (live === null) yield NOTHING;
@@ -115,8 +124,16 @@ export class StateDump {
     totals.keys++;
     totals.estimatedBytes +=
       redisKey.name.length + contentBytes(record) + OVERHEAD_BYTES.key + elements * OVERHEAD_BYTES.element;
-    if (type === 'stream' && totals.neededRdbVersion < VERSION.activeTimes) {
-      const needed = versionNeededBy(openCollection(type, this.#pages, record));
+    const neededMax = hasExpiringFields(record)
+      ? VERSION.fieldTtls
+      : type === 'stream'
+        ? VERSION.activeTimes
+        : 0;
+    if (type !== undefined && totals.neededRdbVersion < neededMax) {
+      const needed = versionNeededBy({
+        value: openCollection(type, this.#pages, record),
+        clock: this.#clock,
+      });
       totals.neededRdbVersion = Math.max(totals.neededRdbVersion, needed);
     }
   }
@@ -131,6 +148,7 @@ export class StateDump {
       name: redisKey.name,
       expiresAtMs: endMs === Infinity ? null : wallTimeAt(endMs, this.#logTimeMs, this.#wallTimeMs),
       value: type === undefined ? this.#stringOf(record) : openCollection(type, this.#pages, record),
+      clock: this.#clock,
     };
   }
 

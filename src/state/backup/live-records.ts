@@ -2,7 +2,13 @@
 import type { SavedState, StateKey } from '../../replication/store/store.ts';
 import { savedOffsets } from '../cluster/clock.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
-import { recordExpiresAtMs, recordLease, recordVersion } from '../format/records.ts';
+import {
+  fieldDeadlinesOf,
+  inLogTime,
+  recordExpiresAtMs,
+  recordLease,
+  recordVersion,
+} from '../format/records.ts';
 import { isHiddenBy, savedTombstones } from '../keys/range-tombstones.ts';
 import { decodeLease, leaseKey } from '../leases/leases.ts';
 import { loadHeader } from '../saved/state-header.ts';
@@ -31,7 +37,9 @@ export function* liveRecords(
     const endMs = isDeleted
       ? -Infinity
       : Math.min(recordExpiresAtMs(record, offsets) || Infinity, leaseEndMs(state, recordLease(record)));
-    yield endMs <= stampMs ? record.length : { key, record, endMs };
+    const fields = endMs <= stampMs ? null : fieldDeadlinesOf(record);
+    const isEmptied = fields !== null && inLogTime(fields.endMs, fields.base, offsets) <= stampMs;
+    yield endMs <= stampMs || isEmptied ? record.length : { key, record, endMs };
   }
   return undefined;
 }

@@ -26,12 +26,17 @@ import {
   collectionType,
   decodeRecord,
   encodeRecord,
+  hasExpiringFields,
   hasHistory,
+  hasSoundFieldTimes,
+  isExpiredAt,
   isPagedString,
   isWhole,
+  rebaseFields,
   recordLease,
   recordVersion,
   storedExpiryMs,
+  timeBase,
 } from '../format/records.ts';
 import { quotaOf, type Quotas } from '../keys/quotas.ts';
 import { releaseOfChanges } from '../../api/settings.ts';
@@ -378,6 +383,11 @@ export class Restore {
       );
     if (!key.startsWith(namespaces.record)) return isSavedAccess(key, record, this.#parts.release());
     if (isPagedString(record) && supports(this.#parts.release(), 'pagedStrings')) return false;
+    if (
+      hasExpiringFields(record) &&
+      !(supports(this.#parts.release(), 'fieldExpiry') && hasSoundFieldTimes(record))
+    )
+      return false;
     if (collectionType(record) !== undefined && !(hasRedis && isId(collectionId(record)))) return false;
     return (
       key.length > 1 &&
@@ -416,7 +426,12 @@ export class Restore {
     if ((endMs !== 0 || (storedEndMs !== 0 && lostMs > 0)) && endMs <= stampMs)
       return pages?.discard(id, Infinity);
     const isReady = endMs === 0 && hasHistory(stored);
-    const record = isReady ? stored : changeRecord(stored, { expiresAtMs: endMs });
+    const { offsets } = keys.clock;
+    const timed = isReady ? stored : changeRecord(stored, { expiresAtMs: endMs });
+    const record = rebaseFields(timed, timeBase.elapsed, offsets, shiftMs - lostMs);
+    // The same for all fields of a hash.
+    if (hasExpiringFields(record) && isExpiredAt(record, stampMs, offsets))
+      return pages?.discard(id, Infinity);
     if (recordLease(record) === 0) return keys.restore(key, record);
     // A leased key, such as a lock, loses its lease and gets a new version, which invalidates the holder's
     // fencing token.

@@ -5,7 +5,7 @@ import { namespaces, prefixRange } from './namespaces.ts';
 
 /** The placeholder value of index entries. Some storages do not handle empty values well. */
 const NOTHING = Uint8Array.of(0);
-const SUBJECT_AT = 1 + 8;
+const TIME_BYTES = 8;
 
 export interface Due {
   readonly atMs: number;
@@ -61,19 +61,19 @@ export class ExpiryIndex {
 
   /** The log time at which the first key expires, or null. */
   nextMs(): number | null {
-    return timeOf(this.#first.find(this.#namespace));
+    return this.#timeOf(this.#first.find(this.#namespace));
   }
 
   /** The earliest expiry time after `stampMs`, or null. `stampMs` must never decrease between calls. */
   nextAfterMs(stampMs: number): number | null {
     const nextMs = this.nextMs();
     if (nextMs === null || nextMs > stampMs) return nextMs;
-    return timeOf(this.#coming.find(expiryKey(stampMs + 1, '', this.#namespace)));
+    return this.#timeOf(this.#coming.find(expiryKey(stampMs + 1, '', this.#namespace)));
   }
 
   /** Returns up to `limit` keys that are due at log time `stampMs`, ordered by time and key. */
   due(stampMs: number, limit: number): Due[] {
-    return this.#first.below(expiryKey(stampMs + 1, '', this.#namespace), limit).map(parseExpiryKey);
+    return this.#first.below(expiryKey(stampMs + 1, '', this.#namespace), limit).map(this.#parse);
   }
 
   /** Like `due`, but without the keys that were already due at `afterMs`, which must never decrease between calls. */
@@ -83,19 +83,22 @@ export class ExpiryIndex {
     if (firstMs === this.nextMs()) return this.due(stampMs, limit);
     const start = expiryKey(firstMs, '', this.#namespace);
     const entries = this.#storage.range({ start, end: expiryKey(stampMs + 1, '', this.#namespace), limit });
-    return Array.from(entries, ([entry]) => parseExpiryKey(entry));
+    return Array.from(entries, ([entry]) => this.#parse(entry));
+  }
+
+  readonly #parse = (entry: StateKey): Due => parseExpiryKey(entry, this.#namespace);
+
+  #timeOf(entry: StateKey | null): number | null {
+    return entry === null ? null : parseSortableNumber(entry, this.#namespace.length);
   }
 }
-
-const timeOf = (entry: StateKey | null): number | null =>
-  entry === null ? null : parseSortableNumber(entry, 1);
 
 export const expiryKey = (atMs: number, key: string, namespace: StateKey = namespaces.expiry): StateKey =>
   namespace + sortableNumber(atMs) + key;
 
-export const parseExpiryKey = (entry: StateKey): Due => ({
-  atMs: parseSortableNumber(entry, 1),
-  key: entry.slice(SUBJECT_AT),
+export const parseExpiryKey = (entry: StateKey, { length }: StateKey = namespaces.expiry): Due => ({
+  atMs: parseSortableNumber(entry, length),
+  key: entry.slice(length + TIME_BYTES),
 });
 
 /**

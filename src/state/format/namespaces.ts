@@ -7,6 +7,7 @@ export const namespaces: Omit<typeof all, 'store' | 'replica' | 'file'> = {
   elapsedExpiry: 'X',
   wallExpiry: 'W',
   importedExpiry: 'I',
+  fieldExpiry: 'f',
   session: 's',
   change: 'c',
   lease: 'l',

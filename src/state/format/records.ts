@@ -20,7 +20,8 @@
  * checksum, followed directly by the value. `Migration` adds their history.
  *
  * Three bits of the marks give the type of a Redis collection, whose value has a format of its own (`redis/collection.ts`).
- * They also mark a paged string, whose record only refers to its contents (`pages/string-pages.ts`).
+ * They also mark a paged string, whose record only refers to its contents (`pages/string-pages.ts`), and a hash with expiring
+ * fields (`field-times.ts`). The checksum of such a hash starts from 1, so that earlier releases refuse a backup that contains one.
  *
  * The checksum is in the header so that the state hash can subtract a record without reading its value.
  *
@@ -34,7 +35,14 @@ import type { StateKey } from '../../replication/store/store.ts';
 import { fromWords, readUint32, readUint53, writeUint32, writeUint53 } from './binary.ts';
 import { namespaces } from './namespaces.ts';
 import { startOf, wholeOf } from './stand-in.ts';
-import { marksOfType, PAGED_STRING_MARKS, TYPE_BITS, typeOfMarks } from '../../api/type-marks.ts';
+import { FIELD_TIMES_BYTES, readFieldTimes, writeFieldTimes, type FieldTimes } from './field-times.ts';
+import {
+  EXPIRING_HASH_MARKS,
+  marksOfType,
+  PAGED_STRING_MARKS,
+  TYPE_BITS,
+  typeOfMarks,
+} from '../../api/type-marks.ts';
 
 const MARKS = 23;
 const FLAGS = 24;
@@ -51,6 +59,9 @@ const FORM_BITS = FORM.short | FORM.long;
 export type { CollectionType };
 
 export const PAGED_STRING = 'paged string';
+export const EXPIRING_HASH = 'expiring hash';
+
+export type StoredType = CollectionType | typeof PAGED_STRING | typeof EXPIRING_HASH;
 
 /** The offsets of the fields with which the value of every collection starts. */
 export const COLLECTION = { length: 0, bytes: 8, id: 16, headerBytes: 24 } as const;
@@ -159,17 +170,25 @@ const ALONE: RecordOptions = { hasHistory: true, isAtomic: false, allocate: perm
  * version as `old`, it does not count as another change.
  */
 export function encodeRecord(
-  view: RecordView & { readonly type?: CollectionType | typeof PAGED_STRING },
+  view: RecordView & { readonly type?: StoredType },
   old?: Uint8Array,
   recordOptions = ALONE,
 ): Uint8Array {
-  const { value } = view;
-  const record = makeRecord(view, value.length, crc32(value), old, recordOptions);
+  const { value, type } = view;
+  const marks = type === undefined ? 0 : marksOfStoredType(type);
+  const record = makeRecord(view, value.length, checksumOf(value, marks), old, recordOptions);
   record.set(value, record.length - value.length);
-  if (view.type !== undefined)
-    addMarks(record, view.type === PAGED_STRING ? PAGED_STRING_MARKS : marksOfType(view.type));
+  if (marks !== 0) addMarks(record, marks);
   return record;
 }
+
+function marksOfStoredType(type: StoredType): number {
+  if (type === PAGED_STRING) return PAGED_STRING_MARKS;
+  return type === EXPIRING_HASH ? EXPIRING_HASH_MARKS : marksOfType(type);
+}
+
+const checksumOf = (value: Uint8Array, marks: number): number =>
+  marks === EXPIRING_HASH_MARKS ? crc32(value, 1) : crc32(value);
 
 /** Returns a string's record with `tail` appended to its value. Only the version, value and marks change. */
 export function appendToRecord(
@@ -322,10 +341,84 @@ export const inLogTime = (atMs: number, base: TimeBase, offsets: TimeOffsets): n
 export const recordExpiresAtMs = (record: Uint8Array, offsets: TimeOffsets): number =>
   inLogTime(storedExpiryMs(record), recordTimeBase(record), offsets);
 
-/** True if the key's own TTL has ended by this log time. */
-export function isExpiredAt(record: Uint8Array, stampMs: number, offsets: TimeOffsets): boolean {
+/** True if the key's own TTL has ended by this log time, or those of all its fields have. */
+export const isExpiredAt = (record: Uint8Array, stampMs: number, offsets: TimeOffsets): boolean =>
+  isOwnTtlOver(record, stampMs, offsets) ||
+  (hasExpiringFields(record) && fieldsEndAtMs(record, offsets) <= stampMs);
+
+export function isOwnTtlOver(record: Uint8Array, stampMs: number, offsets: TimeOffsets): boolean {
   const atMs = storedExpiryMs(record);
   return atMs !== 0 && atMs <= stampMs + offsets[recordTimeBase(record)];
+}
+
+export const hasExpiringFields = (record: Uint8Array): boolean => typeMarks(record) === EXPIRING_HASH_MARKS;
+
+const fieldTimesAt = (record: Uint8Array): number => headerBytes(record) + COLLECTION.headerBytes;
+
+/** Null unless the record `hasExpiringFields`. */
+export function fieldTimesOf(record: Uint8Array): FieldTimes<TimeBase> | null {
+  if (!hasExpiringFields(record)) return null;
+  const at = fieldTimesAt(record);
+  return readFieldTimes(startOf(record, at + FIELD_TIMES_BYTES), at) as FieldTimes<TimeBase>;
+}
+
+/** False if the times of a record from outside the cluster cannot be indexed. They must be in log time. */
+export function hasSoundFieldTimes(record: Uint8Array): boolean {
+  if (record.length < fieldTimesAt(record) + FIELD_TIMES_BYTES) return false;
+  const { base, shiftMs, firstMs, lastMs, count } = fieldTimesOf(record) as FieldTimes;
+  return (
+    base === timeBase.log &&
+    [shiftMs, count].every(Number.isSafeInteger) &&
+    [firstMs, lastMs].every(Number.isInteger)
+  );
+}
+
+/** When the fields of a hash expire, in their time base. */
+export interface FieldDeadlines {
+  readonly base: TimeBase;
+  readonly firstMs: number;
+  /** The time from which no field is left, or Infinity. */
+  readonly endMs: number;
+}
+
+export function fieldDeadlinesOf(record: Uint8Array): FieldDeadlines | null {
+  const times = fieldTimesOf(record);
+  if (times === null) return null;
+  const inBase = (time: number): number =>
+    Math.min(Math.max(1, time + times.shiftMs), Number.MAX_SAFE_INTEGER);
+  const hasOthers = times.count < collectionField(record, COLLECTION.length);
+  return {
+    base: times.base,
+    firstMs: inBase(times.firstMs),
+    endMs: hasOthers ? Infinity : inBase(times.lastMs),
+  };
+}
+
+/** The log time from which a hash has no field left, or Infinity. */
+export function fieldsEndAtMs(record: Uint8Array, offsets: TimeOffsets): number {
+  const deadlines = fieldDeadlinesOf(record);
+  return deadlines === null ? Infinity : deadlines.endMs - offsets[deadlines.base];
+}
+
+/** Returns a copy of a record that `hasExpiringFields`, with a changed summary. */
+export function withFieldTimes(record: Uint8Array, changes: Partial<FieldTimes<TimeBase>>): Uint8Array {
+  const changed = Buffer.from(wholeOf(record));
+  writeFieldTimes(changed, fieldTimesAt(changed), { ...(fieldTimesOf(changed) as FieldTimes), ...changes });
+  writeUint32(changed, VALUE_CRC, checksumOf(rawValue(changed), EXPIRING_HASH_MARKS));
+  return changed;
+}
+
+/** Converts the times of the fields to another time base, and delays them by `laterMs`. Any other record is returned as it is. */
+export function rebaseFields(
+  record: Uint8Array,
+  base: TimeBase,
+  offsets: TimeOffsets,
+  laterMs = 0,
+): Uint8Array {
+  const times = fieldTimesOf(record);
+  if (times === null) return record;
+  const shiftMs = times.shiftMs - timeOffsetOf(times.base, offsets) + timeOffsetOf(base, offsets) + laterMs;
+  return withFieldTimes(record, { base, shiftMs });
 }
 
 export const recordLease = (record: Uint8Array): number =>
@@ -433,7 +526,7 @@ const readSevenBytes = (record: Uint8Array, at: number): number =>
 export const isWhole = (record: Uint8Array): boolean =>
   formOf(record) !== FORM_BITS &&
   record.length >= headerBytes(record) &&
-  crc32(rawValue(record)) === readUint32(record, VALUE_CRC);
+  checksumOf(rawValue(record), typeMarks(record)) === readUint32(record, VALUE_CRC);
 
 /** Throws `STORE_DAMAGED`, naming the key, if the record is corrupt. */
 export function checkRecord(key: string, record: Uint8Array): void {

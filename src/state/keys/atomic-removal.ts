@@ -91,7 +91,7 @@ export class AtomicRemoval {
 
   /**
    * Changes the cluster's clock, and makes the keys disappear that have expired by the new time. The wall clock is not set back while
-   * expired keys with an absolute time are still stored, because they would reappear. The leader then tries again.
+   * expired keys or fields with an absolute time are still stored, because they would reappear. The leader then tries again.
    */
   moveClock(
     offsets: TimeOffsets,
@@ -102,7 +102,8 @@ export class AtomicRemoval {
     const keys = this.#keys;
     this.expire(stampMs);
     const isBack = offsets[timeBase.wall] < keys.clock.offsets[timeBase.wall];
-    if (isBack && keys.expiry.hasWallClockBacklog(stampMs)) return;
+    if (isBack && [keys.expiry, keys.expiry.fields].some((index) => index.hasWallClockBacklog(stampMs)))
+      return;
     const limit = this.#options.eagerKeysMax + 1;
     const expired = keys.expiry.dueAfter(stampMs, stampMs, limit, offsets).map(({ key }) => key);
     const beginsHold = offsets[timeBase.imported] < keys.clock.offsets[timeBase.imported];

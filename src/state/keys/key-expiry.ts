@@ -3,6 +3,8 @@ import type { ClusterClock } from '../cluster/clock.ts';
 import { namespaces } from '../format/namespaces.ts';
 import { type Due, ExpiryIndex } from '../format/expiry.ts';
 import {
+  fieldDeadlinesOf,
+  hasExpiringFields,
   rebaseExpiry,
   recordTimeBase,
   storedExpiryMs,
@@ -12,8 +14,8 @@ import {
 } from '../format/records.ts';
 import type { DatabaseObserver } from './key-observer.ts';
 
-/** The namespace of the index for each `timeBase`. */
-export const EXPIRY_NAMESPACES: readonly [StateKey, StateKey, StateKey, StateKey] = [
+/** The namespace of the index of keys for each `timeBase`. */
+export const EXPIRY_NAMESPACES: readonly StateKey[] = [
   namespaces.expiry,
   namespaces.elapsedExpiry,
   namespaces.wallExpiry,
@@ -22,43 +24,40 @@ export const EXPIRY_NAMESPACES: readonly [StateKey, StateKey, StateKey, StateKey
 
 const BASES = Object.values(timeBase);
 
+const FIELD_INDEXES: readonly StateKey[] = BASES.map((base) => namespaces.fieldExpiry + base);
+
+export const EXPIRY_INDEXES: readonly StateKey[] = [...EXPIRY_NAMESPACES, ...FIELD_INDEXES];
+
 /**
- * When keys expire. Each time base has its own index, so that a change of the cluster's clock rewrites nothing. All arguments and
- * results are in log time, except `Due.atMs`, which is the time in the record.
+ * The entries that a record has in the `EXPIRY_INDEXES`. A key is listed among the keys for its own TTL, and for the time at which its
+ * last field expires. It is listed among the fields for the first of them, if that leaves others.
  */
-export class KeyExpiry {
-  readonly #clock: ClusterClock;
-  readonly #redis: DatabaseObserver;
+export function expiryEntriesOf(record: Uint8Array): (readonly [index: StateKey, atMs: number])[] {
+  const entries: (readonly [StateKey, number])[] = [];
+  const [ownMs, ownBase] = [storedExpiryMs(record), recordTimeBase(record)];
+  if (ownMs !== 0) entries.push([EXPIRY_NAMESPACES[ownBase] as StateKey, ownMs]);
+  const fields = fieldDeadlinesOf(record);
+  if (fields === null) return entries;
+  const { base, firstMs, endMs } = fields;
+  if (endMs !== Infinity && (endMs !== ownMs || base !== ownBase))
+    entries.push([EXPIRY_NAMESPACES[base] as StateKey, endMs]);
+  if (firstMs < endMs) entries.push([FIELD_INDEXES[base] as StateKey, firstMs]);
+  return entries;
+}
+
+/**
+ * One index for each time base, so that a change of the cluster's clock rewrites nothing. All arguments and results are in log time,
+ * except `Due.atMs`, which is the time in the record.
+ */
+class TimeIndexes {
+  protected readonly clock: ClusterClock;
+  readonly byPrefix: ReadonlyMap<StateKey, ExpiryIndex>;
   readonly #indexes: readonly ExpiryIndex[];
 
-  constructor(storage: StateStorage, clock: ClusterClock, redis: DatabaseObserver) {
-    this.#redis = redis;
-    this.#clock = clock;
-    this.#indexes = EXPIRY_NAMESPACES.map((namespace) => new ExpiryIndex(storage, namespace));
-  }
-
-  /** Clears the cached entries after the storage was changed externally, or the wall clock was set back. */
-  reset(): void {
-    for (const index of this.#indexes) index.reset();
-  }
-
-  /** Makes the TTL in a new record of a Redis key count downtime, whichever protocol has set it. */
-  chooseBase(key: string, record: Uint8Array): void {
-    if (storedExpiryMs(record) === 0 || recordTimeBase(record) !== timeBase.log) return;
-    if (this.#clock.epochMs !== null && this.#redis.databaseOf(key) !== null)
-      rebaseExpiry(record, timeBase.elapsed, this.#clock.offsets);
-  }
-
-  /** Updates the indexes for a write. Returns true if they have changed. */
-  replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
-    const fromMs = old === undefined ? 0 : storedExpiryMs(old);
-    const toMs = record === undefined ? 0 : storedExpiryMs(record);
-    const from = old === undefined || fromMs === 0 ? null : this.#index(recordTimeBase(old));
-    const to = record === undefined || toMs === 0 ? null : this.#index(recordTimeBase(record));
-    if (fromMs === toMs && from === to) return false;
-    from?.remove(fromMs, key);
-    to?.add(toMs, key);
-    return true;
+  constructor(storage: StateStorage, clock: ClusterClock, prefixes: readonly StateKey[]) {
+    this.clock = clock;
+    this.byPrefix = new Map(prefixes.map((prefix) => [prefix, new ExpiryIndex(storage, prefix)]));
+    this.#indexes = [...this.byPrefix.values()];
   }
 
   /** The time at which the first stored key expires, or null. */
@@ -74,20 +73,20 @@ export class KeyExpiry {
   /** True if a key with an absolute expiry time has expired by `stampMs`, but is still stored. */
   hasWallClockBacklog(stampMs: number): boolean {
     return [timeBase.wall, timeBase.imported].some(
-      (base) => (this.#index(base).nextMs() ?? Infinity) <= stampMs + this.#clock.offsets[base],
+      (base) => (this.index(base).nextMs() ?? Infinity) <= stampMs + this.clock.offsets[base],
     );
   }
 
   /** Returns up to `limit` keys whose expiry time comes from an import. */
   imported(limit: number): Due[] {
-    return this.#index(timeBase.imported).due(Number.MAX_SAFE_INTEGER, limit);
+    return this.index(timeBase.imported).due(Number.MAX_SAFE_INTEGER, limit);
   }
 
   /** Returns up to `limit` keys that are due at `stampMs`, earliest first. */
   due(stampMs: number, limit: number): Due[] {
-    const { offsets } = this.#clock;
+    const { offsets } = this.clock;
     return merge(
-      BASES.map((base) => this.#index(base).due(stampMs + offsets[base], limit)),
+      BASES.map((base) => this.index(base).due(stampMs + offsets[base], limit)),
       offsets,
       limit,
     );
@@ -97,10 +96,10 @@ export class KeyExpiry {
    * Like `due`, but without the keys that were already due at `afterMs`, which must never decrease between calls. `next` are the
    * offsets that apply at `stampMs`, if the clock is about to change.
    */
-  dueAfter(afterMs: number, stampMs: number, limit: number, next = this.#clock.offsets): Due[] {
-    const { offsets } = this.#clock;
+  dueAfter(afterMs: number, stampMs: number, limit: number, next = this.clock.offsets): Due[] {
+    const { offsets } = this.clock;
     const lists = BASES.map((base) =>
-      this.#index(base).dueAfter(afterMs + offsets[base], stampMs + next[base], limit),
+      this.index(base).dueAfter(afterMs + offsets[base], stampMs + next[base], limit),
     );
     return merge(lists, next, limit);
   }
@@ -108,16 +107,71 @@ export class KeyExpiry {
   #earliest(find: (index: ExpiryIndex, offsetMs: number) => number | null): number | null {
     let earliestMs = Infinity;
     for (const base of BASES) {
-      const offsetMs = this.#clock.offsets[base];
-      earliestMs = Math.min(earliestMs, (find(this.#index(base), offsetMs) ?? Infinity) - offsetMs);
+      const offsetMs = this.clock.offsets[base];
+      earliestMs = Math.min(earliestMs, (find(this.index(base), offsetMs) ?? Infinity) - offsetMs);
     }
     return earliestMs === Infinity ? null : earliestMs;
   }
 
-  #index(base: TimeBase): ExpiryIndex {
+  protected index(base: TimeBase): ExpiryIndex {
     return this.#indexes[base] as ExpiryIndex;
   }
 }
+
+/** When keys expire. A hash can be listed twice; see `expiryEntriesOf`. */
+export class KeyExpiry extends TimeIndexes {
+  /** When the first field of a hash expires. */
+  readonly fields: TimeIndexes;
+  readonly #redis: DatabaseObserver;
+  readonly #all: ReadonlyMap<StateKey, ExpiryIndex>;
+
+  constructor(storage: StateStorage, clock: ClusterClock, redis: DatabaseObserver) {
+    super(storage, clock, EXPIRY_NAMESPACES);
+    this.fields = new TimeIndexes(storage, clock, FIELD_INDEXES);
+    this.#redis = redis;
+    this.#all = new Map([...this.byPrefix, ...this.fields.byPrefix]);
+  }
+
+  /** Clears the cached entries after the storage was changed externally, or the wall clock was set back. */
+  reset(): void {
+    for (const index of this.#all.values()) index.reset();
+  }
+
+  /** Makes the TTL in a new record of a Redis key count downtime, whichever protocol has set it. */
+  chooseBase(key: string, record: Uint8Array): void {
+    if (storedExpiryMs(record) === 0 || recordTimeBase(record) !== timeBase.log) return;
+    if (this.clock.epochMs !== null && this.#redis.databaseOf(key) !== null)
+      rebaseExpiry(record, timeBase.elapsed, this.clock.offsets);
+  }
+
+  /** Updates the indexes for a write. Returns true if they have changed. */
+  replace(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
+    if ((old !== undefined && hasExpiringFields(old)) || (record !== undefined && hasExpiringFields(record)))
+      return this.#replaceEntries(key, old, record);
+    // The fast path for at most one entry, which allocates nothing.
+    const fromMs = old === undefined ? 0 : storedExpiryMs(old);
+    const toMs = record === undefined ? 0 : storedExpiryMs(record);
+    const from = old === undefined || fromMs === 0 ? null : this.index(recordTimeBase(old));
+    const to = record === undefined || toMs === 0 ? null : this.index(recordTimeBase(record));
+    if (fromMs === toMs && from === to) return false;
+    from?.remove(fromMs, key);
+    to?.add(toMs, key);
+    return true;
+  }
+
+  #replaceEntries(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {
+    const [from, to] = [old && expiryEntriesOf(old), record && expiryEntriesOf(record)];
+    const [removed, added] = [without(from, to), without(to, from)];
+    for (const [index, atMs] of removed) this.#all.get(index)?.remove(atMs, key);
+    for (const [index, atMs] of added) this.#all.get(index)?.add(atMs, key);
+    return removed.length + added.length > 0;
+  }
+}
+
+type Entries = ReturnType<typeof expiryEntriesOf>;
+
+const without = (entries: Entries = [], others: Entries = []): Entries =>
+  entries.filter(([index, atMs]) => !others.some((other) => other[0] === index && other[1] === atMs));
 
 /** Merges the keys of each time base by their log time. */
 function merge(lists: readonly Due[][], offsets: TimeOffsets, limit: number): Due[] {

@@ -35,6 +35,8 @@ export interface DatabaseObserver {
   flushed(version: number, range?: KeyRange): void;
   /** Reports a key that no client has deleted. */
   removed(key: string, event: 'expired' | 'evicted'): void;
+  /** Reports expired fields of a hash. `isEmptied` is true if the key has gone with them. */
+  removedFields(key: string, count: number, isEmptied: boolean): void;
   /** Called before any record is written or removed. Returns true if that left pages to remove. */
   replaced(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean;
 }

@@ -16,8 +16,11 @@ import type { Quotas } from './quotas.ts';
 import { isHiddenBy, RangeTombstones } from './range-tombstones.ts';
 import type { RangePage, RangeQuery } from './range.ts';
 import {
+  fieldsEndAtMs,
+  fieldTimesOf,
   hasHistory,
   isExpiredAt,
+  isOwnTtlOver,
   nameTransaction,
   recordKey,
   recordLease,
@@ -50,7 +53,7 @@ export interface KeySpaceState {
   readonly flushedCount: number;
   /** Keys that expired by this log time are invisible, though they may still be stored. */
   readonly goneThroughMs: number;
-  /** The number of records with a TTL or lease written since expired records were last removed. */
+  /** The number of records with a TTL or lease, and of further expiring fields, written since expired records were last removed. */
   readonly expiringWrites: number;
 }
 
@@ -185,6 +188,15 @@ export class KeySpace {
     const keyMs = this.expiry.nextAfterMs(this.#goneThroughMs);
     const leaseMs = this.#leases.nextAfterMs(this.#goneThroughMs);
     return keyMs === null || leaseMs === null ? (keyMs ?? leaseMs) : Math.min(keyMs, leaseMs);
+  }
+
+  /**
+   * The log time at which the next field of a hash may expire, or null. The index has only the first stored field of each hash, so while
+   * one of those is hidden, another can expire at any moment.
+   */
+  get nextFieldDueMs(): number | null {
+    const firstMs = this.expiry.fields.nextMs();
+    return firstMs === null ? null : Math.max(firstMs, this.#goneThroughMs + 1);
   }
 
   /** The number of flushed records that are still stored. */
@@ -506,11 +518,24 @@ export class KeySpace {
 
   #remove(key: string, old: Uint8Array, type: Exclude<KeyChangeType, 'put' | 'flush'>): void {
     this.#change(type, key, null, old);
-    if (type === 'expire' || type === 'announcedExpire') this.#redis.removed(key, 'expired');
+    if (type === 'expire' || type === 'announcedExpire') this.#reportExpiry(key, old);
     if (type === 'delete' || type === 'expire') this.#redis.observer?.changed(key, type === 'expire');
     this.#count--;
     if (!this.#quotas.isEmpty) this.#quotas.changed(key, old, undefined);
     this.#replace(key, old, undefined);
+  }
+
+  /** Reports the fields of a hash if they have ended before its own TTL and its lease. */
+  #reportExpiry(key: string, record: Uint8Array): void {
+    const times = fieldTimesOf(record);
+    const endMs = times === null ? Infinity : fieldsEndAtMs(record, this.clock.offsets);
+    const lease = recordLease(record);
+    const isEmptied =
+      endMs !== Infinity &&
+      !isOwnTtlOver(record, endMs, this.clock.offsets) &&
+      (lease === 0 || this.#leases.isAlive(lease, endMs));
+    if (times !== null && isEmptied) this.#redis.removedFields(key, times.count, true);
+    else this.#redis.removed(key, 'expired');
   }
 
   #purge(key: string, old: Uint8Array): void {
@@ -540,6 +565,8 @@ export class KeySpace {
     if (this.expiry.replace(key, old, record)) this.hasNewDeadlines = true;
     const lease = record === undefined ? 0 : recordLease(record);
     if (lease !== 0 || (record !== undefined && storedExpiryMs(record) !== 0)) this.expiringWrites++;
+    const fieldCount = expiringFieldsIn(record);
+    if (fieldCount > 0) this.expiringWrites += Math.max(0, fieldCount - expiringFieldsIn(old));
     const before = old === undefined ? 0 : recordLease(old);
     if (lease !== before) this.#leases.move(key, before, lease, memberOf(record, isLock));
     this.#hash.replaceRecord(key, old, record);
@@ -560,6 +587,9 @@ export class KeySpace {
     }
   }
 }
+
+const expiringFieldsIn = (record: Uint8Array | undefined): number =>
+  (record && fieldTimesOf(record))?.count ?? 0;
 
 /**
  * Returns the value for the key's lease index entry. It must match release 1 for as long as such servers may

@@ -4,7 +4,7 @@ import type { Leases } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { KvOptions } from '../options.ts';
 import type { RangeTombstone } from './range-tombstones.ts';
-import { recordKey, recordLease, recordVersion, storedExpiryMs } from '../format/records.ts';
+import { isExpiredAt, recordKey, recordLease, recordVersion } from '../format/records.ts';
 import { removedBytes } from '../pages/pages.ts';
 import type { ValueStorage } from '../values/value-storage.ts';
 
@@ -38,14 +38,23 @@ interface Budget {
 
 const isUsedUp = ({ keys, bytes }: Budget): boolean => keys <= 0 || bytes <= 0;
 
+/** Accounts for one key or field. Returns false if the budget was already used up. */
+export type TakeBudget = (bytes: number) => boolean;
+
+export interface FieldRemover {
+  /** Removes as many expired fields of a visible hash as the budget allows, in one change. The hash must have some. */
+  remove(key: string, record: Uint8Array, take: TakeBudget): void;
+}
+
 /**
- * Removes the records of expired, flushed and deleted keys, one batch per expire command, so that no log entry stalls
+ * Removes the records of expired, flushed and deleted keys, and the expired fields of hashes, one batch per expire command, so that no log entry stalls
  * the servers.
  */
 export class Removal {
   readonly #storage: ValueStorage;
   readonly #keys: KeySpace;
   readonly #leases: Leases;
+  readonly #fields: FieldRemover;
   #purgeCursor = '';
   #purgeDueMs = 0;
   #removalDueMs = 0;
@@ -53,7 +62,8 @@ export class Removal {
   /** The log time of a delayed flush. The first entry at or after it calls `flush` before anything else. */
   flushAtMs = Infinity;
 
-  constructor(storage: ValueStorage, keys: KeySpace, leases: Leases) {
+  constructor(storage: ValueStorage, keys: KeySpace, leases: Leases, fields: FieldRemover) {
+    this.#fields = fields;
     this.#storage = storage;
     this.#keys = keys;
     this.#leases = leases;
@@ -109,11 +119,11 @@ export class Removal {
     this.#keys.forgetHidden();
   }
 
-  /** True if expired keys or leases are still stored. */
+  /** True if expired keys, fields or leases are still stored. */
   get #hasEnded(): boolean {
     const { expiry, goneThroughMs } = this.#keys;
-    return (
-      (expiry.nextMs() ?? Infinity) <= goneThroughMs || (this.#leases.nextMs() ?? Infinity) <= goneThroughMs
+    return [expiry, expiry.fields, this.#leases].some(
+      (index) => (index.nextMs() ?? Infinity) <= goneThroughMs,
     );
   }
 
@@ -123,17 +133,39 @@ export class Removal {
     const budget = { keys: keysMax, bytes: expiredBytesMax };
     this.#endLeases(budget);
     this.#removeDue(budget);
+    this.#removeFields(budget);
     const share = this.#hasEnded ? 1 : 1 - budget.keys / keysMax;
     this.#removalDueMs = stampMs + Math.floor(share * REMOVAL_INTERVAL_MS);
     this.#keys.expiringWrites = 0;
   }
 
   #removeDue(budget: Budget): void {
-    for (const { atMs, key } of this.#keys.expiry.due(this.#keys.goneThroughMs, budget.keys)) {
+    const { expiry, goneThroughMs, clock } = this.#keys;
+    for (const key of new Set(expiry.due(goneThroughMs, budget.keys).map((due) => due.key))) {
       if (isUsedUp(budget)) return;
       const record = this.#keys.stored(key);
-      assert(record !== undefined && storedExpiryMs(record) === atMs, 'the expiry index matches the records');
+      assert(
+        record !== undefined && isExpiredAt(record, goneThroughMs, clock.offsets),
+        'the expiry index matches the records',
+      );
       this.#end(key, record, budget);
+    }
+  }
+
+  #removeFields(budget: Budget): void {
+    const take: TakeBudget = (bytes) => {
+      if (isUsedUp(budget)) return false;
+      budget.keys--;
+      budget.bytes -= bytes;
+      return true;
+    };
+    if (isUsedUp(budget)) return;
+    for (const { key } of this.#keys.expiry.fields.due(this.#keys.goneThroughMs, budget.keys)) {
+      if (isUsedUp(budget)) return;
+      const record = this.#keys.stored(key);
+      assert(record !== undefined, 'the index of fields matches the records');
+      if (this.#keys.isVisible(record, key)) this.#fields.remove(key, record, take);
+      else this.#end(key, record, budget);
     }
   }
 

@@ -10,6 +10,7 @@ import { parseSortableNumber } from '../format/binary.ts';
 import type { TimeOffsets } from '../format/records.ts';
 import { leaseMemberKey } from '../leases/leases.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
+import type { FieldClock } from '../redis/expiring-hash.ts';
 import type { Parts } from './parts.ts';
 
 /** Its methods run in the middle of an entry, and can still read the old contents. The new contents are null for a removal. */
@@ -50,6 +51,17 @@ export class ChangeFeed {
       else if (namespace === namespaces.record && key.startsWith(prefix, 1))
         listener.beforeRecordWrite(key.slice(1), value);
     };
+  }
+
+  /** Converts the times of hash fields, and hides none of them. */
+  get fieldClock(): FieldClock {
+    const { epochMs, offsets } = this.#parts.clock;
+    return { epochMs: epochMs ?? this.#parts.redis.epochMs, offsets, hiddenThroughMs: -Infinity };
+  }
+
+  /** True while a listener is called for the removal of expired fields, which no client has caused. */
+  get isRemovingFields(): boolean {
+    return this.#parts.fieldRemoval.isRunning;
   }
 
   /** Returns the current contents of a page. Copy them to keep them beyond the next write. */

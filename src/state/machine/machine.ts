@@ -97,6 +97,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     | 'scriptCount'
     | 'keyStatistics'
     | 'expiriesOf'
+    | 'expiringHashesIn'
     | 'countExpiries'
     | 'reportAccesses'
     | 'onException'

@@ -70,7 +70,13 @@ export class Maintenance {
     if (this.#hasSpaceChanged || this.#parts.changeLimit.due !== null || this.#parts.eviction.isDue) return 0;
     const mayScan = this.#mayScan;
     if (keys.hasNewDeadlines || mayScan !== this.#found.mayScan) {
-      const nextMs = earliest(keys.nextDueMs, removal.nextMs, access.nextMs(), redis.nextMs);
+      const nextMs = earliest(
+        keys.nextDueMs,
+        keys.nextFieldDueMs,
+        removal.nextMs,
+        access.nextMs(),
+        redis.nextMs,
+      );
       const scans = [
         removal.nextPurgeMs,
         migration.nextMs,

@@ -27,6 +27,7 @@ import { BatchCache } from '../redis/batch-cache.ts';
 import { ChangeLimit } from '../redis/change-limit.ts';
 import { DatabaseCount } from '../redis/database-count.ts';
 import { RedisExecutor } from '../redis/executor.ts';
+import { FieldRemoval } from '../redis/field-removal.ts';
 import { LiveImport } from '../redis/live-import.ts';
 import { WORKING_SET_SHARE } from '../redis/request-memory.ts';
 import { RedisState } from '../redis/state.ts';
@@ -105,11 +106,12 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const past = { storage: records, history, clock, leases, tombstones: keys.tombstones };
   const known = new KnownChanges(changes, past);
   const withheld = new WithheldValues(quotas, keys);
-  const removal = new Removal(storage, keys, leases);
+  const cache = new BatchCache(redis.pages);
+  const fieldRemoval = new FieldRemoval(keys, redis, cache);
+  const removal = new Removal(storage, keys, leases, fieldRemoval);
   const atomicRemoval = new AtomicRemoval(keys, leases, options, host.release);
   const expiryMigration = new ExpiryMigration(storage, hash, keys);
   const state = { ...base, keys, past, known, withheld, removal, atomicRemoval, expiryMigration };
-  const cache = new BatchCache(redis.pages);
   const liveImport = new LiveImport(state);
   const databaseCount = new DatabaseCount({ ...state, liveImport });
   const txn: Txn = new Txn({
@@ -130,6 +132,8 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
     settings,
     state: redis,
     cache,
+    fieldRemoval,
+    atomicRemoval,
     changeLimit: base.changeLimit,
     pastAt: (version) => new PastCollections(past, withheld, version),
     release: host.release,
@@ -149,6 +153,7 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   return {
     ...state,
     eviction,
+    fieldRemoval,
     txn,
     redisExecutor,
     liveImport,

@@ -28,14 +28,14 @@ export class BatchCache implements RedisScope {
     // An exception ends the process or quarantines the state, and then no further page should be stored.
     const result = apply(op);
     this.#isRunning = false;
-    if (!this.#matchesStore || next?.op !== 'redis') this.#discard();
+    if (!this.#matchesStore || next?.op !== 'redis') this.discard();
     return result;
   }
 
   /** Lends the decoded keys to the current request. With `startsEmpty`, it gets none from earlier requests. */
   begin(startsEmpty: boolean): KnownSlots<Slot> {
     assert(this.#isRunning, 'a Redis request of the log runs inside BatchCache.run');
-    if (startsEmpty) this.#discard();
+    if (startsEmpty) this.discard();
     this.#matchesStore = false;
     return this.#slots;
   }
@@ -52,7 +52,8 @@ export class BatchCache implements RedisScope {
     this.#slots.delete(database, key);
   }
 
-  #discard(): void {
+  /** Call this before and after changing a collection outside a request. */
+  discard(): void {
     this.#pages.endBatch();
     this.#slots = new KnownSlots();
     this.#matchesStore = true;

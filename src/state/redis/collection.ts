@@ -4,13 +4,15 @@
  *      0  length    u64   the number of elements
  *      8  bytes     u64   the size of the contents, which quotas count; from release 4 at least the length
  *     16  id        u64   names the pages; 0 if there have never been any
- *     24  the last page number, `meta`, and the trees (`tree.ts`)
+ *     24  for a hash with expiring fields, their summary (`format/field-times.ts`); the last page number, `meta`, and the trees (`tree.ts`)
  *
  * Changes stay in this object until `encode` and `writePages`, so a request that fails leaves no trace once the object is dropped.
  * Only a request that outgrows its working set (`working-set.ts`) writes pages earlier, under numbers that nothing stored refers to.
  */
 import { writeUint53 } from '../format/binary.ts';
-import { COLLECTION, collectionId, rawValue, type CollectionType } from '../format/records.ts';
+import { FIELD_TIMES_BYTES, writeFieldTimes, type FieldTimes } from '../format/field-times.ts';
+import { COLLECTION, collectionId, EXPIRING_HASH, fieldTimesOf, rawValue } from '../format/records.ts';
+import type { CollectionType, StoredType, TimeBase } from '../format/records.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { CRC_BYTES, pageKey, type PageStore } from '../pages/pages.ts';
 import { ByteReader } from '../pages/byte-reader.ts';
@@ -21,6 +23,7 @@ import { costOfPage, type Work } from './work.ts';
 import type { PageHolder } from './working-set.ts';
 
 const TREES: Readonly<Record<CollectionType, number>> = { hash: 1, list: 1, set: 1, zset: 2, stream: 5 };
+const EXPIRING_HASH_TREES = 3;
 
 /** A read-only request cannot spill the pages in which it sorts, so they can take only this share of `redisChangesBytesMax`. */
 const READ_ONLY_SHARE = 3 / 8;
@@ -38,6 +41,8 @@ export class Collection implements Pages, PageHolder {
   meta = '';
   /** The first has one entry per element. */
   readonly trees: [Tree, ...Tree[]];
+  /** Null unless this is a hash in which a field has an expiry time. */
+  fieldTimes: FieldTimes<TimeBase> | null = null;
   id = 0;
   /** The decoded `meta` of a stream, which is kept so that it is decoded once. */
   view: object | undefined = undefined;
@@ -70,14 +75,34 @@ export class Collection implements Pages, PageHolder {
     this.#removed = removed;
     this.work = work;
     this.hasSizes = store.hasSizes;
-    const reader = record && new ByteReader(rawValue(record), COLLECTION.headerBytes);
+    const value = record && rawValue(record);
+    if (record !== undefined) this.fieldTimes = fieldTimesOf(record);
+    const reader = value && new ByteReader(value, this.#headerBytes);
     if (record !== undefined && reader !== undefined) {
       this.id = collectionId(record);
       this.#lastPage = this.#lastCommittedPage = reader.number();
       this.meta = reader.text();
     }
     this.trees = [new Tree(this, reader)];
-    while (this.trees.length < TREES[type]) this.trees.push(new Tree(this, reader));
+    while (this.trees.length < this.#storedTrees) this.trees.push(new Tree(this, reader));
+  }
+
+  get storedType(): StoredType {
+    return this.fieldTimes === null ? this.type : EXPIRING_HASH;
+  }
+
+  get #headerBytes(): number {
+    return COLLECTION.headerBytes + (this.fieldTimes === null ? 0 : FIELD_TIMES_BYTES);
+  }
+
+  get #storedTrees(): number {
+    return this.fieldTimes === null ? TREES[this.type] : EXPIRING_HASH_TREES;
+  }
+
+  /** The further trees of a hash (`expiring-hash.ts`). They are empty, and are not stored, while `fieldTimes` is null. */
+  expiryTrees(): readonly [byField: Tree, byTime: Tree] {
+    while (this.trees.length < EXPIRING_HASH_TREES) this.trees.push(new Tree(this));
+    return this.trees.slice(1) as [Tree, Tree];
   }
 
   get length(): number {
@@ -218,11 +243,12 @@ export class Collection implements Pages, PageHolder {
   encode(): Uint8Array {
     for (const tree of this.trees) tree.placeRoot();
     if (this.id === 0 && (this.#nodes?.size ?? 0) > 0) this.id = ++this.#store.lastId;
-    const writer = new Writer(COLLECTION.headerBytes);
+    const writer = new Writer(this.#headerBytes);
     writer.number(this.#lastPage);
     writer.text(this.meta);
-    for (const tree of this.trees) tree.encode(writer);
+    for (let at = 0; at < this.#storedTrees; at++) this.trees[at]?.encode(writer);
     const value = writer.written();
+    if (this.fieldTimes !== null) writeFieldTimes(value, COLLECTION.headerBytes, this.fieldTimes);
     writeUint53(value, COLLECTION.length, this.length);
     writeUint53(
       value,
@@ -247,7 +273,9 @@ export class Collection implements Pages, PageHolder {
   copy(): Collection {
     const copy = new Collection(this.type, this.#store, this.work);
     copy.meta = this.meta;
-    for (const [index, tree] of this.trees.entries())
+    copy.fieldTimes = this.fieldTimes;
+    if (this.fieldTimes !== null) copy.expiryTrees();
+    for (const [index, tree] of this.trees.slice(0, this.#storedTrees).entries())
       appendAll(copy.trees[index] as Tree, (add) => tree.scan(0, tree.count, false, add));
     return copy;
   }

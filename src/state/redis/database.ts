@@ -27,6 +27,7 @@ import { databasePrefix, REDIS_PREFIX, type Blocked, type KeyAccess } from '../.
 import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../format/stand-in.ts';
 import type { RequestCursors } from './cursors/request.ts';
+import type { FieldClock } from './expiring-hash.ts';
 import { KnownSlots } from './known-slots.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import { CONVERTED_COPIES, MEMORY } from './request-memory.ts';
@@ -66,7 +67,7 @@ export interface Slot {
 export type Attachments = Readonly<Pick<Slot, 'flags' | 'lease'>>;
 
 /** What a request runs on. */
-export interface Context {
+export interface Context extends FieldClock {
   readonly state: RedisState;
   readonly work: Work;
   /** False to compile scripts even if they are cached. */
@@ -75,9 +76,6 @@ export interface Context {
   readonly release: number;
   /** The log time of the request. */
   readonly stampMs: number;
-  /** The wall-clock time at log time 0. */
-  readonly epochMs: number;
-  readonly offsets: TimeOffsets;
   readonly valueBytesMax: number;
   /** Null if everything is allowed. */
   readonly permissions: Permissions | null;
@@ -277,6 +275,11 @@ export class Database {
     const { keyStatistics } = this.context.state;
     if (hasChanged ? slot.record === undefined : slot.type === null) keyStatistics.misses++;
     else keyStatistics.hits++;
+  }
+
+  /** Counts fields that the request has deleted or replaced because of their expiry times, for INFO. */
+  countExpiredFields(count: number): void {
+    this.afterCommit.push(() => (this.context.state.keyStatistics.expiredFields += count));
   }
 
   /** The key's value of any type. */

@@ -7,6 +7,8 @@ import { COST, costOfBytes, costOfComparing, costOfSorting } from './work.ts';
 
 export type Entry = [key: string, value: string];
 
+export type Wanted = 'keys' | 'values' | 'both';
+
 /** The entries whose hashes are at least `from` and below `to`. */
 export interface HashRange {
   readonly from: number;
@@ -57,6 +59,11 @@ export class Dictionary {
     return index < 0 ? undefined : this.#tree.valueAt(index);
   }
 
+  /** The index of a key that exists. */
+  indexOf(key: string): number {
+    return this.isHashed ? this.#tree.rank(this.#hashed(key)) : this.#indexOf(key);
+  }
+
   /** Returns the previous value. */
   set(key: string, value: string): string | undefined {
     const tree = this.#tree;
@@ -103,7 +110,7 @@ export class Dictionary {
   }
 
   /** Like `collect`, for the entries at `count` indexes. `indexAt` is called for each position in order. */
-  collectAt(wanted: 'keys' | 'both', count: number, indexAt: (at: number) => number): Entry[] {
+  collectAt(wanted: Wanted, count: number, indexAt: (at: number) => number): Entry[] {
     const entryAt = (index: number): Entry => this.collect(wanted, index, index + 1)[0] as Entry;
     // Repetitions earn no work, so the budget would not cover sorting them.
     if (!this.isOrdered(count) || count > this.size)
@@ -137,9 +144,10 @@ export class Dictionary {
   }
 
   /** Like `entries`, for a reply that contains their keys, their values or both. What it does not contain is left empty. */
-  collect(wanted: 'keys' | 'values' | 'both', from = 0, to = this.size): Entry[] {
+  collect(wanted: Wanted, from = 0, to = this.size, isIncluded?: (key: string) => boolean): Entry[] {
     const entries: Entry[] = [];
     this.scan(from, to, (key, value) => {
+      if (isIncluded?.(key) === false) return;
       const entry: Entry =
         wanted === 'both'
           ? [key, value]

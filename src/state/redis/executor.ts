@@ -8,6 +8,7 @@ import type { Permissions } from '../access/permissions.ts';
 import { rangeOf, type KeyRange } from '../../api/transaction.ts';
 import type { ClusterClock } from '../cluster/clock.ts';
 import { keyBytesCeilingAt } from '../format/key-sizes.ts';
+import type { AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { Quotas } from '../keys/quotas.ts';
 import type { Leases } from '../leases/leases.ts';
@@ -33,6 +34,7 @@ import { Aborted, LimitExceeded, TooManyChanges } from './aborted.ts';
 import { NO_SUCH_DATABASE } from './arguments.ts';
 import type { BatchCache } from './batch-cache.ts';
 import type { ChangeLimit } from './change-limit.ts';
+import { Collection } from './collection.ts';
 import { runCommand } from './command.ts';
 import { isServerCommand, runServerCommand } from './commands/pubsub.ts';
 import { isKeepCommand, keepScript, type KeepCommand } from './commands/scripts.ts';
@@ -65,6 +67,7 @@ import {
   type WatchedKey,
 } from '../../api/redis/request.ts';
 import type { DatabaseExpiries } from './expiry-totals.ts';
+import type { FieldRemoval } from './field-removal.ts';
 import { joinedRanges } from './flush-all.ts';
 import { MEMORY } from './request-memory.ts';
 import type { KeyStatistics, RedisState, StoredScript } from './state.ts';
@@ -95,6 +98,8 @@ interface ExecutorParts {
   readonly quotas: Pick<Quotas, 'find' | 'evictionOf'>;
   readonly state: RedisState;
   readonly cache: BatchCache;
+  readonly fieldRemoval: FieldRemoval;
+  readonly atomicRemoval: AtomicRemoval;
   readonly changeLimit: ChangeLimit;
   readonly liveImport: LiveImport;
   readonly clock: ClusterClock;
@@ -184,6 +189,8 @@ export class RedisExecutor {
     if (direct !== null) return direct;
     // The start and the end of an import change keys without their slots. It can neither split nor skip the writes of its source.
     const imports = isImport(request, this.#workRelease);
+    const seed = work.seed(txn.stampMs, keys.version);
+    const isChanged = watched !== undefined && this.#hasAnyChanged(watched);
     const known = cache.begin(!hasShortcuts || imports);
     work.workingSet.canSpill = true;
     work.workingSet.changeBytesMax = imports ? Infinity : changeLimit.bytesMax;
@@ -194,11 +201,12 @@ export class RedisExecutor {
       stampMs: txn.stampMs,
       epochMs,
       offsets: clock.offsets,
+      hiddenThroughMs: txn.stampMs,
       release: this.#parts.release(),
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
       user: origin.user,
-      seed: work.seed(txn.stampMs, keys.version),
+      seed,
       record: this.#current,
       scan: this.#scanCurrent,
       allowsWrites: this.#allowsWrites,
@@ -208,7 +216,6 @@ export class RedisExecutor {
       sharedKeysOf: this.#sharedKeysOf,
     };
     const db = new Database(context, request.database, request.resp, known);
-    const isChanged = watched?.some((key) => this.#hasChanged(key, this.#current)) === true;
     const outcome = isChanged ? NULL_ARRAY : execute(db, request, liveImport, this.#abortLogged);
     this.spentMs += work.end();
     const admission = outcome instanceof Aborted ? 'admitted' : changeLimit.admit(db);
@@ -250,7 +257,7 @@ export class RedisExecutor {
     permissions: Permissions | null,
     stopsIfLong = false,
   ): RedisAnswer {
-    const { state, clock, txn, liveImport } = this.#parts;
+    const { state, clock, txn, keys, liveImport } = this.#parts;
     const refusal = tooNewCommand(request, this.#parts.release());
     if (refusal !== null) throw refusal;
     const past = request.at === undefined ? null : this.#pastAt(request.at);
@@ -267,6 +274,8 @@ export class RedisExecutor {
       stampMs,
       epochMs: clock.epochMs ?? state.epochFor(origin),
       offsets: clock.offsets,
+      // As with keys, the past includes an expired field until the change that removes it.
+      hiddenThroughMs: past === null ? keys.goneThroughMs : -Infinity,
       release: this.#parts.release(),
       valueBytesMax: txn.options.valueBytesMax,
       permissions,
@@ -316,6 +325,11 @@ export class RedisExecutor {
   /** Covers only some of the keys until `countExpiries` has returned true. */
   expiriesOf(database: number, stampMs: number): DatabaseExpiries {
     return this.#parts.state.expiries.of(database, stampMs, this.#parts.clock.offsets);
+  }
+
+  /** The number of hashes with expiring fields. See `expiriesOf`. */
+  expiringHashesIn(database: number): number {
+    return this.#parts.state.expiries.hashesIn(database);
   }
 
   /** Adds up to `limit` keys to the totals of a state that was saved without them. Returns true once they are complete. */
@@ -374,7 +388,13 @@ export class RedisExecutor {
   readonly #sharedKeysOf: Context['sharedKeysOf'] = (lease) =>
     this.#parts.leases.get(lease)?.owner === SHARED_OWNER ? this.#parts.leases.membersOf(lease) : [];
   /** The storage may overwrite the record in place, because a slot drops it when the key is written. */
-  readonly #current: Context['record'] = (key) => this.#parts.txn.removeIfExpired(key, true);
+  readonly #current: Context['record'] = (key) => {
+    const { txn, fieldRemoval } = this.#parts;
+    const record = txn.removeIfExpired(key, true);
+    // A field that this request does not see must stay hidden from later reads.
+    if (record !== undefined && fieldRemoval.isDue(record, txn.stampMs)) txn.hideExpired();
+    return record;
+  };
   readonly #scanCurrent: Context['scan'] = (range, onHidden) => {
     this.#parts.txn.hideExpired();
     return this.#scanVisible(range, onHidden);
@@ -412,10 +432,25 @@ export class RedisExecutor {
     return txn.commit(DONE);
   }
 
+  /** A hidden field counts as a change, because it may have expired since the key was watched. */
   #hasChanged({ key, version, existed }: WatchedKey, recordOf: Context['record']): boolean {
+    const { state, keys, fieldRemoval } = this.#parts;
     const record = recordOf(key);
-    if (record !== undefined) return !existed || recordVersion(record) > version;
-    return existed || this.#parts.state.mayBeCreatedAfter(key, version);
+    if (record === undefined) return existed || state.mayBeCreatedAfter(key, version);
+    return !existed || recordVersion(record) > version || fieldRemoval.isDue(record, keys.goneThroughMs);
+  }
+
+  /** For a request of the log. It also removes the hidden fields of a changed key, so that another attempt need not wait for that. */
+  #hasAnyChanged(watched: readonly WatchedKey[]): boolean {
+    const { keys, fieldRemoval, atomicRemoval } = this.#parts;
+    const key = watched.find((each) => this.#hasChanged(each, this.#current))?.key;
+    if (key === undefined) return false;
+    const record = keys.read(key);
+    if (record !== undefined && fieldRemoval.isDue(record, keys.goneThroughMs)) {
+      const allowance = atomicRemoval.allowance();
+      fieldRemoval.remove(key, record, (bytes) => allowance.take(bytes));
+    }
+    return true;
   }
 
   /** Writes each changed key once, and then the pages, which nothing refers to before that. */
@@ -472,7 +507,8 @@ export class RedisExecutor {
         txn.recordOptions,
       );
     }
-    const view = { version, flags, expiresAtMs, lease, marks: 0, value: value.encode(), type: value.type };
+    const stored = value instanceof Collection ? value.storedType : value.type;
+    const view = { version, flags, expiresAtMs, lease, marks: 0, value: value.encode(), type: stored };
     if (value.id !== 0 && (old === undefined || collectionId(old) !== value.id)) state.movedIds.add(value.id);
     return encodeRecord(view, old, txn.recordOptions);
   }

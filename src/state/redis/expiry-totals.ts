@@ -1,9 +1,10 @@
 /**
- * How many keys of each database expire, and when on average, for INFO. No command depends on these totals, so they are not
+ * How many keys of each database expire, when on average, and how many hashes have expiring fields, for INFO. No command depends on these totals, so they are not
  * part of the state hash. A state that was saved without them is counted in the background.
  */
 import { databaseNumbers, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import {
+  hasExpiringFields,
   recordTimeBase,
   storedExpiryMs,
   timeBase,
@@ -27,19 +28,23 @@ const EMPTY_ROW = new Float64Array(ROW_LENGTH);
 export class ExpiryTotals {
   /** By database. One without a row has no expiring keys. */
   readonly #rows = new Map<number, Float64Array>();
+  /** The number of hashes with expiring fields, for the databases that have any. */
+  readonly #hashes = new Map<number, number>();
   /** The first key that the totals do not cover yet, or null if they cover all. */
   uncountedFrom: string | null;
 
   constructor(uncountedFrom: string | null, saved = '[]') {
     this.uncountedFrom = uncountedFrom;
-    const numbers = JSON.parse(saved) as number[];
+    const items = JSON.parse(saved) as (number | [number, number])[];
+    const numbers = items.filter((item) => typeof item === 'number');
+    for (const item of items) if (typeof item !== 'number') this.#hashes.set(...item);
     for (let at = 0, row = 0; at < numbers.length; row++) {
       const database = row < DEFAULT_DATABASES ? row : (numbers[at++] as number);
       this.#rows.set(database, Float64Array.from(numbers.slice(at, (at += ROW_LENGTH))));
     }
   }
 
-  /** The rows of all default databases, and then each further row after the number of its database. */
+  /** The rows of all default databases, each further row after the number of its database, and the entries of `#hashes`. */
   get saved(): string {
     const rowOf = (database: number): number[] => [...(this.#rows.get(database) ?? EMPTY_ROW)];
     const further = [...this.#rows.keys()]
@@ -48,13 +53,20 @@ export class ExpiryTotals {
     return JSON.stringify([
       ...databaseNumbers(DEFAULT_DATABASES).flatMap(rowOf),
       ...further.flatMap((database) => [database, ...rowOf(database)]),
+      ...[...this.#hashes].sort(([a], [b]) => a - b),
     ]);
   }
 
   /** Adds a record, or subtracts it if `sign` is -1. */
   count(database: number, key: string, record: Uint8Array, sign: 1 | -1): void {
     const atMs = storedExpiryMs(record);
-    if (atMs === 0 || (this.uncountedFrom !== null && key >= this.uncountedFrom)) return;
+    if (this.uncountedFrom !== null && key >= this.uncountedFrom) return;
+    if (hasExpiringFields(record)) {
+      const count = this.hashesIn(database) + sign;
+      if (count === 0) this.#hashes.delete(database);
+      else this.#hashes.set(database, count);
+    }
+    if (atMs === 0) return;
     let row = this.#rows.get(database);
     if (row === undefined) this.#rows.set(database, (row = new Float64Array(ROW_LENGTH)));
     const at = FIELDS * recordTimeBase(record);
@@ -66,6 +78,12 @@ export class ExpiryTotals {
 
   clear(database: number): void {
     this.#rows.delete(database);
+    this.#hashes.delete(database);
+  }
+
+  /** The number of hashes with expiring fields. */
+  hashesIn(database: number): number {
+    return this.#hashes.get(database) ?? 0;
   }
 
   of(database: number, stampMs: number, offsets: TimeOffsets): DatabaseExpiries {

@@ -13,7 +13,7 @@ import type { StateStorage } from '../../replication/store/store.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
 import type { KeySpace } from '../keys/key-space.ts';
-import { changeRecord, timeBase } from '../format/records.ts';
+import { changeRecord, fieldTimesOf, rebaseFields, recordTimeBase, timeBase } from '../format/records.ts';
 import { MetadataEntry } from '../format/metadata.ts';
 import type { KvOptions } from '../options.ts';
 import type { StateHash } from '../format/state-hash.ts';
@@ -164,7 +164,7 @@ export class LiveImport {
     if (!this.isActive && !startsOver && following.some((database) => saved.switched.includes(database)))
       fail(ALREADY_SWITCHED);
     if (keys.clock.epochMs === null) return null;
-    if (!this.isActive && keys.expiry.imported(1).length > 0) {
+    if (!this.isActive && this.#earlierKeys(1).size > 0) {
       db.afterCommit.push(() => this.#moveEarlierKeys());
       return null;
     }
@@ -175,18 +175,32 @@ export class LiveImport {
     return saved.checkpoint;
   }
 
+  /** Some of the keys whose expiry times, or those of their fields, come from an earlier import. */
+  #earlierKeys(limit: number): Set<string> {
+    const { expiry } = this.#parts.keys;
+    const due = expiry.imported(limit);
+    return new Set((due.length > 0 ? due : expiry.fields.imported(limit)).map(({ key }) => key));
+  }
+
   /** Moves one batch of the keys of an earlier import to the wall clock, so that they keep expiring during the next. */
   #moveEarlierKeys(): void {
     const { keys, options } = this.#parts;
     let bytes = 0;
-    for (const { key } of keys.expiry.imported(options.purgedRecordsMax)) {
+    for (const key of this.#earlierKeys(options.purgedRecordsMax)) {
       const record = keys.stored(key) as Uint8Array;
       keys.beginTransaction(0);
-      if (keys.isVisible(record, key))
-        keys.touch(key, record, changeRecord(record, { timeBase: timeBase.wall }));
+      if (keys.isVisible(record, key)) keys.touch(key, record, this.#withWallTimes(record));
       else keys.removeGone(key, record);
       if ((bytes += record.length) >= options.purgedBytesMax) return;
     }
+  }
+
+  #withWallTimes(record: Uint8Array): Uint8Array {
+    const { imported, wall } = timeBase;
+    const moved = recordTimeBase(record) === imported ? changeRecord(record, { timeBase: wall }) : record;
+    return fieldTimesOf(moved)?.base === imported
+      ? rebaseFields(moved, wall, this.#parts.keys.clock.offsets)
+      : moved;
   }
 
   #holdExpiry(isHeld: boolean, stampMs: number): void {

@@ -1,12 +1,13 @@
 /** Encodes stored values as an RDB file, for the dumps of a server and for `kvraft export`. */
 import type { RedisKey } from '../../api/collections/commands.ts';
 import { RdbWriter } from '../../api/redis/rdb/file-writer.ts';
-import { VERSION } from '../../api/redis/rdb/format.ts';
+import { isValkey, VERSION } from '../../api/redis/rdb/format.ts';
 import { dependsOnForm, type ListpackForm } from '../../api/redis/rdb/packed.ts';
 import { beginValue, writeGroups } from '../../api/redis/rdb/value-writer.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { invalid, type KvraftError } from '../../common/errors.ts';
 import type { Collection } from './collection.ts';
+import type { FieldClock } from './expiring-hash.ts';
 import { Stream } from './stream.ts';
 import { groupsOf, outlineOf, rowsOf } from './value-rows.ts';
 
@@ -17,11 +18,14 @@ export interface SavedValue extends RedisKey {
   /** Wall-clock time. */
   readonly expiresAtMs: number | null;
   readonly value: Uint8Array | Collection;
+  readonly clock: FieldClock;
 }
 
 export interface RdbFormat {
   /** By default, the oldest version that loses nothing. */
   readonly rdbVersion?: string | undefined;
+  /** The newest version that the server of origin can read, if it is known to be a Redis. */
+  readonly originVersion?: string | undefined;
   /** Without it, a stream for which the form matters is refused. */
   readonly rdbListpacks?: ListpackForm | undefined;
 }
@@ -31,14 +35,30 @@ export const wallTimeAt = (atMs: number, logTimeMs: number, wallTimeMs: number):
   Math.min(Math.round(atMs - logTimeMs + wallTimeMs), Number.MAX_SAFE_INTEGER);
 
 /** The oldest RDB version that loses nothing of a value. */
-export const versionNeededBy = (value: SavedValue['value']): number =>
-  value instanceof Uint8Array ? VERSION.streams : outlineOf(value).version;
+export const versionNeededBy = ({ value, clock }: Pick<SavedValue, 'value' | 'clock'>): number =>
+  value instanceof Uint8Array ? VERSION.streams : outlineOf(value, clock).version;
 
-/** Describes what a file lacks because its version is older than the needed one, or returns null. */
-export function lossOfVersion(version: number, needed: number): string | null {
+/**
+ * The version of a file, given the highest that its values need. Redis and Valkey cannot read each other's expiry times of hash fields,
+ * and only a chosen version drops those.
+ */
+export function versionToWrite(needed: number, { rdbVersion, originVersion }: RdbFormat): number {
+  if (rdbVersion !== undefined) return Number(rdbVersion);
+  const origin = Number(originVersion ?? VERSION.activeTimes);
+  if (needed >= VERSION.fieldTtls) return origin >= VERSION.fieldTtls ? VERSION.fieldTtls : VERSION.valkeyMin;
+  return origin < VERSION.activeTimes ? origin : needed;
+}
+
+/** Describes what a file lacks because its version is older than the needed one, or which servers cannot load it. Null if neither applies. */
+export function warningForVersion(version: number, needed: number, format: RdbFormat): string | null {
+  if (needed >= VERSION.fieldTtls && format.rdbVersion === undefined && isValkey(version))
+    return 'hash fields have expiry times, so only Valkey 9 and later can load the file; for Redis 7.4 and later, choose RDB version 12';
   if (version >= needed) return null;
   const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';
-  return `RDB version ${version} lacks ${lost}the time at which each consumer was last active`;
+  const ofStreams = `${lost}the time at which each consumer was last active`;
+  if (needed < VERSION.fieldTtls) return `RDB version ${version} lacks ${ofStreams}`;
+  const others = version < VERSION.activeTimes ? `, as well as ${ofStreams}` : '';
+  return `RDB version ${version} lacks the expiry times of hash fields, which become permanent${others}`;
 }
 
 export class RdbEncoder {
@@ -87,12 +107,13 @@ export class RdbEncoder {
   /** Pauses after each element. */
   *#write(saved: SavedValue, collection: Collection): Generator<unknown, void> {
     const { output } = this.#writer;
-    const own = outlineOf(collection);
-    const outline = own.version > this.#version ? { ...own, version: this.#version } : own;
+    const own = outlineOf(collection, saved.clock);
+    const followsFile = own.version > this.#version || own.firstExpiryMs !== undefined;
+    const outline = followsFile ? { ...own, version: this.#version } : own;
     const isStream = outline.type === 'stream';
     this.#writer.beginKey(saved, saved.expiresAtMs, outline);
     const value = beginValue(output, outline);
-    for (const row of rowsOf(collection)) {
+    for (const row of rowsOf(collection, saved.clock)) {
       if (isStream && !this.#hasForm && row.some(dependsOnForm)) throw notPortable(saved.name);
       value.add(row);
       yield;

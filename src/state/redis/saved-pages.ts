@@ -20,10 +20,11 @@ const UNLIMITED = {
   redisWorkMsBase: Infinity,
   redisWorkMsMax: Infinity,
   redisReplyBytesMax: Infinity,
+  redisChangesBytesMax: Infinity,
   redisRequestMemoryBytesMax: Infinity,
 };
 
-/** Decodes a record for reading without the limits of a request. */
+/** Decodes a record without the limits of a request. */
 export function openCollection(type: CollectionType, pages: PageStore, record: Uint8Array): Collection {
   const work = new Work(() => undefined);
   work.begin(UNLIMITED, []);

@@ -38,6 +38,7 @@ export interface KeyStatistics {
   hits: number;
   misses: number;
   expired: number;
+  expiredFields: number;
   evicted: number;
 }
 
@@ -83,7 +84,7 @@ export class RedisState implements DatabaseObserver {
   isAudited = false;
   /** Null unless a client of this server uses client-side caching. */
   observer: KeyObserver | null = null;
-  readonly keyStatistics: KeyStatistics = { hits: 0, misses: 0, expired: 0, evicted: 0 };
+  readonly keyStatistics: KeyStatistics = { hits: 0, misses: 0, expired: 0, expiredFields: 0, evicted: 0 };
   expiries = new ExpiryTotals(null);
 
   constructor(storage: PageStorage, hash: StateHash, options?: PageOptions) {
@@ -197,12 +198,19 @@ export class RedisState implements DatabaseObserver {
     const database = this.databaseOf(key);
     if (database === null) return;
     this.keyStatistics[event]++;
-    this.onEvent?.({
-      group: event === 'expired' ? 'x' : 'e',
-      event,
-      database,
-      key: key.slice(databasePrefix(database).length),
-    });
+    this.#notify(event === 'expired' ? 'x' : 'e', event, database, key);
+  }
+
+  removedFields(key: string, count: number, isEmptied: boolean): void {
+    const database = this.databaseOf(key);
+    if (database === null) return;
+    this.keyStatistics.expiredFields += count;
+    this.#notify('x', 'hexpired', database, key);
+    if (isEmptied) this.#notify('g', 'del', database, key);
+  }
+
+  #notify(group: string, event: string, database: number, key: string): void {
+    this.onEvent?.({ group, event, database, key: key.slice(databasePrefix(database).length) });
   }
 
   replaced(key: string, old: Uint8Array | undefined, record: Uint8Array | undefined): boolean {

@@ -7,6 +7,7 @@ import { channelsOf, containerOf, containersOf, hasArity, keysOf, rightOf, type 
 import { bitCommands } from './commands/bits.ts';
 import { dumpCommands } from './commands/dump.ts';
 import { geoCommands } from './commands/geo.ts';
+import { hashExpiryCommands } from './commands/hash-expiry.ts';
 import { hashCommands } from './commands/hashes.ts';
 import { hyperLogLogCommands } from './commands/hyperloglogs.ts';
 import { increxCommands } from './commands/increx.ts';
@@ -40,7 +41,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   generic: [...keyCommands, ...sortCommands, ...dumpCommands, ...objectCommands],
   string: [...stringCommands, ...increxCommands],
   bitmap: bitCommands,
-  hash: hashCommands,
+  hash: [...hashCommands, ...hashExpiryCommands],
   list: listCommands,
   set: setCommands,
   'sorted-set': [...sortedSetCommands, ...sortedSetAlgebraCommands],

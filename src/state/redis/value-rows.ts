@@ -5,16 +5,24 @@ import type { PendingGroup } from '../../api/redis/rdb/value-writer.ts';
 import { scoreText, type Row } from '../../api/collections/read.ts';
 import type { Collection } from './collection.ts';
 import { Dictionary } from './dictionary.ts';
+import { ExpiringHash, type FieldClock } from './expiring-hash.ts';
 import { SortedSet } from './sorted-set.ts';
 import { formatId, ID_MAX, Stream, type Consumer, type Delivery, type Group } from './stream.ts';
 
 /** The number of elements that are read at once, and their size if all are of average size. */
 const CHUNK = { rows: 256, bytes: 256 * 1024 } as const;
 
-export function outlineOf(value: string | Collection): Outline {
+export function outlineOf(value: string | Collection, clock: FieldClock): Outline {
   if (typeof value === 'string')
     return { type: 'string', length: 1, bytes: value.length, version: VERSION.streams };
   const { type, length, trees } = value;
+  if (value.fieldTimes !== null) {
+    const { size, nextExpiryMs } = new ExpiringHash(value, clock);
+    const outline = { type, length: size, bytes: trees[0].bytes, version: VERSION.streams };
+    return nextExpiryMs === null
+      ? outline
+      : { ...outline, version: VERSION.fieldTtls, firstExpiryMs: nextExpiryMs };
+  }
   return {
     type,
     length,
@@ -30,10 +38,11 @@ function versionFor(stream: Stream): number {
   return hasCounters ? VERSION.streamCounters : VERSION.streams;
 }
 
-export function* rowsOf(value: string | Collection): Generator<Row, void> {
+export function* rowsOf(value: string | Collection, clock: FieldClock): Generator<Row, void> {
   if (typeof value === 'string') return yield [value];
   const { length, bytes } = value;
   const count = Math.min(CHUNK.rows, Math.ceil((CHUNK.bytes * length) / (bytes + 1)));
+  if (value.fieldTimes !== null) return yield* new ExpiringHash(value, clock).rows(count);
   for (let from = 0; from < length; from += count)
     yield* elementRows(value, from, Math.min(length, from + count));
   if (value.type === 'stream') yield* streamRows(new Stream(value));

@@ -4,7 +4,7 @@ import type { StateKey, StateStorage } from '../../replication/store/store.ts';
 import { accessEntries } from '../access/access.ts';
 import { ChangeLog } from '../legacy/change-log.ts';
 import { expiryKey } from '../format/expiry.ts';
-import { EXPIRY_NAMESPACES } from '../keys/key-expiry.ts';
+import { EXPIRY_INDEXES, expiryEntriesOf } from '../keys/key-expiry.ts';
 import { checkHistory } from '../history/saved-history.ts';
 import { decodeLease, leaseKey, leaseMemberKey } from '../leases/leases.ts';
 import { hashedCounters, loadChanges, loadHeader, type StateHeader } from './state-header.ts';
@@ -18,9 +18,7 @@ import {
   hasHistory,
   isPagedString,
   recordLease,
-  recordTimeBase,
   recordVersion,
-  storedExpiryMs,
 } from '../format/records.ts';
 import { checkPages, rootPagesOf } from '../redis/saved-pages.ts';
 import { redisRows, RedisState } from '../redis/state.ts';
@@ -87,7 +85,7 @@ function addRecords(
 ): { readonly keyCount: number; readonly flushedCount: number } {
   let keyCount = 0;
   let flushedCount = 0;
-  const expiring = new Map(EXPIRY_NAMESPACES.map((namespace) => [namespace, 0]));
+  const expiring = new Map(EXPIRY_INDEXES.map((namespace) => [namespace, 0]));
   let leased = 0;
   const collections = new Map<number, readonly number[] | null>();
   for (const [storageKey, record] of storage.range(prefixRange(namespaces.record))) {
@@ -104,9 +102,7 @@ function addRecords(
       keyCount++;
       quotas.changed(key, undefined, record);
     }
-    const expiresAtMs = storedExpiryMs(record);
-    if (expiresAtMs !== 0) {
-      const namespace = EXPIRY_NAMESPACES[recordTimeBase(record)];
+    for (const [namespace, expiresAtMs] of expiryEntriesOf(record)) {
       expiring.set(namespace, (expiring.get(namespace) ?? 0) + 1);
       if (storage.get(expiryKey(expiresAtMs, key, namespace)) === undefined)
         throw damaged(`expiry of key ${show(key)} is missing`);

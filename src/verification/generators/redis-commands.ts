@@ -18,6 +18,8 @@ export interface RedisProfile {
   readonly hasOnlyIntegers: boolean;
   /** The probability that a command has a random mistake. */
   readonly mistakes: number;
+  /** If true, keys and fields often expire within a fraction of a second. */
+  readonly hasShortTtls?: boolean;
   /** Limits the commands and options to those of one server. */
   readonly dialect?: Dialect;
 }
@@ -199,6 +201,7 @@ export class RedisCommands {
     sketch: () => this.#key('hyperloglog'),
     geo: () => this.#key('geo'),
     numkeys: () => (this.#count = 1 + this.#prng.below(3)),
+    numfields: () => (this.#count = this.#repetitions('~')),
     streams: () => {
       this.#count = this.#pick([1, 1, 2]);
       return 'STREAMS';
@@ -234,7 +237,11 @@ export class RedisCommands {
     position: () => this.#pick(['', '', '#']) + this.#prng.below(20),
     timeout: () => this.#pick(words('0 0.001 0.0001 1 1.5 1e3')),
     seconds: () => this.#sometimes(0.1, INTEGERS) ?? 1_000 * (1 + this.#prng.below(3)),
-    ms: () => this.#sometimes(0.1, INTEGERS) ?? 1_000_000 + 250 * this.#prng.below(8),
+    ms: () =>
+      this.#sometimes(0.1, INTEGERS) ??
+      (this.profile.hasShortTtls === true
+        ? 1 + this.#prng.below(300)
+        : 1_000_000 + 250 * this.#prng.below(8)),
     date: () => this.#sometimes(0.1, INTEGERS) ?? FUTURE + this.#prng.below(3),
     datems: () => this.#sometimes(0.1, INTEGERS) ?? 1_000 * FUTURE + 250 * this.#prng.below(8),
     idle: () => this.#pick([0, 0, 0, 0, -1, 3, 1_000_000, 2_000_000]),

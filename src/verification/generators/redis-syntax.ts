@@ -2,7 +2,7 @@
  * The arguments of each Redis command, as a pattern from which `redis-commands.ts` draws them. A word in lower case names a kind of
  * value, and any other word stands for itself. Parentheses group, `|` separates alternatives, and a suffix repeats:
  *
- *     ?   at most once        +   a few times, at least once        #   as often as the last `numkeys` or `streams` says
+ *     ?   at most once        +   a few times, at least once        #   as often as the last `numkeys`, `numfields` or `streams` says
  *     *   a few times         ~   like +, but sometimes hundreds of times
  */
 import { isOneKey } from '../../state/redis/key-spec.ts';
@@ -12,6 +12,7 @@ const EXPIRY = 'EX seconds | PX ms | EXAT date | PXAT datems';
 const COMPARISON = '(IFEQ | IFNE) operand | (IFDEQ | IFDNE) digest';
 const CONDITION = '(NX | XX | GT | LT | XX GT | XX LT)?';
 const SCAN = '(MATCH pattern | COUNT size)*';
+const FIELDS = 'FIELDS numfields member#';
 const END = '(LEFT | RIGHT)';
 const SORT = 'BY weights | LIMIT index count | GET weights | ASC | DESC | ALPHA';
 const FIELD = 'GET width position';
@@ -190,6 +191,13 @@ const additions = {
     bitpos: 'string (0 | 1) index',
     geosearch: `${POLYGON} ${DETAILS}`,
     geosearchstore: `(geo | zset) ${POLYGON} STOREDIST?`,
+    hexpire: `hash (seconds | seconds | 0) ${CONDITION} ${FIELDS}`,
+    hpexpire: `hash ms ${CONDITION} ${FIELDS}`,
+    hexpireat: `hash date ${CONDITION} ${FIELDS}`,
+    hpexpireat: `hash datems ${CONDITION} ${FIELDS}`,
+    'httl hpttl hexpiretime hpexpiretime hpersist hgetdel': `hash ${FIELDS}`,
+    hgetex: `hash (PERSIST | ${EXPIRY})* ${FIELDS}`,
+    hsetex: `hash (NX | XX | FNX | FXX)? (KEEPTTL | ${EXPIRY})* FIELDS numfields (member value)#`,
   },
   'redis-8': {
     set: `string (value | operand) (${COMPARISON}) (GET | KEEPTTL | ${EXPIRY})*`,

@@ -30,7 +30,7 @@ function expectSame(kind: string, expected: string, actual: string): void {
 const TTL_MS_MIN = 600_000;
 const UNORDERED = /^(keys|smembers|sinter|sunion|sdiff|hkeys|hvals|hgetall)$/;
 /** The replies of these commands contain times. */
-const TIMED = /^(time|p?ttl|xpending|xinfo\|(stream|consumers))$/;
+const TIMED = /^(time|h?p?ttl|xpending|xinfo\|(stream|consumers))$/;
 
 /** The databases that the generator uses. */
 const DATABASES = ['15', '1', '0'];
@@ -114,6 +114,20 @@ export class Comparison {
       ...(lists[3 * at + 1]?.[0].items ?? []).flatMap(({ text }) => readsOf(text)),
     ]);
     await this.#compare(reads, 'contents: ');
+    if (this.#dialect !== 'valkey') return;
+    for (const [at, index] of DATABASES.entries()) {
+      await this.#compare([[['select', index]]]);
+      for (const { text } of lists[3 * at + 1]?.[0].items ?? []) await this.#compareFieldTimes(text);
+    }
+  }
+
+  async #compareFieldTimes(key: string): Promise<void> {
+    const fields = (await this.#ask(['hkeys', key])).items.map(({ text }) => text);
+    if (fields.length > 0)
+      await this.#compare(
+        [[['hpexpiretime', key, 'fields', String(fields.length), ...fields]]],
+        'contents: ',
+      );
   }
 
   async #compareEvents(): Promise<void> {
@@ -255,6 +269,7 @@ export class Comparison {
       expectSame('dump: restoring the payload', 'OK', reply?.text ?? '');
     }
     await this.#compare([readsOf('restored')], 'dump: ');
+    if (this.#dialect === 'valkey') await this.#compareFieldTimes('restored');
   }
 
   /** Afterwards, Redis puts its members back and removes those that kvraft chose. */

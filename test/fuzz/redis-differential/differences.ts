@@ -32,9 +32,9 @@ const hasOption = (args: Args, ...options: readonly string[]): boolean =>
 /** The times to live that a command may set, in milliseconds. */
 export function relativeTtls(name: string, args: Args): number[] {
   if (name === 'restore') return hasOption(args, 'absttl') ? [] : [integer(args[2])];
-  if (/^(set|getex|msetex|increx)$/.test(name))
+  if (/^(set|getex|msetex|increx|h[gs]etex)$/.test(name))
     return [...valuesAfter(args, 'ex').map((seconds) => 1_000 * seconds), ...valuesAfter(args, 'px')];
-  return /^p?(setex|expire)$/.test(name) ? [integer(args[2]) * (name.startsWith('p') ? 1 : 1_000)] : [];
+  return /^h?p?(setex|expire)$/.test(name) ? [integer(args[2]) * (/^h?p/.test(name) ? 1 : 1_000)] : [];
 }
 
 const isBetween = (min: number, max: number) => (value: number) => value >= min && value <= max;
@@ -82,7 +82,7 @@ export const differences: Readonly<Record<string, Difference>> = {
         : (name === 'restore' || (name.includes('expire') && hasOption(args, 'gt', 'lt'))) &&
           integer(args[2]) > 9e12,
     masks: (name) =>
-      /^p?(ttl|expiretime)$/.test(name) &&
+      /^h?p?(ttl|expiretime)$/.test(name) &&
       ((reply) => mapScalars(reply, (text) => (Number(text) > 9e12 ? 'capped' : text))),
   },
   'SET with a time in the past': {

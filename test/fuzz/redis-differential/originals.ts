@@ -9,6 +9,7 @@ export interface Original {
   readonly names: readonly string[] | null;
 }
 
+const HASH_COMMANDS = 'hset hsetnx hdel hincrby hincrbyfloat hlen hgetall hscan hrandfield';
 const STREAM_COMMANDS = 'xgroup|create xgroup|create xgroup|destroy xreadgroup xreadgroup xack xdel xclaim';
 
 export const originals: Readonly<Record<Dialect, Original>> = {
@@ -16,7 +17,7 @@ export const originals: Readonly<Record<Dialect, Original>> = {
   valkey: {
     program: 'valkey-server',
     version: /valkey_version:9\./,
-    names: [...addedBy('valkey'), 'del'],
+    names: [...addedBy('valkey'), ...HASH_COMMANDS.split(' '), 'del', 'copy', 'rename', 'dump'],
   },
   'redis-8': {
     program: 'redis-server-8',

@@ -66,9 +66,9 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Data commands': {
-    text: 'Functions, modules, the expiry of hash fields and SWAPDB are missing. The database is part of the name of each key, so SWAPDB would have to rewrite them all.',
+    text: 'Functions, modules and SWAPDB are missing. The database is part of the name of each key, so SWAPDB would have to rewrite them all.',
     cases: {
-      'missing command': 'fcall* function|* module|* h*expire* h*ttl hpersist hgetdel h?etex swapdb',
+      'missing command': 'fcall* function|* module|* swapdb',
     },
   },
   'Diagnostic commands': {

@@ -64,8 +64,8 @@ test('what kvraft cannot represent is reported, and the next key is read', () =>
     [`\xfe${length(10_000)}${KEY}\xfe\0`, ['database above 9999 skipped']],
     [recordOf('\0\0', 'n'.repeat(9_000)), ['longKey nnnnnnnnn skipped']],
     [recordOf(`\x01\x03\x01a${compressedRun(64_000)}\x01b`), ['largeValue k skipped']],
-    [recordOf(`\x16\x02\x01a\x01x${time(1_000)}\x01b\x01y${time(1_001)}`), ['0/k@ b,y', 'fieldTtl k'], 80],
-    [recordOf(`\x18${time(1_000)}\x02\x01\x01a\x01x\x02\x01b\x01y`), ['0/k@ b,y', 'fieldTtl k'], 12],
+    [recordOf(`\x16\x02\x01a\x01x${time(1_000)}\x01b\x01y${time(1_001)}`), ['0/k@ b,y,1001'], 80],
+    [recordOf(`\x18${time(1_000)}\x02\x01\x01a\x01x\x02\x01b\x01y`), ['0/k@ b,y,1001'], 12],
     [`\xf3\x01spec\x02\x01\0${KEY}`, ['0/k@ v', 'keyMetadata k'], 13],
     ['\xf3\x03job\x01\x01\x02', ['slotImport job'], 80],
   ];

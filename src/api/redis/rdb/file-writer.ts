@@ -1,7 +1,7 @@
 /** Writes an RDB file in chunks. */
 import type { RedisKey } from '../../collections/commands.ts';
 import { Crc64 } from './crc64.ts';
-import { OPCODE } from './format.ts';
+import { isValkey, MAGIC_BYTES, OPCODE } from './format.ts';
 import type { Outline } from './items.ts';
 import { Output } from './output.ts';
 import type { ListpackForm } from './packed.ts';
@@ -15,7 +15,8 @@ export class RdbWriter {
 
   constructor(version: number, createdAtMs: number, listpackForm: ListpackForm = 'padded') {
     this.output.listpackForm = listpackForm;
-    this.output.raw(`REDIS${String(version).padStart(4, '0')}`);
+    const project = isValkey(version) ? 'VALKEY' : 'REDIS';
+    this.output.raw(project + String(version).padStart(MAGIC_BYTES - project.length, '0'));
     this.output
       .byte(OPCODE.aux)
       .string('ctime')
@@ -44,4 +45,4 @@ export class RdbWriter {
 }
 
 /** Whether a file with this beginning is from an `RdbWriter`. Redis and Valkey start with a field for their version instead. */
-export const isWrittenByKvraft = (start: string): boolean => /^REDIS\d{4}\xfa.ctime/.test(start);
+export const isWrittenByKvraft = (start: string): boolean => /^(REDIS\d|VALKEY)\d{3}\xfa.ctime/.test(start);

@@ -11,16 +11,20 @@
  */
 import { KvraftError } from '../../../common/errors.ts';
 
-/** The versions that introduced streams, their counters and the active time of their consumers, and the limits of each project. */
+/** The versions that introduced streams, their counters, the active time of their consumers and Redis's expiry of hash fields, and the limits of each project. */
 export const VERSION = {
   checksums: 5,
   streams: 9,
   streamCounters: 10,
   activeTimes: 11,
+  fieldTtls: 12,
   redisMax: 17,
   valkeyMin: 80,
   valkeyMax: 81,
 } as const;
+
+/** The versions that kvraft can write. */
+export const WRITTEN_VERSIONS = ['9', '10', '11', '12', '80'] as const;
 
 export const isValkey = (version: number): boolean => version >= VERSION.valkeyMin;
 

@@ -34,6 +34,8 @@ export interface Outline {
   readonly bytes: number;
   /** The oldest RDB version that loses nothing of the value. */
   readonly version: number;
+  /** For a hash with expiring fields: the time of the first. */
+  readonly firstExpiryMs?: number;
 }
 
 /** Metadata of a file, such as `redis-ver`. */
@@ -52,7 +54,6 @@ export const LOSSES = {
   largeValue: 'keys with a string, element or entry above 16 MiB',
   unreadable: 'keys with an unreadable value',
   command: 'keys written by an unsupported command',
-  fieldTtl: 'expiry times of hash fields',
   producers: 'idempotent producers of streams',
   releasedEntries: 'pending entries without a consumer',
   keyMetadata: 'metadata that modules attach to keys',

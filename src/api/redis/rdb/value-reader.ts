@@ -52,8 +52,7 @@ function addScored(sink: ValueSink, member: string, score: number | null): void 
 /** `expiresAtMs` is 0 or -1 for a field that does not expire. */
 function addField(sink: ValueSink, row: Row, expiresAtMs: number): void {
   if (expiresAtMs > 0 && expiresAtMs <= sink.nowMs) return;
-  if (expiresAtMs > 0) sink.lose('fieldTtl');
-  sink.add(row);
+  sink.add(expiresAtMs > 0 ? [...row, String(Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER))] : row);
 }
 
 function* readElement(input: Input, sink: ValueSink): Reading {

@@ -1,6 +1,6 @@
 /** Encodes rows (`items.ts`) in the plain encodings, which every version reads and converts to those that its settings select. */
-import { idOf, scoreOf, type Row } from '../../collections/read.ts';
-import { ENTRY_FLAG, TYPE, VERSION } from './format.ts';
+import { FIELD_EXPIRY_MS_MAX, idOf, scoreOf, type Row } from '../../collections/read.ts';
+import { ENTRY_FLAG, isValkey, REDIS_TYPE, TYPE, VALKEY_TYPE, VERSION } from './format.ts';
 import type { Outline, StreamRow } from './items.ts';
 import type { Output } from './output.ts';
 
@@ -12,7 +12,12 @@ export interface ValueWriter {
   end?(): void;
 }
 
-export function typeCodeOf({ type, version }: Outline): number {
+const keepsFieldTtls = ({ version, firstExpiryMs }: Outline): boolean =>
+  firstExpiryMs !== undefined && version >= VERSION.fieldTtls;
+
+export function typeCodeOf(outline: Outline): number {
+  const { type, version } = outline;
+  if (keepsFieldTtls(outline)) return (isValkey(version) ? VALKEY_TYPE : REDIS_TYPE).hashWithTtls;
   if (type !== 'stream') return TYPE[type];
   if (version >= VERSION.activeTimes) return TYPE.stream3;
   return version >= VERSION.streamCounters ? TYPE.stream2 : TYPE.stream1;
@@ -22,10 +27,28 @@ export function typeCodeOf({ type, version }: Outline): number {
 export function beginValue(output: Output, outline: Outline): ValueWriter {
   const { type, length } = outline;
   if (type === 'stream') return new StreamWriter(output, outline);
+  if (type === 'hash') return beginHash(output, outline);
   if (type !== 'string') output.length(length);
   if (type === 'zset')
     return { add: ([member = '', score = '']) => output.string(member).double(scoreOf(score)) };
   return { add: (row) => row.forEach((column) => output.string(column)) };
+}
+
+function beginHash(output: Output, outline: Outline): ValueWriter {
+  const { length, version, firstExpiryMs = 0 } = outline;
+  const pair = ([field = '', value = '']: Row): Output => output.string(field).string(value);
+  if (!keepsFieldTtls(outline) || isValkey(version)) {
+    output.length(length);
+    return { add: keepsFieldTtls(outline) ? (row) => pair(row).int64(BigInt(row[2] ?? -1)) : pair };
+  }
+  const firstMs = Math.min(firstExpiryMs, FIELD_EXPIRY_MS_MAX);
+  output.int64(BigInt(firstMs)).length(length);
+  return {
+    add(row) {
+      output.length(row[2] === undefined ? 0 : Math.min(Number(row[2]), FIELD_EXPIRY_MS_MAX) - firstMs + 1);
+      pair(row);
+    },
+  };
 }
 
 interface Delivery {

@@ -31,6 +31,11 @@ export class TargetFailure extends KvraftError {
 export const isTargetFull = (error: unknown): boolean =>
   error instanceof TargetFailure && isOutOfMemory(error.cause);
 
+export const missingFieldExpiry = (): Refusal =>
+  new Refusal(
+    'hash fields in kvraft have expiry times, which this server cannot store: use Redis 7.4, Valkey 9 or later, or remove them with HPERSIST',
+  );
+
 export const replacedCluster = (): Refusal =>
   new Refusal(
     'the cluster has been restored or replaced, so Redis may have newer data: to replace that, run the export again with --force',

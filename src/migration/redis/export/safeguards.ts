@@ -15,7 +15,7 @@ import { sideOf, type Side } from '../key-reader.ts';
 import { IMPORT_CLIENT_NAME } from '../redis-connection.ts';
 import { keyCount, readInfo, refuseUnlessStandalone, type RedisInfo } from '../redis-info.ts';
 import { hasWritesSince, type WriteCount } from '../write-count.ts';
-import { Refusal, replacedCluster } from './failures.ts';
+import { missingFieldExpiry, Refusal, replacedCluster } from './failures.ts';
 import { sendTo } from './full-copy.ts';
 import type { Mirror } from './mirror.ts';
 import type { RedisExportOptions } from './options.ts';
@@ -95,6 +95,11 @@ export async function refuseMistakes(
   // The applications can have fallen back to Redis while the export waited for kvraft.
   const survey = await surveyTarget(target, options);
   await requireDatabases(target, mirror);
+  if (
+    !target.canExpireFields &&
+    target.databases.some((each) => mirror.machine.redis.expiringHashesIn(each) > 0)
+  )
+    throw missingFieldExpiry();
   if (!options.force) {
     refuseClockSkew(survey, mirror);
     refuseNewerData(survey, target, mirror);

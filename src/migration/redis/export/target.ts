@@ -17,7 +17,7 @@ import { invalid, KvraftError } from '../../../common/errors.ts';
 import type { Reporter } from '../../../common/reporter.ts';
 import { NotMaster, MasterCheck } from '../master-check.ts';
 import type { RedisConnection } from '../redis-connection.ts';
-import { readInfo, type RedisInfo } from '../redis-info.ts';
+import { canExpireFields, readInfo, type RedisInfo } from '../redis-info.ts';
 import { isOutOfMemory } from '../transient.ts';
 import { writeCountOf, writesIn, type WriteCount } from '../write-count.ts';
 import { canExpire, type ChangeTracker } from './changes/change-tracker.ts';
@@ -28,7 +28,7 @@ import {
   type ExportCheckpoint,
   type ClusterPosition,
 } from './checkpoint.ts';
-import { ComparisonNeeded, isTargetFull, Refusal, TargetFailure } from './failures.ts';
+import { ComparisonNeeded, isTargetFull, missingFieldExpiry, Refusal, TargetFailure } from './failures.ts';
 import { commandForRedis6 } from './redis-6.ts';
 
 /** Redis 6.2 returns one section for each INFO. */
@@ -55,6 +55,7 @@ export class Target {
   /** The write commands that are accounted for, or null before `observe`. */
   count: WriteCount | null = null;
   isRedis6 = false;
+  canExpireFields = false;
   readonly #connection: RedisConnection;
   readonly #master: MasterCheck;
   readonly #wantsAll: boolean;
@@ -150,6 +151,7 @@ export class Target {
     const count = writeCountOf(fields);
     this.count ??= count;
     this.isRedis6 = Number.parseInt(fields.get('redis_version') ?? '') < 7;
+    this.canExpireFields = canExpireFields(fields);
     return { fields, count, stored: parseExportCheckpoint(text) };
   }
 
@@ -285,6 +287,7 @@ export class Target {
 
   /** Returns null if a watched key has changed. */
   async #execute(commands: Commands, progress: Progress | null): Promise<readonly RedisReply[] | null> {
+    if (!this.canExpireFields && commands.some(([name]) => name === 'HPEXPIREAT')) throw missingFieldExpiry();
     await this.#checkDatabases(commands);
     const { runId, writes } = this.count as WriteCount;
     const count = { runId, writes: writes + writesIn(commands) + 1 };

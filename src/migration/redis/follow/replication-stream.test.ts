@@ -55,6 +55,8 @@ test('commands are translated, skipped or refused', () => {
     'xdelex s acked ids 1 1-1': '0 xdelex s acked ids 1 1-1',
     'xdelex s ids 1 1-1 delref': '0 xdelex s ids 1 1-1 delref',
     'xtrim s acked maxlen = 1 limit 9': '0 xtrim s acked maxlen 1',
+    'hsetex h fnx fields 1 a b pxat 5': '0 hsetex h pxat 5 fields 1 a b',
+    'hpexpireat h fields 1 a nx 5': '0 hpexpireat h 5 nx fields 1 a',
     'move k 1': '0 move k 1',
     'move k 2': '0 DEL k',
     'copy a db': '0 copy a db',
@@ -66,8 +68,7 @@ test('commands are translated, skipped or refused', () => {
   assert.equal(translated('json.set k $ 1', 5), '');
   for (const line of ['swapdb 1 2', 'move k 0', 'copy a b db 1'])
     assert.throws(() => translated(line, 5), SnapshotNeeded);
-  for (const line of ['eval x 0', 'hsetex h pxat 5 fields 1 a b', 'hsetex h fields 1 a b px 5', 'move k 16'])
-    assert.throws(() => translated(line, 0, null), Diverged);
+  for (const line of ['eval x 0', 'move k 16']) assert.throws(() => translated(line, 0, null), Diverged);
 });
 
 test('a block waits for its EXEC, and a relative TTL of Redis 6 does not grow by the lag', async (t) => {

@@ -105,16 +105,31 @@ function msetex([, count, ...rest]: Args): Commands {
   return pairsOf(rest).map((pair) => ['SET'].concat(pair, options));
 }
 
-function refuseFieldTtl([, key]: Args): never {
-  throw new Diverged(`a field of the hash ${JSON.stringify(key)} has a TTL, which kvraft does not support`);
+/** Redis 8 accepts options after the fields too. Each field takes `width` arguments. */
+function splitFields(args: Args, width: number): { readonly options: Args; readonly fields: Args } {
+  const at = indexOfWord(args, 'fields', 2);
+  const end = at + 2 + width * Number(args[at + 1]);
+  return { options: args.slice(2, at).concat(args.slice(end)), fields: args.slice(at, end) };
 }
 
 function hsetex(args: Args): Commands {
-  const at = indexOfWord(args, 'fields', 2);
-  const end = at + 2 + 2 * Number(args[at + 1]);
-  if (![...args.slice(2, at), ...args.slice(end)].every((option) => /^(f?[nx]x|keepttl)$/i.test(option)))
-    refuseFieldTtl(args);
-  return [['HSET', args[1] as string, ...args.slice(at + 2, end)]];
+  const { options, fields } = splitFields(args, 2);
+  const expiry = options.filter((option) => !/^f?[nx]x$/i.test(option));
+  const head = args.slice(0, 2);
+  return [expiry.length === 0 ? head.with(0, 'HSET').concat(fields.slice(2)) : head.concat(expiry, fields)];
+}
+
+/** The condition stays, because Valkey also lists the fields that it has ruled out. */
+function hpexpireat(args: Args): Commands {
+  const { options, fields } = splitFields(args, 1);
+  const isTime = (option: string): boolean => /^\d+$/.test(option);
+  return [
+    args.slice(0, 2).concat(
+      options.filter(isTime),
+      options.filter((option) => !isTime(option)),
+      fields,
+    ),
+  ];
 }
 
 /** Whether an option of a deletion changes what it does about consumer groups. */
@@ -145,7 +160,7 @@ const REWRITES = new Map<string, (args: Args) => Commands>([
   ['delex', ([, key = '']) => [['DEL', key]]],
   ['hgetdel', ([, key = '', , , ...fields]) => [['HDEL', key, ...fields]]],
   ['hsetex', hsetex],
-  ['hpexpireat', refuseFieldTtl],
+  ['hpexpireat', hpexpireat],
   ['xadd', exactTrim],
   ['xtrim', exactTrim],
   ['xdelex', xdelex],

@@ -72,6 +72,9 @@ test('INFO counts expiring keys, network bytes and watching clients', async (t) 
     ['SET a 1', '+OK'],
     ['SET b 1 EX 900', '+OK'],
     ['WATCH a', '+OK'],
-    ['INFO', /watching_clients:1 .* db0:keys=2,expires=1,avg_ttl=(8\d{5}|900000) $/],
+    [
+      'INFO',
+      /watching_clients:1 .* db0:keys=2,expires=1,avg_ttl=(8\d{5}|900000),keys_with_volatile_items=0 $/,
+    ],
   );
 });

@@ -13,7 +13,7 @@ test('a percentile is at most a sixteenth too high', () => {
 });
 
 test('rates cover the time between two samples', () => {
-  const statistics = new RedisStatistics({ hits: 0, misses: 0, evicted: 0, expired: 0 });
+  const statistics = new RedisStatistics({ hits: 0, misses: 0, evicted: 0, expired: 0, expiredFields: 0 });
   statistics.countInput(7);
   statistics.sample(0);
   statistics.countCommand('get', false);

@@ -61,7 +61,7 @@ test('an invalid payload changes nothing, even after its pages were spilled', ()
     payloadOf(`\0\xc3\x02${length(2 ** 31)}\0a`),
     payloadOf('\0\xc3\x02\x03\x20\0'),
     payloadOf(`\0${compressedRun(64_000)}`),
-    payloadOf(`\x16\x01\x01a\x01x${time(1)}`, 80),
+    payloadOf(`\x16\x02${`\x01a\x01x${time(2 * EPOCH_MS)}`.repeat(2)}`, 80),
     stream('entry 2-0 f v; entry 1-0 f v; stream 2-0 2 0-0'),
     stream('entry 2-0 f v; stream 1-0 1 0-0'),
     stream('entry 2-0 f v; stream 2-0 0 0-0'),

@@ -1,20 +1,23 @@
 /** DUMP and RESTORE, which exchange values with Redis and Valkey in the RDB format. */
-import { damaged, RdbError } from '../../../api/redis/rdb/format.ts';
+import { damaged, RdbError, VERSION } from '../../../api/redis/rdb/format.ts';
 import { limitedBytes, LOSSES, type LossKind, type StreamRow } from '../../../api/redis/rdb/items.ts';
 import { decodePayload, encodePayload, type Payload } from '../../../api/redis/rdb/payload.ts';
 import { OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { bytesOf } from '../../../base/byte-strings.ts';
+import { supports } from '../../../common/releases.ts';
 import { idOf, rowBytes, scoreOf, type Row } from '../../../api/collections/read.ts';
 import { fail, integer, option, syntaxError, type Args } from '../arguments.ts';
 import { fillDictionary, fillSortedSet } from '../bulk.ts';
 import { appendAll, Collection } from '../collection.ts';
 import { read, since, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
+import { ExpiringHash } from '../expiring-hash.ts';
 import { oneKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
 import { Stream, type Consumer, type Group } from '../stream.ts';
 import { outlineOf, rowsOf } from '../value-rows.ts';
 import { COST, costOfBytes, OVERHEAD_BYTES } from '../work.ts';
+import { deadlineAt } from './hash-expiry.ts';
 
 export const dumpCommands: readonly Command[] = since('serializedValues', [
   read('dump', 2, 'slow random', oneKey('RO access'), dump),
@@ -32,9 +35,11 @@ function dump(db: Database, [, key]: Args): Reply {
   const stored = db.value(key);
   if (stored === undefined) return null;
   const value = stored instanceof Collection ? stored : (db.string(key) as string);
-  const outline = outlineOf(value);
+  const own = outlineOf(value, db.context);
+  // Redis and Valkey have different formats for the expiry times of fields.
+  const outline = own.firstExpiryMs === undefined ? own : { ...own, version: VERSION.valkeyMin };
   function* chargedRows(): Generator<Row, void> {
-    for (const row of rowsOf(value)) {
+    for (const row of rowsOf(value, db.context)) {
       work.charge(ROW_COST[outline.type] + 2 * costOfBytes(rowBytes(row)));
       yield row;
     }
@@ -65,7 +70,7 @@ function restore(db: Database, args: Args): Reply {
   if (ttlMs < 0) fail('Invalid TTL value, must be >= 0');
   const value = decode(db, payload);
   const isAbsolute = options.has('absttl');
-  const isExpired = isAbsolute && ttlMs > 0 && ttlMs <= db.nowMs && !db.isImport;
+  const isExpired = value === null || (isAbsolute && ttlMs > 0 && ttlMs <= db.nowMs && !db.isImport);
   db.delete(key, isExpired ? 'del' : null);
   if (isExpired) return OK;
   db.set(key, value);
@@ -90,11 +95,12 @@ function restoreOptions(args: Args): ReadonlySet<string> {
   return options;
 }
 
-/** No key refers to the result yet, so a payload that turns out to be invalid changes nothing. */
-function decode(db: Database, text: string): string | Collection {
+/** No key refers to the result yet, so a payload that turns out to be invalid changes nothing. Null if all fields have expired. */
+function decode(db: Database, text: string): string | Collection | null {
   try {
     const payload = decodePayload(bytesOf(text)) ?? fail('DUMP payload version or checksum are wrong');
     const rows = chargedRowsOf(db, payload, text.length);
+    if (payload.type === 'hash') return fillHash(db, rows);
     if (payload.type !== 'string') return fill(db.newCollection(payload.type), rows);
     let value = '';
     rows((row) => (value = row[0] as string));
@@ -120,6 +126,8 @@ function chargedRowsOf(db: Database, payload: Payload, bytes: number): Rows {
   };
   return (visit) => {
     const add = (row: Row): void => {
+      if (payload.type === 'hash' && row.length > 2 && !supports(db.context.release, 'fieldExpiry'))
+        fail('Bad data format: expiry times of hash fields are not supported');
       if (earning-- > 0) work.earnData(1, 0);
       work.charge(ROW_COST[payload.type]);
       db.checkSize(limitedBytes(payload.type, row), rowBytes(row));
@@ -128,6 +136,24 @@ function chargedRowsOf(db: Database, payload: Payload, bytes: number): Rows {
     const sink = { nowMs: 0, step, add, lose: unsupported, skip: unsupported };
     payload.read(sink, (expanded) => work.charge(COST.element + costOfBytes(expanded)));
   };
+}
+
+/** Leaves out the fields that have expired, and returns null if no others remain. */
+function fillHash(db: Database, rows: Rows): Collection | null {
+  const collection = db.newCollection('hash');
+  let hash: ExpiringHash | undefined;
+  let hasExpired = false;
+  fillDistinct(collection, (add) =>
+    rows((row) => {
+      if (row[2] === undefined) return add(row);
+      const { atMs, base, hasPassed } = deadlineAt(db, Number(row[2]), true);
+      if (hasPassed) return void (hasExpired = true);
+      add(row);
+      (hash ??= new ExpiringHash(collection, db.context)).expire(row[0] as string, atMs, base);
+    }),
+  );
+  if (collection.length > 0) return collection;
+  return hasExpired ? null : damaged('a collection is empty');
 }
 
 function fill(collection: Collection, rows: Rows): Collection {

@@ -4,6 +4,7 @@ import { read, write, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { oneKey } from '../key-spec.ts';
 import { Dictionary } from '../dictionary.ts';
+import { ExpiringHash } from '../expiring-hash.ts';
 import { map, OK, type Reply } from '../../../api/redis/reply.ts';
 import { flatten, randomEntries, scanDictionary } from './scanning.ts';
 import { collected, floatSum, longDouble, sum } from './strings.ts';
@@ -37,21 +38,57 @@ export const hashCommands: readonly Command[] = [
   write('hdel', -3, 'fast', 'waived', oneKey('RW delete'), hdel),
   write('hincrby', 4, 'fast', 'enforced', oneKey('RW access update'), hincrby),
   write('hincrbyfloat', 4, 'fast', 'enforced', oneKey('RW access update'), hincrbyfloat),
-  read('hrandfield', -2, 'slow random', oneKey('RO access'), (db, args) => randomEntries(db, args, 'hash')),
+  read('hrandfield', -2, 'slow random', oneKey('RO access'), (db, args) =>
+    randomEntries(db, args, 'hash', hashAt),
+  ),
   read('hscan', -3, 'slow random', oneKey('RO access'), (db, args) =>
-    scanDictionary(db, args, 'hash', (entries) => flatten(db, entries)),
+    scanDictionary(db, args, hashAt, (entries) => flatten(db, entries)),
   ),
 ];
 
-export const hashAt = (db: Database, key: string): Dictionary => new Dictionary(db.collection(key, 'hash'));
+/** The live fields of a hash. */
+type Hash = Pick<
+  ExpiringHash,
+  | 'collection'
+  | 'size'
+  | 'get'
+  | 'set'
+  | 'delete'
+  | 'deleteAll'
+  | 'mapKeys'
+  | 'collect'
+  | 'collectAt'
+  | 'page'
+>;
+
+export function hashAt(db: Database, key: string): Hash {
+  const collection = db.collection(key, 'hash');
+  return collection.fieldTimes === null
+    ? new Dictionary(collection)
+    : new ExpiringHash(collection, db.context);
+}
+
+/** Like `Database.changed`. It also reports the expired fields that the command has replaced, and deletes a hash that has no others. */
+export function hashChanged(db: Database, key: string, hash: Hash, event: string): void {
+  if (hash instanceof ExpiringHash && hash.replacedCount > 0) {
+    db.countExpiredFields(hash.replacedCount);
+    db.notify('h', 'hexpired', key);
+    hash.replacedCount = 0;
+  }
+  db.changed(key, event);
+  if (hash.size === 0) db.delete(key, 'del');
+}
 
 function hset(db: Database, args: Args): number {
   if (args.length % 2 === 1) throw arityError(option(args[0]));
   const hash = hashAt(db, args[1]);
   const before = hash.size;
   const fields = args.filter((_, at) => at >= 2 && at % 2 === 0);
-  hash.mapKeys(fields, (field, at) => void hash.set(field, args[3 + 2 * at] as string));
-  db.changed(args[1], 'hset');
+  // The old values are not collected, because they can be large.
+  hash.mapKeys(fields, (field, at) => {
+    hash.set(field, args[3 + 2 * at] as string);
+  });
+  hashChanged(db, args[1], hash, 'hset');
   return hash.size - before;
 }
 
@@ -68,7 +105,7 @@ function hmget(db: Database, [, key, ...fields]: Args): Reply {
 function hdel(db: Database, [, key, ...fields]: Args): Reply {
   const hash = hashAt(db, key);
   const removed = hash.deleteAll(fields);
-  if (removed > 0) db.changed(key, 'hdel');
+  if (removed > 0) hashChanged(db, key, hash, 'hdel');
   return removed;
 }
 
@@ -76,8 +113,8 @@ function hincrby(db: Database, [, key, field, amount]: Args): Reply {
   const by = int64(amount);
   const hash = hashAt(db, key);
   const total = sum(int64(hash.get(field) ?? '0', 'hash value is not an integer'), by);
-  hash.set(field, String(total));
-  db.changed(key, 'hincrby');
+  hash.set(field, String(total), true);
+  hashChanged(db, key, hash, 'hincrby');
   return total;
 }
 
@@ -86,7 +123,7 @@ function hincrbyfloat(db: Database, [, key, field, amount]: Args): Reply {
   if (by === 'infinite') fail('value is NaN or Infinity');
   const hash = hashAt(db, key);
   const total = floatSum(longDouble(db, hash.get(field) ?? '0', 'hash value is not a float'), by);
-  hash.set(field, total);
-  db.changed(key, 'hincrbyfloat');
+  hash.set(field, total, true);
+  hashChanged(db, key, hash, 'hincrbyfloat');
   return total;
 }

@@ -168,9 +168,9 @@ export function expiryTime(amount: bigint, unitMs: bigint, baseMs: number): numb
   return atMs > INT64_MAX || amount * unitMs < INT64_MIN ? null : Number(atMs);
 }
 
-function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply {
-  const [name, key, amount, ...rest] = args;
-  const flags = rest.map(
+/** Parses NX, XX, GT and LT. Returns whether they allow a new time, given the current one or Infinity. */
+export function expiryCondition(options: readonly string[]): (atMs: number, currentMs: number) => boolean {
+  const flags = options.map(
     (flag) =>
       ['nx', 'xx', 'gt', 'lt'].find((known) => known === option(flag)) ?? fail(`Unsupported option ${flag}`),
   );
@@ -178,18 +178,24 @@ function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply
     fail('NX and XX, GT or LT options at the same time are not compatible');
   if (flags.includes('gt') && flags.includes('lt'))
     fail('GT and LT options at the same time are not compatible');
+  return (atMs, currentMs) => {
+    const capped = Math.min(atMs, Number.MAX_SAFE_INTEGER);
+    const holds = {
+      nx: currentMs === Infinity,
+      xx: currentMs !== Infinity,
+      gt: capped > currentMs,
+      lt: capped < currentMs,
+    };
+    return flags.every((flag) => holds[flag as keyof typeof holds]);
+  };
+}
+
+function expire(db: Database, args: Args, unitMs: bigint, baseMs: number): Reply {
+  const [name, key, amount, ...options] = args;
+  const holds = expiryCondition(options);
   const atMs =
     expiryTime(int64(amount), unitMs, baseMs) ?? fail(`invalid expire time in '${option(name)}' command`);
-  if (db.typeOf(key) === null) return 0;
-  const current = db.expiry(key) ?? Infinity;
-  const capped = Math.min(atMs, Number.MAX_SAFE_INTEGER);
-  const holds = {
-    nx: current === Infinity,
-    xx: current !== Infinity,
-    gt: capped > current,
-    lt: capped < current,
-  };
-  if (!flags.every((flag) => holds[flag as keyof typeof holds])) return 0;
+  if (db.typeOf(key) === null || !holds(atMs, db.expiry(key) ?? Infinity)) return 0;
   expireAt(db, key, atMs, baseMs === 0);
   return 1;
 }

@@ -46,6 +46,7 @@ function encodingOf(db: Database, key: string, type: KeyType): string {
   if (type === 'stream') return 'stream';
   if (type === 'string') return stringEncoding(db.stringView(key));
   const collection = db.collection(key, type);
+  if (collection.fieldTimes !== null) return 'hashtable';
   if (type === 'list') return fitsOneNode(collection) ? 'listpack' : 'quicklist';
   if (type === 'set' && isCompact(collection, INTSET_ENTRIES_MAX, isInteger)) return 'intset';
   if (isCompact(collection, LISTPACK_ENTRIES_MAX[type], isShort)) return 'listpack';

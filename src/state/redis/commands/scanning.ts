@@ -1,7 +1,7 @@
 /** What several types have in common: cursors and random samples. */
 import { fail, integer, option, signedCount, syntaxError, type Args } from '../arguments.ts';
 import type { Database } from '../database.ts';
-import { Dictionary } from '../dictionary.ts';
+import type { Dictionary } from '../dictionary.ts';
 import { matchesGlob } from '../glob.ts';
 import { double, type Reply } from '../../../api/redis/reply.ts';
 import { MEMORY } from '../request-memory.ts';
@@ -43,17 +43,21 @@ export function matches(db: Database, pattern: string, text: string): boolean {
   return text === '' ? pattern === '' : matchesGlob(pattern, text, (steps) => db.work.charge(steps));
 }
 
+/** A dictionary, or a view of one that hides expired fields. */
+type Elements = Pick<Dictionary, 'collection' | 'size' | 'page' | 'collect' | 'collectAt'>;
+
 /** HSCAN, SSCAN and ZSCAN. `items` returns the reply's items for the entries of a page. */
-export function scanDictionary(
+export function scanDictionary<D extends Elements>(
   db: Database,
   args: Args,
-  type: 'hash' | 'set' | 'zset',
-  items: (entries: [string, string][], dictionary: Dictionary) => string[],
+  open: (db: Database, key: string) => D,
+  items: (entries: [string, string][], dictionary: D) => string[],
 ): Reply {
   const isValid = /^[+-]?\d+$|^$/.test(args[2]) && Math.abs(Number(args[2])) <= 2 ** 64;
   if (!isValid) fail('invalid cursor');
-  const dictionary = new Dictionary(db.collection(args[1], type));
+  const dictionary = open(db, args[1]);
   if (dictionary.size === 0) return ['0', []];
+  const { type } = dictionary.collection;
   const own = type === 'set' ? null : type === 'hash' ? 'novalues' : 'noscores';
   const { pattern, count, hasValues } = scanOptions(args, 3, own);
   const { entries, cursor } = dictionary.page(Math.abs(Number(args[2])), count);
@@ -65,7 +69,7 @@ export function scanDictionary(
 /** Returns random entries: up to `count` distinct ones or, for a negative count, exactly that many with repetition. */
 export function sample(
   db: Database,
-  dictionary: Dictionary,
+  dictionary: Elements,
   count: number,
   withValues = false,
 ): [string, string][] {
@@ -86,15 +90,19 @@ export function sample(
 }
 
 /** HRANDFIELD and ZRANDMEMBER. */
-export function randomEntries(db: Database, args: Args, type: 'hash' | 'zset'): Reply {
+export function randomEntries(
+  db: Database,
+  args: Args,
+  type: 'hash' | 'zset',
+  open: (db: Database, key: string) => Elements,
+): Reply {
   const keyword = type === 'hash' ? 'withvalues' : 'withscores';
-  const open = (): Dictionary => new Dictionary(db.collection(args[1], type));
-  if (args.length === 2) return sample(db, open(), 1)[0]?.[0] ?? null;
+  if (args.length === 2) return sample(db, open(db, args[1]), 1)[0]?.[0] ?? null;
   const count = signedCount(args[2]);
   const withValues = args.length > 3;
   if (args.length > 4 || (withValues && option(args[3]) !== keyword)) syntaxError();
   if (withValues && Math.abs(count) >= 2 ** 62) fail('value is out of range');
-  const entries = sample(db, open(), count, withValues);
+  const entries = sample(db, open(db, args[1]), count, withValues);
   if (!withValues) return entries.map(([key]) => key);
   return pairs(
     db,

@@ -48,7 +48,7 @@ export const setCommands: readonly Command[] = [
   write('spop', -2, 'fast random poll', 'waived', oneKey('RW access delete'), spop),
   read('srandmember', -2, 'slow random', oneKey('RO access'), srandmember),
   read('sscan', -3, 'slow random', oneKey('RO access'), (db, args) =>
-    scanDictionary(db, args, 'set', (entries, members) => membersOf(members, entries)),
+    scanDictionary(db, args, setAt, (entries, members) => membersOf(members, entries)),
   ),
   read('sintercard', -3, 'slow', countedKeys(1, 'RO access'), sintercard),
   ...Object.entries(operations).flatMap(([name, { combine, listed, stores }]) => [

@@ -1,4 +1,5 @@
 /** Commands for one sorted set. Every kind of range is first converted to ranks, without visiting the members in it. */
+import { Dictionary } from '../dictionary.ts';
 import { count, fail, float, indexRange, integer, option, syntaxError } from '../arguments.ts';
 import { arityError, type Args } from '../arguments.ts';
 import { fillSortedSet } from '../bulk.ts';
@@ -60,11 +61,15 @@ export const sortedSetCommands: readonly Command[] = [
     ),
   ]),
   ...multiPopCommands('zmpop', 'zset', ['min', 'max'], popPairs),
-  read('zrandmember', -2, 'slow random', oneKey('RO access'), (db, args) => randomEntries(db, args, 'zset')),
+  read('zrandmember', -2, 'slow random', oneKey('RO access'), (db, args) =>
+    randomEntries(db, args, 'zset', membersAt),
+  ),
   read('zscan', -3, 'slow random', oneKey('RO access'), (db, args) =>
-    scanDictionary(db, args, 'zset', scannedItems),
+    scanDictionary(db, args, membersAt, scannedItems),
   ),
 ];
+
+const membersAt = (db: Database, key: string): Dictionary => new Dictionary(db.collection(key, 'zset'));
 
 export const sortedSetAt = (db: Database, key: string): SortedSet =>
   new SortedSet(db.collection(key, 'zset'));

@@ -28,7 +28,12 @@ export class GeneratedRedisClients {
     this.#prng = createPrng(setting.prng.uint32());
     this.#active = setting.world.redisClients;
     for (let at = 0; at < this.#active; at++) {
-      const profile = { mistakes: 0.02, members: 200, memberBytes: at % 2 === 0 ? 70 : 0 };
+      const profile = {
+        mistakes: 0.02,
+        members: 200,
+        memberBytes: at % 2 === 0 ? 70 : 0,
+        hasShortTtls: true,
+      };
       this.#connect(`r${at}`, new RedisCommands(this.#prng, profile));
     }
   }

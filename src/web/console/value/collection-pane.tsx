@@ -7,7 +7,7 @@ import {
   type Commands,
   type RedisKey,
 } from '../../../api/collections/commands.ts';
-import { readBoundedPage, START, type Page } from '../../../api/collections/read.ts';
+import { readBoundedPage, START, withTimesOf, type Page } from '../../../api/collections/read.ts';
 import { countText } from '../../ui/figures.ts';
 import { Button, Dialog, Notice, Table, toast } from '../../ui/index.ts';
 import { isLeaderless } from '../api/cluster.ts';
@@ -18,7 +18,7 @@ import { ApiError, textOfError } from '../api/request.ts';
 import { rawOf } from '../keys/key-text.ts';
 import { ownChanges } from '../keys/own-changes.ts';
 import { useUnsaved } from '../shell/unsaved.ts';
-import { cellsOf, editableText, kinds, shownText, type Element } from './elements.ts';
+import { cellsOf, editableText, elementOf, kinds, shownText, type Element } from './elements.ts';
 import { JsonTokens } from './json-tokens.tsx';
 import type { OpenKey } from './open-key.ts';
 import { TextArea, useJsonCheck } from './value-input.tsx';
@@ -53,13 +53,15 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
   useEffect(() => {
     const end = new AbortController();
     const source = { ...(redisKeyOf(rawOf(open.key)) as RedisKey), type, send: readRedis(end.signal) };
-    readBoundedPage(source, cursor, PAGE_MAX).then(
-      (found) => {
-        setPage({ ...found, cursor, version });
-        setFault(null);
-      },
-      (error: unknown) => end.signal.aborted || setFault(error),
-    );
+    readBoundedPage(source, cursor, PAGE_MAX)
+      .then(async ({ rows, next }) => ({ rows: await withTimesOf(source, rows), next }))
+      .then(
+        (found) => {
+          setPage({ ...found, cursor, version });
+          setFault(null);
+        },
+        (error: unknown) => end.signal.aborted || setFault(error),
+      );
     return () => end.abort();
   }, [open, type, cursor, version]);
   const isOff = isLeaderless.value || !can('write', open.key);
@@ -72,6 +74,7 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
       {action}
     </Button>
   );
+  const elements = page?.rows.map((row, at) => elementOf(type, row, (Number(page.cursor) || 0) + at)) ?? [];
   const columns = [
     ...(kind.cursor === 'Index'
       ? [{ title: 'Index', isNumber: true, cell: ({ index }: Element) => countText(index) }]
@@ -84,6 +87,15 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
         </span>
       ),
     })),
+    ...(elements.some(({ expiresAtMs }) => expiresAtMs !== undefined)
+      ? [
+          {
+            title: 'Expires',
+            cell: ({ expiresAtMs }: Element) =>
+              expiresAtMs === undefined ? '' : new Date(expiresAtMs).toLocaleString(),
+          },
+        ]
+      : []),
     {
       title: 'Actions',
       isNumber: true,
@@ -124,7 +136,7 @@ export function CollectionPane({ open, type, entry: { version }, onEdit }: Colle
       <Table
         label="Elements"
         columns={columns}
-        rows={page?.rows.map((row, at) => ({ row, index: (Number(page.cursor) || 0) + at })) ?? []}
+        rows={elements}
         keyOf={({ index }) => index}
         empty={page === null ? 'Loading…' : 'No elements on this page.'}
       />

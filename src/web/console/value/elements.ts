@@ -8,7 +8,14 @@ import { isJson, layOut, type JsonToken } from './kinds.ts';
 export interface Element {
   readonly row: Row;
   readonly index: number;
+  /** Only for a field of a hash that expires. */
+  readonly expiresAtMs?: number;
 }
+
+export const elementOf = (type: CollectionType, row: Row, index: number): Element =>
+  type === 'hash' && row.length > 2
+    ? { row: row.slice(0, 2), index, expiresAtMs: Number(row[2]) }
+    : { row, index };
 
 export interface Kind {
   readonly title: string;
@@ -36,7 +43,11 @@ export const kinds: Readonly<Record<CollectionType, Kind>> = {
     columns: ['Field', 'Value'],
     isNamed: true,
     add: (key, row) => [['HSETNX', key, ...row]],
-    change: (key, _old, row) => [['HSET', key, ...row]],
+    change: (key, old, row) => [
+      old.expiresAtMs === undefined
+        ? ['HSET', key, ...row]
+        : ['HSETEX', key, 'KEEPTTL', 'FIELDS', '1', ...row],
+    ],
     remove: removeBy('HDEL'),
   },
   list: {

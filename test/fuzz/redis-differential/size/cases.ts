@@ -107,6 +107,16 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       'DUMP k; RESTORE out 0 $hash; HGETALL k; HKEYS k; HVALS k; HRANDFIELD k $h; HMGET k $many; COPY k out; HDEL k $many',
     ),
   },
+  'hash with expiring fields': {
+    fill: (size) =>
+      batches('HSETEX k PXAT 9000000000000 FIELDS 1000', size, (at) => [element(at), String(at)], 1_000),
+    probe: 'HLEN k',
+    constant: lines(`
+      HSETEX k EXAT 8000000000 FIELDS 1 f 1; HEXPIRE k 100000 FIELDS 1 f; HPEXPIRE k 100000000 FIELDS 1 f; HEXPIREAT k 8000000000 FIELDS 1 $e
+      HPEXPIREAT k 8000000000001 GT FIELDS 1 $e; HEXPIRETIME k FIELDS 1 $e; HPEXPIRETIME k FIELDS 1 $e; HPERSIST k FIELDS 1 f
+      HTTL k FIELDS 1 f; HPTTL k FIELDS 1 f; HINCRBY k $e 1; HGETEX k PERSIST FIELDS 1 $e; HGETDEL k FIELDS 1 f; HLEN k`),
+    linear: lines('DUMP k; HGETALL k; COPY k out; HDEL k $many'),
+  },
   set: {
     *fill(size) {
       yield* batches('SADD k', size, (at) => [element(at)]);

@@ -8,6 +8,7 @@ import {
   collectionId,
   collectionType,
   decodeRecord,
+  fieldTimesOf,
   recordLease,
   recordTimeBase,
   storedExpiryMs,
@@ -97,7 +98,7 @@ export class ChangeTracker {
   }
 
   #beforeRecordWrite(key: string, record: Uint8Array | null): void {
-    if (this.#add(key, record?.length))
+    if (this.#add(key, record?.length) && !this.feed.isRemovingFields)
       this.hasWrites ||= record !== null || this.machine.records.visible(key) !== undefined;
   }
 
@@ -137,6 +138,9 @@ export class ChangeTracker {
       if (left-- === 0 || this.#bytes >= 2 * BATCH.bytes) return;
       const isAbsolute = recordTimeBase(record) >= timeBase.wall && recordLease(record) === 0;
       if (canExpire(record) && !isAbsolute) this.#add(key, record.length);
+      // No page of the hash shows this change, so it cannot be patched.
+      if (fieldTimesOf(record)?.base === timeBase.elapsed && this.#add(key, record.length))
+        this.keys.set(key, null);
     }
     this.#retimeFrom = null;
   }

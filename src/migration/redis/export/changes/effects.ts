@@ -25,7 +25,7 @@ import {
   type Base,
   type ChangeTracker,
 } from './change-tracker.ts';
-import { patchDictionary, patchList, variadic } from './patches.ts';
+import { patchDictionary, patchHash, patchList, variadic } from './patches.ts';
 import { StreamPatch } from './stream-patch.ts';
 
 const oversized = (): ComparisonNeeded =>
@@ -141,7 +141,12 @@ class Effects {
         ? [['UNLINK', name], ...patch.create()]
         : (patch.update() ?? this.#contents(name, record));
     }
-    const patch = type === 'list' ? patchList(name, versions) : patchDictionary(name, type, versions);
+    const patch =
+      type === 'hash'
+        ? patchHash(name, versions, this.#changes.feed.fieldClock)
+        : type === 'list'
+          ? patchList(name, versions)
+          : patchDictionary(name, type, versions);
     return old === undefined ? [['UNLINK', name], ...patch] : patch;
   }
 

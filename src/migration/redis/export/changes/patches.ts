@@ -2,9 +2,11 @@
 import { randomUUID } from 'node:crypto';
 import { formatDouble } from '../../../../api/redis/numbers.ts';
 import type { Commands } from '../../../../api/collections/commands.ts';
+import { expiryCommands } from '../../../../api/collections/write.ts';
 import { Dictionary, HASH_BYTES } from '../../../../state/redis/dictionary.ts';
+import { BY_FIELD_TREE, ExpiringHash, type FieldClock } from '../../../../state/redis/expiring-hash.ts';
 import { decodeScore } from '../../../../state/redis/scores.ts';
-import { hunksOf, mapDiff, type Entry, type Hunk, type Versions } from './tree-diff.ts';
+import { hunksOf, mapDiff, type Entry, type Hunk, type MapDiff, type Versions } from './tree-diff.ts';
 
 /** Even, so that pairs stay together. */
 const ARGUMENTS_MAX = 2_000;
@@ -16,7 +18,6 @@ export const variadic = (head: readonly string[], args: readonly string[]): Comm
   );
 
 const DICTIONARIES = {
-  hash: { add: 'HSET', remove: 'HDEL', argsOf: (entry: Entry) => entry },
   set: { add: 'SADD', remove: 'SREM', argsOf: ([member]: Entry) => [member] },
   zset: {
     add: 'ZADD',
@@ -25,13 +26,41 @@ const DICTIONARIES = {
   },
 } as const;
 
+function dictionaryDiff(versions: Versions): MapDiff {
+  const sides = { before: new Dictionary(versions.before), after: new Dictionary(versions.after) };
+  return mapDiff(versions, 0, (name, side) => (sides[side].isHashed ? name.slice(HASH_BYTES) : name));
+}
+
 export function patchDictionary(key: string, type: keyof typeof DICTIONARIES, versions: Versions): Commands {
   const { add, remove, argsOf } = DICTIONARIES[type];
-  const sides = { before: new Dictionary(versions.before), after: new Dictionary(versions.after) };
-  const { written, removed } = mapDiff(versions, 0, (name, side) =>
-    sides[side].isHashed ? name.slice(HASH_BYTES) : name,
-  );
+  const { written, removed } = dictionaryDiff(versions);
   return [...variadic([add, key], written.flatMap<string>(argsOf)), ...variadic([remove, key], removed)];
+}
+
+/** A field with a new expiry time is written again, because it can have expired in Redis although kvraft renewed it in time. */
+export function patchHash(key: string, versions: Versions, clock: FieldClock): Commands {
+  const { written, removed } = dictionaryDiff(versions);
+  const [old, hash] = [new ExpiringHash(versions.before, clock), new ExpiringHash(versions.after, clock)];
+  const values = new Map<string, string | undefined>(written);
+  // With another shift, the same stored times have another meaning.
+  const isShifted = old.collection.fieldTimes?.shiftMs !== hash.collection.fieldTimes?.shiftMs;
+  const nameOf = (name: string): string => name.slice(HASH_BYTES);
+  const retimed = mapDiff(versions, BY_FIELD_TREE, nameOf);
+  const fields = retimed.written.map(([field]) => field).concat(retimed.removed);
+  const byField = versions.after.trees[BY_FIELD_TREE];
+  if (isShifted) byField?.scan(0, byField.count, false, (name) => fields.push(nameOf(name)));
+  for (const field of fields) if (!values.has(field)) values.set(field, hash.get(field));
+  const rows = [...values].flatMap(([field, value]) =>
+    value === undefined ? [] : [hash.rowOf(field, value)],
+  );
+  return [
+    ...variadic(
+      ['HSET', key],
+      rows.flatMap((row) => row.slice(0, 2)),
+    ),
+    ...variadic(['HDEL', key], removed),
+    ...expiryCommands(key, rows),
+  ];
 }
 
 /** Redis inserts and removes list elements only by value, so an element is first set to this one. */

@@ -109,6 +109,7 @@ function statsInfo({ setup }: RedisClient): Fields {
     rejected_connections: totals.connections - totals.admitted,
     ...{
       expired_keys: keys.expired,
+      expired_fields: keys.expiredFields,
       evicted_keys: keys.evicted,
       keyspace_hits: keys.hits,
       keyspace_misses: keys.misses,
@@ -140,8 +141,9 @@ function describeCalls({ received, rejected, failed, durationMs }: CommandStatis
 /** Omits the databases that are empty, or that the user cannot read completely. */
 function keyspaceInfo(view: ReadView): Fields {
   const lines: Record<string, string> = {};
-  for (const { database, keys, expiring, averageTtlMs } of view.redisDatabases())
-    lines[`db${database}`] = `keys=${keys},expires=${expiring},avg_ttl=${averageTtlMs}`;
+  for (const { database, keys, expiring, averageTtlMs, expiringHashes } of view.redisDatabases())
+    lines[`db${database}`] =
+      `keys=${keys},expires=${expiring},avg_ttl=${averageTtlMs},keys_with_volatile_items=${expiringHashes}`;
   return lines;
 }
 

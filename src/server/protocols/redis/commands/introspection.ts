@@ -16,8 +16,6 @@ const reasons = new Map(
     'functions are not supported: use EVAL': 'function fcall fcall_ro',
     'kvraft manages replication itself': 'replicaof slaveof psync',
     'it tests the internals of Redis': 'pfdebug pfselftest',
-    'hash fields cannot expire':
-      'hexpire hpexpire hexpireat hpexpireat hexpiretime hpexpiretime httl hpttl hpersist hgetex hsetex',
     'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',
     'use kvraft user and kvraft role': 'acl|setuser acl|deluser acl|load acl|save',
     'use LATENCY HISTORY': 'latency|graph',
