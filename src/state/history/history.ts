@@ -206,10 +206,11 @@ export class History {
       log.hide(this.version);
     }
     log.append(type, key, before, this);
-    if (takesVersion(type)) {
-      this.version++;
-      if (log === this.main && key !== '') this.quiet.changed(key, this.version, this.compactedTo);
-    }
+    if (takesVersion(type)) this.version++;
+    // A watch from any version of a transaction gets all its changes.
+    const revision = Math.max(this.version, this.transaction);
+    if (takesVersion(type) && log === this.main && key !== '')
+      this.quiet.changed(key, revision, this.compactedTo);
     if (!isBrief && (takesVersion(type) || name === 'purge')) {
       // A flush or an announcement has no key, and can hide keys of both shares.
       if (log === this.main) this.#lasting.main = this.version;
@@ -217,7 +218,7 @@ export class History {
     }
     if (name === 'flush' || (name === 'announcement' && before !== undefined)) {
       for (const each of [this.main, this.redis]) each.hide(this.version);
-      this.quiet.forgetBefore(this.version + 1);
+      this.quiet.forgetBefore(revision + 1);
     }
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { checkSaved, set } from '#test/support/state/kv.js';
+import { checkSaved, deleteFrom, set } from '#test/support/state/kv.js';
 import { Redis } from '#test/support/state/redis/redis.js';
 import { rangeOf } from '../../api/transaction.ts';
 import { createPrng } from '../../base/prng.ts';
@@ -72,5 +72,15 @@ test('a watch resumes from an expired version unless it has missed a change', ()
   store.client.do(store.nowMs, { op: 'delete', key: 'config/mode', version: later });
   expire();
   assert.equal(resume(later + 1), 'compacted');
+  put('pair/a');
+  put('pair/b');
+  store.client.do(store.nowMs, deleteFrom('pair/'));
+  assert.equal(machine.get('pair/a'), undefined);
+  const revision = machine.version;
+  expire();
+  assert.deepEqual(
+    [resume(revision, 'pair/a'), typeof resume(revision + 1, 'pair/a')],
+    ['compacted', 'number'],
+  );
   checkSaved(store.opened);
 });
