@@ -93,7 +93,7 @@ function* partsOf({
     isFirst,
     hasMore,
   });
-  for (const row of rowsOf(contents, clock)) {
+  for (const row of rowsOf(contents, clock, measuredEnd)) {
     const size = rowBytes(row);
     if (isPartFull(rows.length, bytes + size)) {
       yield [part(true), bytes];

@@ -9,7 +9,7 @@ import { invalid, type KvraftError } from '../../common/errors.ts';
 import type { Collection } from './collection.ts';
 import type { FieldClock } from './expiring-hash.ts';
 import { Stream } from './stream.ts';
-import { groupsOf, outlineOf, rowsOf } from './value-rows.ts';
+import { groupsOf, measuredEnd, outlineOf, rowsOf } from './value-rows.ts';
 
 /** Encoding this many bytes of small keys takes a few milliseconds. */
 const CHUNK_BYTES = 64 * 1024;
@@ -113,7 +113,7 @@ export class RdbEncoder {
     const isStream = outline.type === 'stream';
     this.#writer.beginKey(saved, saved.expiresAtMs, outline);
     const value = beginValue(output, outline);
-    for (const row of rowsOf(collection, saved.clock)) {
+    for (const row of rowsOf(collection, saved.clock, measuredEnd)) {
       if (isStream && !this.#hasForm && row.some(dependsOnForm)) throw notPortable(saved.name);
       value.add(row);
       yield;

@@ -11,6 +11,8 @@ import { formatId, ID_MAX, Stream, type Consumer, type Delivery, type Group } fr
 
 /** The number of elements that are read at once, and their size if all are of average size. */
 const CHUNK = { rows: 256, bytes: 256 * 1024 } as const;
+/** A smaller collection fits into memory whatever the sizes of its elements. */
+const SKEWED_BYTES_MIN = 16 * 1024 * 1024;
 
 export function outlineOf(value: string | Collection, clock: FieldClock): Outline {
   if (typeof value === 'string')
@@ -38,13 +40,29 @@ function versionFor(stream: Stream): number {
   return hasCounters ? VERSION.streamCounters : VERSION.streams;
 }
 
-export function* rowsOf(value: string | Collection, clock: FieldClock): Generator<Row, void> {
+/** The end of the elements from `from` on that fill a chunk, even if they are far above the average size. */
+export function measuredEnd({ trees: [tree], bytes }: Collection, from: number, to: number): number {
+  if (bytes <= SKEWED_BYTES_MIN) return to;
+  let [end, left] = [from, CHUNK.bytes];
+  tree.scan(from, to, false, (key, value) => (end++, (left -= key.length + value.length) > 0));
+  return end;
+}
+
+/** `endOf` can shorten a chunk. A command passes none, because its work is charged. */
+export function* rowsOf(
+  value: string | Collection,
+  clock: FieldClock,
+  endOf?: typeof measuredEnd,
+): Generator<Row, void> {
   if (typeof value === 'string') return yield [value];
   const { length, bytes } = value;
   const count = Math.min(CHUNK.rows, Math.ceil((CHUNK.bytes * length) / (bytes + 1)));
   if (value.fieldTimes !== null) return yield* new ExpiringHash(value, clock).rows(count);
-  for (let from = 0; from < length; from += count)
-    yield* elementRows(value, from, Math.min(length, from + count));
+  for (let from = 0, to: number; from < length; from = to) {
+    to = Math.min(length, from + count);
+    to = endOf?.(value, from, to) ?? to;
+    yield* elementRows(value, from, to);
+  }
   if (value.type === 'stream') yield* streamRows(new Stream(value));
 }
 
