@@ -35,7 +35,7 @@ export async function asDaemon(start: () => Promise<void>): Promise<void> {
   }
   const child = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
     detached: true,
-    stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
+    stdio: ['inherit', 'ignore', 'ignore', 'pipe'],
     env: { ...process.env, [VARIABLE]: '1' },
   });
   const exited = once(child, 'exit') as Promise<[code: number | null]>;

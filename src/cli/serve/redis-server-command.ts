@@ -1,7 +1,6 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { REDIS_VERSION } from '../../api/redis/request.ts';
-import { KvraftError } from '../../common/errors.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { imageLayout } from '../../operations/config/layout.ts';
 import type { Translation } from '../../operations/redis-server/translate.ts';
@@ -44,21 +43,18 @@ async function run(args: readonly string[], command: Command): Promise<void> {
   // Scripts read the version of Redis after `v=`.
   if (['-v', '-V', '--version'].includes(first))
     return console.log(`Redis server v=${REDIS_VERSION} kvraft=${programVersion}`);
-  const { translate } = await import('../../operations/redis-server/translate.ts');
-  const translation = translate(args, process.cwd(), imageLayout(process.env) !== null);
-  if (translation.writesBack) return runWriteBack(translation);
-  // Redis survives the first and the last. SIGUSR1, which log rotation sends to other servers, would open the debugger.
-  ignoreSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2']);
-  if (!translation.isDaemon) return serveRedis(translation);
-  if (first === '-' || args.at(-1) === '-')
-    throw new KvraftError(
-      'INVALID_CONFIG',
-      'a server in the background cannot read standard input: name a file, or remove --daemonize yes',
-    );
-  await asDaemon(() => serveRedis(translation));
+  const { asksForDaemon } = await import('../../operations/redis-server/syntax.ts');
+  const start = async (): Promise<void> => {
+    const { translate } = await import('../../operations/redis-server/translate.ts');
+    const translation = translate(args, process.cwd(), imageLayout(process.env) !== null);
+    await (translation.writesBack ? runWriteBack : serveRedis)(translation);
+  };
+  await (asksForDaemon(args) ? asDaemon(start) : start());
 }
 
 async function serveRedis(translation: Translation): Promise<void> {
+  // Redis survives the first and the last. SIGUSR1, which log rotation sends to other servers, would open the debugger.
+  ignoreSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2']);
   const { prepareRedis } = await import('../../operations/redis-server/serve-redis.ts');
   const { start, open } = await prepareRedis(translation);
   const { logLevel, logFile, directory } = translation;

@@ -57,6 +57,28 @@ export function parseFlags(args: readonly string[]): Directive[] {
   return parseLines(text, COMMAND_LINE);
 }
 
+function splitArguments(args: readonly string[]): {
+  file: string | null;
+  readsInput: boolean;
+  flags: Directive[];
+} {
+  const [first = '-'] = args;
+  const file = first.startsWith('-') ? null : first;
+  const others = args.filter((argument, at) => argument !== '-' || (at > 0 && at < args.length - 1));
+  return {
+    file,
+    readsInput: others.length < args.length,
+    flags: parseFlags(others.slice(file === null ? 0 : 1)),
+  };
+}
+
+/** Reads no file, because standard input can be read only once, and that is left to the server. */
+export function asksForDaemon(args: readonly string[]): boolean {
+  const { flags } = splitArguments(args);
+  const value = flags.findLast(({ name }) => name === 'daemonize')?.values[0];
+  return value?.toLowerCase() === 'yes' && !flags.some(({ name }) => name === 'write-back');
+}
+
 /** The files that match a pattern, in order. As in a shell, a wildcard does not match a leading dot. */
 function expand(pattern: string, directory: string): string[] {
   if (!/[*?[]/.test(pattern)) return [resolve(directory, pattern)];
@@ -111,14 +133,11 @@ export function readDirectives(
     if (depth === INCLUDE_DEPTH_MAX) throw refusal(directive, 'the files include each other');
     return linesOf(path).flatMap((each) => follow(each, depth + 1));
   };
-  const [first = '-'] = args;
-  const hasFile = !first.startsWith('-');
-  const isInput = (argument: string, at: number): boolean =>
-    argument === '-' && (at === 0 || at === args.length - 1);
+  const { file, readsInput, flags } = splitArguments(args);
   const directives = [
-    ...(hasFile ? linesOf(first) : []),
-    ...(args.some(isInput) ? readLines(STANDARD_INPUT) : []),
-    ...parseFlags(args.filter((argument, at) => !isInput(argument, at)).slice(hasFile ? 1 : 0)),
+    ...(file === null ? [] : linesOf(file)),
+    ...(readsInput ? readLines(STANDARD_INPUT) : []),
+    ...flags,
   ].flatMap((directive) => follow(directive, 0));
   return { directives, directory };
 }
