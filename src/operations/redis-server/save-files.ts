@@ -1,6 +1,6 @@
-/** Replaces Redis's files with a dump. Only files that kvraft has written are overwritten; all others move to `kvraft/replaced`. */
+/** Replaces Redis's files with a dump. Only files that kvraft has written are overwritten or deleted; all others move to `kvraft/replaced`. */
 import { renameSync, rmdirSync, statSync } from 'node:fs';
-import { chmod, chown, rename } from 'node:fs/promises';
+import { chmod, chown, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
@@ -9,6 +9,7 @@ import { warningForVersion, type RdbFormat } from '../../state/redis/rdb-encoder
 import { writeDump, type DumpJob } from './dump-writer.ts';
 import { entriesIn, stampsOf } from './redis-files.ts';
 import type { FileNames } from './settings.ts';
+import { redisRunningIn } from './surroundings.ts';
 import { invalid } from './syntax.ts';
 import type { Comparison, Volume } from './volume.ts';
 
@@ -46,12 +47,11 @@ export async function saveFiles(
     const staged = written.map((name) => ({ name, hash, stamp: '' }));
     const isWriteBack = before.every(({ name }) => own.includes(name));
     volume.updateRecord({ files: [...before, ...staged], isWriteBack, version: null });
-    const replaced = entriesIn(directory, names).filter(
-      (name) => !own.includes(name) || !written.includes(name),
-    );
+    const replaced = entriesIn(directory, names).filter((name) => !own.includes(name));
     const archive = replaced.length === 0 ? null : archiveFiles(volume, replaced);
     // Freeing the blocks of a large file would stall the event loop.
     for (const name of written) await rename(join(staging, name), join(directory, name));
+    for (const name of own) if (!written.includes(name)) await rm(join(directory, name));
     nodeVfs.syncDirectory(directory);
     const { version, totals } = dump;
     const files = written.map((name) => ({ name, hash, ...stampsOf(join(directory, name)) }));
@@ -78,6 +78,11 @@ async function checkFiles(
     throw invalid(
       `Redis has changed ${changed.join(', ')} since kvraft last loaded or wrote its files, so they can be newer than kvraft's data. ` +
         `To load them, restart kvraft. To replace them, stop Redis, and run kvraft redis-server --write-back --use-data ${choice}`,
+    );
+  const redis = redisRunningIn(volume.directory);
+  if (redis !== null && !choices.includes(choice))
+    throw invalid(
+      `Redis is running in ${volume.directory} as process ${redis}, and can be using these files: stop it, or give kvraft a directory of its own`,
     );
   if (restored.length > 0 && policy.isAutomatic)
     throw invalid(

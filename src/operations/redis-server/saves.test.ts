@@ -101,6 +101,26 @@ test('an append-only file is brought up to date without rules, hourly and at a s
   assert.equal(read('appendonly.aof'), 'version 2');
 });
 
+test('rewrites without an append-only file leave no copies behind, and do not pass for a BGSAVE', async (t) => {
+  const { state, saves, replaced, read } = await stage(t);
+  for (let count = 0; count < 2; count++) {
+    const lastSaveS = saves.lastSaveS;
+    state.nowMs += 5_000;
+    const [rewrite, snapshot] = [saves.save('rewrite'), saves.save('bgsave')];
+    assert.deepEqual([await rewrite, saves.lastSaveS], ['', lastSaveS]);
+    assert.deepEqual([await snapshot, saves.lastSaveS], ['', lastSaveS + 5]);
+  }
+  assert.deepEqual(replaced(), ['original']);
+  assert.throws(() => read('appendonly.aof'), /ENOENT/);
+});
+
+test('the rules wait longer after each failure', async (t) => {
+  const { state, saves, pass } = await stage(t, '--save', '1 1');
+  Object.assign(state, { version: 1, freeBytes: 0 });
+  for (let seconds = 0; seconds < 100; seconds++) await pass(1_000);
+  assert.equal(saves.info['rdb_saves'], 5);
+});
+
 test('a save that would take too much of the disk is a problem, until one succeeds', async (t) => {
   const { state, saves, logger, pass, read } = await stage(t, '--save', '1 1');
   Object.assign(state, { version: 1, freeBytes: 219 });

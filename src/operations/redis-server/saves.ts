@@ -24,7 +24,8 @@ import type { Volume } from './volume.ts';
 const CHECK_EVERY_MS = 500;
 /** After a save, the rules wait this many times as long as it took, so that large dumps do not follow each other without a break. */
 const BREAK_FACTOR = 4;
-const RETRY_MS = 5_000;
+/** The rules wait this long after a failure, and twice as long after each further one. */
+const RETRY_MS = { first: 5_000, max: 600_000 } as const;
 /** For a server that has an append-only file instead of rules, so that a job which copies that file does not get the same data forever. */
 const APPEND_ONLY_RULES: readonly SaveRule[] = [{ seconds: 3_600, changes: 1 }];
 
@@ -216,7 +217,9 @@ export class Saves implements Snapshots {
     this.#abort(({ kind }) => kind !== 'stop');
     await Promise.allSettled([this.#last]);
     const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
-    const isDue = this.#appliedRules.length > 0 && (this.#changes > 0 || !exists);
+    // Beside an append-only file, Redis's own snapshot can be of any age.
+    const isOld = !exists || (this.#isAppendOnly && this.#rules.length > 0 && !volume.record.isWriteBack);
+    const isDue = this.#appliedRules.length > 0 && (this.#changes > 0 || isOld);
     if (mode === 'nosave' || (mode === 'default' && !isDue)) return true;
     return (await this.save(mode === 'save' ? 'save' : 'stop')) === '';
   }
@@ -271,14 +274,15 @@ export class Saves implements Snapshots {
       });
       this.#savedVersion = version;
       this.#savedMs = clock.monotonicMs();
-      this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
+      // A script that waits for its BGSAVE must not take an earlier save for it.
+      if (run.kind === 'bgsave' || !this.isBusy) this.lastSaveS = Math.floor(clock.wallMs() / 1_000);
       this.#outcomesOf(run).end(true);
       logger.succeeded('redis-dump');
       logger.info({}, summary);
       for (const warning of warnings) logger.warn({}, warning);
       return { summary, warnings };
     } catch (error) {
-      breakMsMin = RETRY_MS;
+      breakMsMin = Math.min(RETRY_MS.max, RETRY_MS.first * 2 ** this.#outcomesOf(run).consecutiveFailures);
       if (signal.aborted) throw new KvraftError('ABORTED', 'the save was cancelled');
       this.#outcomesOf(run).end(false);
       logger.failed('redis-dump', 'the snapshot was not saved', { error: messageOf(error) });
