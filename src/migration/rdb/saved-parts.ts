@@ -9,7 +9,7 @@ import { collectionType, rawValue, storedExpiryMs } from '../../state/format/rec
 import { namespaces } from '../../state/format/namespaces.ts';
 import type { Collection } from '../../state/redis/collection.ts';
 import { wallTimeAt, type SavedValue } from '../../state/redis/rdb-encoder.ts';
-import { rowsOf } from '../../state/redis/value-rows.ts';
+import { measuredEnd, rowsOf } from '../../state/redis/value-rows.ts';
 import { SavedCollections } from '../../backup/saved-collections.ts';
 
 /** A backup, such as a `BackupFile`. */
