@@ -77,6 +77,7 @@ const uses = {
     '(api)',
     'api/collections/',
     'api/export/',
+    'api/http/rules.ts',
     'api/session-keys.ts',
     '../docs/bull-board.md',
   ],
@@ -171,13 +172,13 @@ const openToProtocols = {
   state: [
     ...['commands', 'format/change-event', 'format/records', 'format/expiry', 'format/key-sizes'],
     ...['keys/range', 'past/key-changes', 'txn/select-keys', 'access/access', 'access/permissions'],
-    ...['backup/format', 'backup/writer'],
+    ...['access/key-patterns', 'backup/format', 'backup/writer'],
     ...[
       'redis/table',
       'redis/command',
       'redis/command-names',
       'redis/arguments',
-      'redis/glob',
+      'redis/descriptions',
       'redis/pubsub',
     ],
     ...['redis/dry-run', 'redis/flags', 'redis/key-spec', 'redis/port-commands', 'redis/cursors/format'],

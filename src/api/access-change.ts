@@ -26,10 +26,15 @@ export interface Grants {
   readonly allow?: readonly string[];
   /**
    * The role's users must call these Redis commands by other names, on a Redis port and in scripts. The names are lower-case byte strings.
-   * They serve as secrets, so no listing has them. From release 6.
+   * They serve as secrets, so no listing has them, and a change that omits them keeps them. From release 6.
    */
   readonly rename?: readonly (readonly [command: string, name: string])[];
+  /** Redis's ACL rules for keys, channels and commands, as byte strings. See `isRule`. From release 6. */
+  readonly rules?: readonly string[];
 }
+
+/** The role that holds the rules of a user of ACL SETUSER or of a `redis.conf`. */
+export const ruleRoleOf = (user: string): string => `redis-acl/${user}`;
 
 /** The keys from `start` (inclusive) to `end` (exclusive). A null `end` means no upper bound. */
 export interface KeyRange {
@@ -59,6 +64,10 @@ type PlainChange =
       readonly roles?: readonly string[];
       /** Null removes the password, which disables password login. */
       readonly password?: PasswordHash | null;
+      /** A disabled user cannot log in. From release 6. */
+      readonly isOff?: boolean;
+      /** Sets the role `ruleRoleOf(user)` to exactly these rules, in the same step. From release 6. */
+      readonly rules?: readonly string[];
     }
   | { readonly action: 'remove-user'; readonly user: string }
   | { readonly action: 'set-role'; readonly role: string; readonly grants: Grants }
@@ -128,10 +137,21 @@ export function excessOf(change: AccessChange): KvraftError | null {
   return null;
 }
 
+const rulesIn = (change: AccessChange): readonly string[] =>
+  (change.action === 'set-role' ? change.grants.rules : change.action === 'set-user' ? change.rules : []) ??
+  [];
+
+/** A rule for a prefix of the greatest length has this many more bytes, as in `%R~prefix*`. */
+const RULE_SIGN_BYTES_MAX = 4;
+
 function* sizesOf(change: AccessChange): Generator<readonly [what: string, size: number, max: number]> {
   const bounds = isQuotaChange(change) ? [change.prefix] : [];
   if (change.action === 'set-user')
     yield ['roles for one user', change.roles?.length ?? 0, limits.userRolesMax];
+  const rules = rulesIn(change);
+  yield ['rules in one role', rules.length, limits.roleRulesMax];
+  for (const rule of rules)
+    yield ['bytes in a rule', rule.length, limits.prefixBytesMax + RULE_SIGN_BYTES_MAX];
   if (change.action === 'set-role') {
     const { grants } = change;
     for (const right of ['read', 'write', 'manage'] as const) {
@@ -157,8 +177,9 @@ const capacities: { readonly [Action in AccessChange['action']]?: readonly [what
 };
 
 /** The error for a change that the state machine answered with `too-large`. */
-export function capacityError({ action }: AccessChange): KvraftError {
-  const capacity = capacities[action];
+export function capacityError(change: AccessChange): KvraftError {
+  // A user with rules needs a role, of which there can be fewer.
+  const capacity = capacities[rulesIn(change).length > 0 ? 'set-role' : change.action];
   assert(capacity !== undefined, 'only a change that adds something can exceed a capacity');
   return new KvraftError('TOO_LARGE', `too many ${capacity[0]}: the limit is ${capacity[1]}`);
 }
@@ -256,6 +277,19 @@ const isRange = hasFields({
 const isRenaming: Check = (value) =>
   Array.isArray(value) && value.length === 2 && isCommandName(value[0]) && isPrefix(value[1]);
 
+/** The stored form of a rule: `~`, `%R~`, `%W~` or `&` with a pattern, or `+` or `-` with a command or an `@category` in lower case. */
+export const isRule = (value: unknown): value is string =>
+  typeof value === 'string' && /^(?:(?:~|%[RW]~|&)[\0-\xff]*|[+-][!-@[-~]+)$/.test(value);
+
+export const isCommandRule = (rule: string): boolean => rule.startsWith('+') || rule.startsWith('-');
+
+const isRules = isOptional(
+  isList(
+    (value) => isRule(value) && value.length <= limits.prefixBytesMax + RULE_SIGN_BYTES_MAX,
+    limits.roleRulesMax,
+  ),
+);
+
 export const isGrants: Check = hasFields({
   read: isPrefixes,
   write: isPrefixes,
@@ -265,6 +299,7 @@ export const isGrants: Check = hasFields({
   deny: isOptional(isList(isCommandName, limits.roleCommandsMax)),
   allow: isOptional(isList(isCommandName, limits.roleCommandsMax)),
   rename: isOptional(isList(isRenaming, limits.roleCommandsMax)),
+  rules: isRules,
 });
 
 const hasPasswordFields = hasFields({
@@ -287,6 +322,8 @@ const fieldsOf: { readonly [Action in AccessChange['action']]: Readonly<Record<s
     when: isOptional((value) => value === 'absent' || value === 'present'),
     roles: isOptional(isList(isAccessName, limits.userRolesMax)),
     password: isOptional(isNullOr(isPasswordHash)),
+    isOff: isOptional((value) => typeof value === 'boolean'),
+    rules: isRules,
     version,
   },
   'remove-user': { user: isAccessName, version },

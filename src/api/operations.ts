@@ -376,8 +376,10 @@ export function needOfChange(change: AccessChange): Need | null {
     case 'set-alarm':
       return need('changing an alarm', 'alarms');
     case 'set-user':
+      if ((change.rules ?? change.isOff) !== undefined) return need('a user with ACL rules', 'aclRules');
       return change.password?.input === undefined ? null : need('this form of passwords', 'passwordSets');
     case 'set-role':
+      if (change.grants.rules !== undefined) return need('a role with ACL rules', 'aclRules');
       if (change.grants.rename !== undefined) return need('renaming commands', 'renamedCommands');
       if (change.grants.allow !== undefined) return need('allowing commands', 'allowedCommands');
       if (change.grants.backup === true) return need('the backup permission', 'backupPermission');

@@ -11,6 +11,7 @@ import {
   checkedName,
   checkedPassword,
   checkedRole,
+  checkedRule,
   checkedTokenId,
   checkedQuota,
   serversTooOld,
@@ -148,6 +149,7 @@ function grantsOf({
   backup = false,
   deny = [],
   allow = [],
+  rules = [],
 }: RoleOptions): Grants {
   if (typeof backup !== 'boolean') throw invalid('backup must be true or false');
   const prefixes = (given: readonly Bytes[], what: string): string[] =>
@@ -161,6 +163,9 @@ function grantsOf({
     ...(backup && { backup }),
     ...(denied.size > 0 && { deny: [...denied] }),
     ...(allowed.size > 0 && { allow: [...allowed] }),
+    ...(listOf(rules, 'rules').length > 0 && {
+      rules: rules.map((rule) => checkedRule(bytesText(rule, 'a rule'))),
+    }),
   };
 }
 
@@ -182,6 +187,8 @@ const roleOf = ({
   backup,
   deny,
   allow,
+  rules,
+  renamed,
 }: AccessPage['roles'][number]): RoleInfo => ({
   name,
   read: read.map(shownBytes),
@@ -191,6 +198,8 @@ const roleOf = ({
   ...(backup && { backup }),
   ...(deny && { deny }),
   ...(allow && { allow }),
+  ...(rules && { rules: rules.map(shownBytes) }),
+  ...(renamed && { renamed }),
 });
 
 const rangeOf = ({ right, start, end }: RangeGrant): RangeInfo => ({

@@ -40,6 +40,11 @@ export interface RoleOptions extends CallOptions, Grants {
    * Requires cluster version 6.
    */
   readonly allow?: readonly string[];
+  /**
+   * Redis's ACL rules for keys, channels and commands, such as `~app:*`, `%R~config:?`, `&news:*`, `+@read` or `-keys`. A key pattern
+   * applies in every Redis database. Requires cluster version 6.
+   */
+  readonly rules?: readonly Bytes[];
 }
 
 export interface TokenOptions extends CallOptions {
@@ -75,8 +80,10 @@ export interface UserInfo {
   readonly name: string;
   readonly roles: readonly string[];
   readonly hasPassword: boolean;
-  /** Present for a user of `kvraft redis-server` with the rule `nopass`. */
+  /** Present for a user with the ACL rule `nopass`. */
   readonly acceptsAnyPassword?: true;
+  /** Present for a user with the ACL rule `off`, who cannot log in. */
+  readonly isOff?: true;
   readonly tokens: readonly TokenInfo[];
 }
 
@@ -90,6 +97,10 @@ export interface RoleInfo extends Required<Grants> {
   readonly deny?: readonly string[];
   /** The administrative Redis commands that the role allows, if any. */
   readonly allow?: readonly string[];
+  /** The role's ACL rules, if any. */
+  readonly rules?: readonly Bytes[];
+  /** The Redis commands that the role renames, if any. `setRole` keeps their names. */
+  readonly renamed?: readonly string[];
 }
 
 /** A permission on the keys from `start` (inclusive) to `end` (exclusive). An `end` of `null` means no upper bound. */

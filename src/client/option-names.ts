@@ -53,6 +53,7 @@ export const optionNames = {
     backup: true,
     deny: true,
     allow: true,
+    rules: true,
   }),
   quota: names<QuotaOptions>({
     ...call,

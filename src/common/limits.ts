@@ -89,6 +89,7 @@ export const limits = {
   roleRangesMax: 1_000,
   /** The limit on a role's Redis commands, separately for the denied, allowed and renamed ones. */
   roleCommandsMax: 500,
+  roleRulesMax: 1_000,
   nameCharsMax: 128,
   /** Stored with leases, so lowering it would invalidate old log entries. */
   clientNameCharsMax: 128,

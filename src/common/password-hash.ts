@@ -8,29 +8,41 @@ export interface PasswordHash {
   readonly hash: string;
   /** The scrypt parameters: cost, block size, parallelization. */
   readonly cost: readonly [n: number, r: number, p: number];
-  /** What scrypt receives instead of the password: its SHA-256 digest in hexadecimal, or nothing, so that any password matches. From release 6. */
+  /** With `sha256`, scrypt receives the password's digest in hexadecimal. With `none`, any password matches on a Redis port. From release 6. */
   readonly input?: 'sha256' | 'none';
   /** With `sha256`: the hashes of further passwords. They share the salt, so a login takes one computation. */
   readonly others?: readonly string[];
 }
 
-/** One password, or those of a Redis user: their SHA-256 digests in hexadecimal, or any password. */
-export type Passwords =
-  | string
-  | { readonly input: 'sha256'; readonly digests: readonly string[] }
-  | { readonly input: 'none' };
+/** Stands for the hash in a set without passwords, and in one that accepts any. */
+const NO_HASH = '-';
+
+/** The hashes of the single passwords. */
+export const hashesOf = (password: PasswordHash | null): readonly string[] =>
+  password === null || password.hash === NO_HASH ? [] : [password.hash, ...(password.others ?? [])];
+
+/** The stored form of the passwords of a user with ACL rules: the hashes of their digests with this salt, or any password. */
+export function passwordSetOf(salt: string, hashes: readonly string[] | 'any'): PasswordHash {
+  if (hashes === 'any') return { salt, hash: NO_HASH, cost: COST, input: 'none' };
+  const [hash = NO_HASH, ...others] = hashes;
+  return { salt, hash, cost: COST, input: 'sha256', ...(others.length > 0 && { others }) };
+}
+
+/** A text that differs for any two sets of passwords, or salts. */
+export const identityOf = (password: PasswordHash | null): string =>
+  JSON.stringify([password?.salt, password?.hash, password?.input, password?.others]);
 
 export const sha256Of = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 /** The text that a `PasswordHasher` must check for a login with this password. */
 export function inputOf(password: string, hash: PasswordHash | null): string {
-  if (hash?.input === undefined) return password.normalize('NFC');
-  return hash.input === 'sha256' ? sha256Of(password) : '';
+  return hash?.input === 'sha256' ? sha256Of(password) : password.normalize('NFC');
 }
 
 /** How a server hashes and checks passwords. Both methods call back in a later turn, with null if the computation failed. */
 export interface PasswordHasher {
-  hash(password: string, done: (hash: PasswordHash | null) => void): void;
+  /** The default salt is a new one. */
+  hash(password: string, done: (hash: PasswordHash | null) => void, salt?: Buffer): void;
   check(password: string, hash: PasswordHash, done: (matches: boolean | null) => void): void;
 }
 
@@ -59,21 +71,16 @@ const derive = oneAtATime(
     }),
 );
 
-/** Hashes passwords in a client; servers use `PasswordThread`. */
+/** Hashes a password in a client; servers use `PasswordThread`. */
 export async function hashPassword(
-  passwords: Passwords,
+  password: string,
   salt: Buffer = randomBytes(SALT_BYTES),
 ): Promise<PasswordHash> {
-  const common = { salt: salt.toString('base64'), hash: '', cost: COST };
-  if (typeof passwords === 'string') return { ...common, hash: await derive(passwords, salt) };
-  const inputs = passwords.input === 'none' ? [''] : passwords.digests.toSorted();
-  const [hash = '', ...others] = await Promise.all(inputs.map((input) => derive(input, salt)));
-  return { ...common, hash, input: passwords.input, ...(others.length > 0 && { others }) };
+  return { salt: salt.toString('base64'), hash: await derive(password, salt), cost: COST };
 }
 
-/** Whether a stored hash accepts exactly these passwords. */
-export async function isHashOf(passwords: Passwords, stored: PasswordHash): Promise<boolean> {
-  const textOf = ({ hash, cost, input, others }: PasswordHash): string =>
-    JSON.stringify([hash, cost, input, others]);
-  return textOf(await hashPassword(passwords, Buffer.from(stored.salt, 'base64'))) === textOf(stored);
+/** Whether a stored hash is that of exactly this password. */
+export async function isHashOf(password: string, stored: PasswordHash): Promise<boolean> {
+  const own = await hashPassword(password, Buffer.from(stored.salt, 'base64'));
+  return identityOf(own) === identityOf(stored) && String(own.cost) === String(stored.cost);
 }

@@ -185,6 +185,8 @@ const FEATURES = {
   passwordSets: 6,
   /** A role can rename Redis commands. */
   renamedCommands: 6,
+  /** A role can have Redis's ACL rules, and a user can be disabled. */
+  aclRules: 6,
   /** The leader limits the size of caches while the disks are short of space. */
   diskEviction: 6,
   /** A quota can turn the history of its keys' values off. */

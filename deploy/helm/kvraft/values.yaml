@@ -84,6 +84,7 @@ auth:
   # A Secret with the password of each user, under the user's name.
   secretName: ''
   # For example, shop: { read: [config/], write: [sessions/], deny: [flushall] }, or offsite: { backup: true }
+  # A role can also allow administrative Redis commands, and have ACL rules: { allow: [latency], rules: ['~app:*', +@read] }
   roles: {}
   # For example, shop: { roles: [shop] }. A user with password: false logs in with a token or a certificate.
   users: {}

@@ -10,6 +10,8 @@ export interface Grant {
   readonly start?: string;
   /** Null if the range has no upper bound. */
   readonly end?: string | null;
+  /** True if a pattern restricts the permission to some of these keys. */
+  readonly isPartial?: boolean;
 }
 
 /** The current user, as reported by the server. */
@@ -43,8 +45,10 @@ export interface User {
   readonly name: string;
   readonly roles: readonly string[];
   readonly hasPassword: boolean;
-  /** True for a user of `kvraft redis-server` with the rule `nopass`. */
+  /** True for a user with the ACL rule `nopass`. */
   readonly acceptsAnyPassword?: boolean | undefined;
+  /** True for a user with the ACL rule `off`, who cannot log in. */
+  readonly isOff?: boolean | undefined;
   readonly tokens: readonly Token[];
 }
 
@@ -67,10 +71,14 @@ export interface Grants {
   readonly deny?: readonly string[] | undefined;
   /** The administrative Redis commands that the role's users can run. */
   readonly allow?: readonly string[] | undefined;
+  /** Redis's ACL rules for keys, channels and commands. Their patterns are percent-encoded. */
+  readonly rules?: readonly string[] | undefined;
 }
 
 export interface Role extends Grants {
   readonly name: string;
+  /** The Redis commands that the role renames. A change of the role keeps their names. */
+  readonly renamed?: readonly string[] | undefined;
 }
 
 export interface Usage {

@@ -12,6 +12,9 @@ export const REDIS_VERSION = '7.2.0';
 /** All Redis keys have this prefix in the store. */
 export const REDIS_PREFIX = 'redis/';
 
+/** Permissions, rate quotas and audit rules treat a channel as a key with this prefix. */
+export const CHANNELS_PREFIX = `${REDIS_PREFIX}channels/`;
+
 const newPrefix = (database: number): string => `${REDIS_PREFIX}${database}/`;
 const DEFAULT_PREFIXES = databaseNumbers(DEFAULT_DATABASES).map(newPrefix);
 

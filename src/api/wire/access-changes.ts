@@ -7,6 +7,7 @@ import {
   capacityError,
   isAccessName,
   isCommandName,
+  isRule,
   isTokenLabel,
   type AccessChange,
   type QuotaLimits,
@@ -39,6 +40,17 @@ export function checkedCommand(name: unknown): string {
     stored.startsWith('@')
       ? `a role cannot name the category ${quoted(name)}: name its commands, which ACL CAT lists`
       : `invalid command name ${quoted(name)}: name one Redis command, such as flushall or config|set`,
+  );
+}
+
+/** Returns the stored form of an ACL rule for keys, channels or commands. The error omits the rule, which could be a password. */
+export function checkedRule(rule: string): string {
+  const stored = /^[+-]/.test(rule)
+    ? rule.toLowerCase()
+    : rule.replace(/^%(rw|wr)~/i, '~').replace(/^%[rw]~/, (sign) => sign.toUpperCase());
+  if (isRule(stored)) return stored;
+  throw invalid(
+    'invalid rule: use ~pattern, %R~pattern or %W~pattern for keys, &pattern for channels, and + or - with a command or an @category',
   );
 }
 
@@ -103,8 +115,8 @@ function notApplied(change: AccessChange): KvraftError {
   const need = change.action === 'set-role' ? null : needOfChange(change);
   if (need !== null) return serversTooOld(need.name, need.release);
   const otherwise =
-    change.action === 'set-role' && change.grants.allow !== undefined
-      ? `; or the servers are older than ${versionFor(releaseOf('allowedCommands'))}, and cannot allow commands`
+    change.action === 'set-role' && (change.grants.allow ?? change.grants.rules) !== undefined
+      ? `; or the servers are older than ${versionFor(releaseOf('allowedCommands'))}, and support neither allowed commands nor rules`
       : '';
   return invalid(
     `this change would leave no administrator: first give a user the admin role, or another role that can manage all keys${otherwise}`,

@@ -32,11 +32,14 @@ export interface ShownUser {
   readonly roles: readonly string[];
   readonly hasPassword: boolean;
   readonly acceptsAnyPassword?: true;
+  readonly isOff?: true;
   readonly tokens: readonly ShownToken[];
 }
 
 export interface ShownRole extends Omit<Grants, 'rename'> {
   readonly name: string;
+  /** The original names of the commands that the role renames. */
+  readonly renamed?: readonly string[];
 }
 
 /** The users, roles and quotas that a server reports as JSON. It contains no password or token hashes. */

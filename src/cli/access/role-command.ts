@@ -16,6 +16,7 @@ interface SetOptions {
   readonly backup?: boolean;
   readonly deny?: readonly string[];
   readonly allow?: readonly string[];
+  readonly rule?: readonly string[];
 }
 
 export function registerRole(program: Command, session: ClientSession): void {
@@ -42,6 +43,7 @@ export function registerRole(program: Command, session: ClientSession): void {
       collect,
     )
     .option('--allow <command>', 'allow this administrative Redis command, such as latency', collect)
+    .option('--rule <rule>', 'add a Redis ACL rule for keys, channels or commands, in all databases', collect)
     .addOption(
       databaseOption('apply --read and --write to the names in this Redis database').conflicts('manage'),
     )
@@ -55,18 +57,19 @@ Examples:
   kvraft role set app --read config/ --write sessions/
   kvraft role set mailer --db 0 --write bull:mail:
   kvraft role set queues --write redis/ --deny flushall --deny keys
+  kvraft role set reports --rule '%R~*:totals' --rule +@read --rule=-keys
   kvraft role set backup --backup`,
     )
     .action(
       (
         name: string,
-        { read = [], write = [], manage = [], backup = false, deny = [], allow = [] }: SetOptions,
+        { read = [], write = [], manage = [], backup = false, deny = [], allow = [], rule = [] }: SetOptions,
         command: Command,
       ) =>
         runOnKeys(session, command, async ({ access }, signal, keys) => {
           const stored = (prefixes: readonly string[]): string[] => prefixes.map((each) => keys.prefix(each));
           const grants = { read: stored(read), write: stored(write), manage: stored(manage) };
-          await access.setRole(name, { ...grants, backup, deny, allow, signal });
+          await access.setRole(name, { ...grants, backup, deny, allow, rules: rule, signal });
           await session.write('OK\n');
           await keys.hint();
         }),
@@ -122,31 +125,27 @@ function withinDatabase({ ranges = [], ...role }: RoleInfo, naming: KeyNaming): 
   };
 }
 
-/** The columns for ranges, backups and commands appear only if a role uses them. */
+/** The columns that appear only if a role uses them. A cell is undefined for a role that does not. */
+const OPTIONAL_COLUMNS: Readonly<Record<string, (role: RoleInfo) => string | undefined>> = {
+  ranges: ({ ranges }) => ranges?.map(rangeText).join(', '),
+  backup: ({ backup }) => backup && 'yes',
+  deny: ({ deny }) => deny?.join(' '),
+  allow: ({ allow }) => allow?.join(' '),
+  rules: ({ rules }) => rules?.map((rule) => lineText(Buffer.from(rule))).join(' '),
+  renamed: ({ renamed }) => renamed?.join(' '),
+};
+
 function roleTable(roles: readonly RoleInfo[]): string {
-  const hasRanges = roles.some(({ ranges }) => ranges !== undefined);
-  const hasBackup = roles.some(({ backup }) => backup);
-  const hasDenials = roles.some(({ deny }) => deny !== undefined);
-  const hasAllowed = roles.some(({ allow }) => allow !== undefined);
-  const heads = [
-    'role',
-    'read',
-    'write',
-    'manage',
-    ...(hasRanges ? ['ranges'] : []),
-    ...(hasBackup ? ['backup'] : []),
-    ...(hasDenials ? ['deny'] : []),
-    ...(hasAllowed ? ['allow'] : []),
-  ];
-  const rows = roles.map(({ name, read, write, manage, ranges = [], backup, deny = [], allow = [] }) => [
-    name,
-    ...[read, write, manage].map((prefixes) => prefixes.map(prefixText).join(' ') || '-'),
-    ...(hasRanges ? [ranges.map(rangeText).join(', ') || '-'] : []),
-    ...(hasBackup ? [backup || manage.includes('') ? 'yes' : '-'] : []),
-    ...(hasDenials ? [deny.join(' ') || '-'] : []),
-    ...(hasAllowed ? [allow.join(' ') || '-'] : []),
+  const columns = Object.entries(OPTIONAL_COLUMNS).filter(([, cell]) =>
+    roles.some((role) => cell(role) !== undefined),
+  );
+  const rows = roles.map((role) => [
+    role.name,
+    ...[role.read, role.write, role.manage].map((prefixes) => prefixes.map(prefixText).join(' ') || '-'),
+    // An administrator can always take backups.
+    ...columns.map(([, cell]) => cell(role.manage.includes('') ? { ...role, backup: true } : role) || '-'),
   ]);
-  return tableOf([heads, ...rows]);
+  return tableOf([['role', 'read', 'write', 'manage', ...columns.map(([head]) => head)], ...rows]);
 }
 
 const rangeText = ({ right, start, end }: RangeInfo): string => {
@@ -158,7 +157,18 @@ const keyText = (key: Bytes): string => (key === '' ? 'the first key' : lineText
 
 const prefixText = (prefix: Bytes): string => (prefix === '' ? 'everything' : lineText(Buffer.from(prefix)));
 
-const roleJson = ({ name, read, write, manage, ranges, backup, deny, allow }: RoleInfo): object => ({
+const roleJson = ({
+  name,
+  read,
+  write,
+  manage,
+  ranges,
+  backup,
+  deny,
+  allow,
+  rules,
+  renamed,
+}: RoleInfo): object => ({
   name,
   read: read.map(prefixJson),
   write: write.map(prefixJson),
@@ -167,6 +177,8 @@ const roleJson = ({ name, read, write, manage, ranges, backup, deny, allow }: Ro
   ...(backup && { backup }),
   ...(deny && { deny }),
   ...(allow && { allow }),
+  ...(rules && { rules: rules.map(prefixJson) }),
+  ...(renamed && { renamed }),
 });
 
 const rangeJson = ({ right, start, end }: RangeInfo): object => ({

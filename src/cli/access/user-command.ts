@@ -1,8 +1,9 @@
 import type { Command } from 'commander';
 import { invalid, KvraftError } from '../../common/errors.ts';
-import type { AccessInfo, Bytes, UserInfo } from '../../client/index.ts';
+import { databaseCount } from '../../client/databases.ts';
+import type { AccessInfo, Bytes, Client, UserInfo } from '../../client/index.ts';
 import { bytesText } from '../../client/input.ts';
-import { Permissions } from '../../state/access/permissions.ts';
+import { Permissions, type RedisFacts } from '../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../api/access-change.ts';
 import { jsonOption } from '../keys/arguments.ts';
 import { runOnKeys } from '../keys/command-keys.ts';
@@ -94,19 +95,25 @@ export function registerUser(program: Command, session: ClientSession): void {
     .addOption(databaseOption())
     .action((name: string, right: string, key: string, _options: object, command: Command) =>
       runOnKeys(session, command, async (client, signal, keys) => {
-        const isAllowed = mayDo(await client.access.list({ signal }), name, rightOf(right), keys.key(key));
+        const access = await client.access.list({ signal });
+        const hasRules = access.roles.some(({ rules }) => rules !== undefined);
+        const facts = hasRules ? await redisFactsOf(client) : undefined;
+        const isAllowed = permissionsOf(access, name, facts).may(
+          rightOf(right),
+          bytesText(keys.key(key), 'a key'),
+        );
         await session.write(`${name} may ${isAllowed ? '' : 'not '}${right} ${key}\n`);
         return isAllowed ? exitCodes.done : exitCodes.failed;
       }),
     );
 }
 
-function rowOf({ name, roles, hasPassword, acceptsAnyPassword, tokens }: UserInfo): string[] {
+function rowOf({ name, roles, hasPassword, acceptsAnyPassword, isOff, tokens }: UserInfo): string[] {
   const methods = [
     ...(hasPassword ? [acceptsAnyPassword ? 'any password' : 'password'] : []),
     ...(tokens.length > 0 ? [counted(tokens.length, 'token')] : []),
   ];
-  return [name, roles.join(', ') || '-', methods.join(', ') || 'certificate'];
+  return [name, roles.join(', ') || '-', isOff ? 'disabled' : methods.join(', ') || 'certificate'];
 }
 
 function rightOf(text: string): PermissionLevel {
@@ -115,13 +122,25 @@ function rightOf(text: string): PermissionLevel {
   throw invalid(`unknown permission ${text}: use one of ${permissions.join(', ')}`);
 }
 
-function mayDo({ users, roles }: AccessInfo, name: string, right: PermissionLevel, key: string): boolean {
+/** The table of commands is loaded only if a role has rules. */
+async function redisFactsOf(client: Client): Promise<RedisFacts> {
+  const { allDescriptions } = await import('../../state/redis/descriptions.ts');
+  const count = await databaseCount(client);
+  return { databases: () => count, describe: (command) => allDescriptions().get(command) };
+}
+
+function permissionsOf(
+  { users, roles }: AccessInfo,
+  name: string,
+  facts: RedisFacts | undefined,
+): Permissions {
   const user = users.find((each) => each.name === name);
   if (user === undefined) throw new KvraftError('NOT_FOUND', `user ${JSON.stringify(name)} does not exist`);
   const prefixText = (prefix: Bytes): string => bytesText(prefix, 'a prefix');
   const grants = roles
     .filter((role) => user.roles.includes(role.name))
-    .map(({ read, write, manage, ranges = [] }) => ({
+    .map(({ read, write, manage, ranges = [], rules = [] }) => ({
+      rules: rules.map(prefixText),
       read: read.map(prefixText),
       write: write.map(prefixText),
       manage: manage.map(prefixText),
@@ -131,5 +150,5 @@ function mayDo({ users, roles }: AccessInfo, name: string, right: PermissionLeve
         end: end === null ? null : prefixText(end),
       })),
     }));
-  return new Permissions(grants).may(right, bytesText(key, 'a key'));
+  return new Permissions(grants, facts);
 }

@@ -15,6 +15,14 @@ const splitAtSpaces = (line: string): string[] =>
   line.replace(/^[ \t\r]+|[ \t\r]+$/g, '').match(/[^ ]+/g) ?? [];
 
 /** Release 5 applied the quoting of `redis.conf` to an ACL file. `keepsQuoting` does so too, because clients use the resulting passwords. */
+export function parseAclFile(text: string, file: string, keepsQuoting: boolean): Declarations {
+  const plain = parseLines(text, file, splitAtSpaces);
+  if (!keepsQuoting) return { lines: plain, quoted: [] };
+  const lines = parseLines(text, file, (line) => splitLine(line) ?? splitAtSpaces(line));
+  const asInRedis = new Set(plain.map((line) => JSON.stringify(line)));
+  return { lines, quoted: lines.flatMap((line) => (asInRedis.has(JSON.stringify(line)) ? [] : line.origin)) };
+}
+
 export function readDeclarations(
   { users, aclFile }: Settings,
   directory: string,
@@ -24,10 +32,5 @@ export function readDeclarations(
   if (users.length > 0)
     throw invalid('aclfile conflicts with the directive user: move all users to the file');
   const file = resolve(directory, aclFile);
-  const text = readText(file);
-  const plain = parseLines(text, file, splitAtSpaces);
-  if (!keepsQuoting) return { lines: plain, quoted: [] };
-  const lines = parseLines(text, file, (line) => splitLine(line) ?? splitAtSpaces(line));
-  const asInRedis = new Set(plain.map((line) => JSON.stringify(line)));
-  return { lines, quoted: lines.flatMap((line) => (asInRedis.has(JSON.stringify(line)) ? [] : line.origin)) };
+  return parseAclFile(readText(file), file, keepsQuoting);
 }

@@ -5,23 +5,16 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { aofOf } from '#test/support/aof.js';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
-import { silentLogger, type Logger } from '../../base/logger.ts';
+import { silentLogger } from '../../base/logger.ts';
 import { requireDatabase } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { RELEASE, releaseOf } from '../../common/releases.ts';
 import { DatabaseMap } from '../../migration/database-map.ts';
 import { loadRedisData, type RedisLoadOptions } from '../../migration/load/load-redis-data.ts';
-import { readDeclarations } from './acl-file.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { FailureLog } from '../../common/failure-log.ts';
-import { usersOf } from './acl.ts';
-import { applyDatabases, inAllDatabases, prepareDatabases } from './databases.ts';
+import { applyDatabases, prepareDatabases } from './databases.ts';
 import { translate } from './translate.ts';
-
-const loggerTo = (warnings: string[]): Logger => ({
-  ...silentLogger,
-  warn: (_fields, message) => void warnings.push(message),
-});
 
 /** Resolves with the number of databases, followed by any warning. */
 async function applied(client: Client, wanted: number, release = RELEASE): Promise<string> {
@@ -97,23 +90,4 @@ test('a load needs only the databases that have keys at the end of its file', as
   await prepareDatabases(client, RELEASE, 21);
   await loadCommands(t, client, file);
   assert.ok((await keys()).includes('redis/20/far'));
-});
-
-test('the key patterns of a user apply in all databases that its roles can hold', () => {
-  const patterns = Array.from({ length: 20 }, (_, at) => `~p${at}:*`);
-  const flags = [
-    ['app', '~a:*', '%R~b:*'],
-    ['wide', ...patterns],
-  ].flatMap(([name = '', ...rules]) => ['--user', name, 'on', '>pw', '+@read', ...rules]);
-  const settings = translate(flags, tmpdir(), false);
-  const users = usersOf(settings, readDeclarations(settings, tmpdir()).lines);
-  const warnings: string[] = [];
-  assert.deepEqual(inAllDatabases(users, 16, RELEASE, loggerTo(warnings)), users);
-  const [app, wide] = inAllDatabases(users, 1_025, RELEASE, loggerTo(warnings));
-  assert.deepEqual(
-    [app?.write.at(-1), app?.read.at(-1), app?.write.length],
-    ['redis/1024/a:', 'redis/1024/b:', 1_025],
-  );
-  assert.equal(wide?.write.length, 9_900);
-  assert.match(warnings.join(), /^the user wide can use only the databases 0 to 494/);
 });

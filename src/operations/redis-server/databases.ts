@@ -1,30 +1,17 @@
 /** Applies the directive `databases`. Earlier versions started whatever its value, so what cannot be applied gives a warning. */
-import {
-  databaseNumbers,
-  databasePrefix,
-  databasePrefixes,
-  DATABASES_MAX,
-  DEFAULT_DATABASES,
-} from '../../api/redis/request.ts';
-import type { Logger } from '../../base/logger.ts';
+import { databaseNumbers, DATABASES_MAX, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import { redisOf } from '../../client/collections.ts';
 import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { hasCode } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
-import { limits } from '../../common/limits.ts';
 import { supports } from '../../common/releases.ts';
 import { databaseSizes } from '../../migration/redis/import-target.ts';
-import type { RedisUser } from './acl.ts';
-import { isAdministrator } from './users.ts';
 
 interface Outcome {
   readonly count: number;
   readonly warning: string | null;
 }
-
-/** The roles of the configuration leave the others to `kvraft role set`. */
-const DECLARED_ROLES_MAX = limits.rolesMax / 2;
 
 /** Adds databases before a load. It removes none, because the files can have keys in any default database. */
 export async function prepareDatabases(client: Client, release: number, wanted: number): Promise<void> {
@@ -41,42 +28,6 @@ export async function applyDatabases(
   const { count, warning } = await setDatabases(client, release, wanted);
   if (warning !== null) logger.ignoring('databases', warning);
   return count;
-}
-
-/** Repeats the users' prefixes in the further databases, as far as their roles can hold them. */
-export function inAllDatabases(
-  users: readonly RedisUser[],
-  count: number,
-  release: number,
-  logger: Logger,
-): RedisUser[] {
-  const first = databasePrefix(0);
-  const namesOf = (prefixes: readonly string[]): string[] =>
-    prefixes.flatMap((prefix) => (prefix.startsWith(first) ? prefix.slice(first.length) : []));
-  // One role of each user can be needed for renamed commands.
-  const roles = Math.min(limits.userRolesMax - 1, Math.floor(DECLARED_ROLES_MAX / users.length));
-  const fittingOf = (prefixes: readonly string[]): number => {
-    const [{ length }, free] = [
-      namesOf(prefixes),
-      Math.max(0, roles * limits.rolePrefixesMax - prefixes.length),
-    ];
-    return length === 0 ? count : DEFAULT_DATABASES + Math.floor(free / length);
-  };
-  return users.map((user) => {
-    if (isAdministrator(user, release)) return user;
-    const fitting = Math.min(count, fittingOf(user.read), fittingOf(user.write));
-    if (fitting < count)
-      logger.warn(
-        {},
-        `the user ${user.name} can use only the databases 0 to ${fitting - 1}: for more, reduce the number of its key patterns, or of the users`,
-      );
-    const further = databasePrefixes(fitting).slice(DEFAULT_DATABASES);
-    const extended = (prefixes: readonly string[]): string[] => [
-      ...prefixes,
-      ...namesOf(prefixes).flatMap((name) => further.map((database) => database + name)),
-    ];
-    return { ...user, read: extended(user.read), write: extended(user.write) };
-  });
 }
 
 /** It writes only if the number differs, because a server with a full disk must start. */

@@ -10,7 +10,7 @@ import { FILE_TUNING, INTERNALS } from '../../server/protocols/redis/commands/tu
 import { parseSaveRules } from '../../server/protocols/redis/snapshots.ts';
 import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
 import { normalizeEvents } from '../../state/redis/pubsub.ts';
-import { renameCommand } from './command-rules.ts';
+import { renameCommand } from './renamed-commands.ts';
 import { DEFAULT_SAVE_RULES, type Settings } from './settings.ts';
 import { COMMAND_LINE, type Directive } from './syntax.ts';
 import { fileName, integer, isYes, oneOf, password, refuse } from './values.ts';
@@ -371,7 +371,7 @@ const operation: readonly Row[] = [
     'use the setting `redisCommandBytesMax` instead',
   ),
   warned('maxmemory-clients', /^0$/, "the server's own memory limit applies to clients"),
-  warned('acllog-max-len', /^128$/, 'ACL LOG keeps 128 entries'),
+  warned('acllog-max-len', /^128$/, 'ACL LOG keeps 128 entries after a start: use CONFIG SET'),
   warned(
     'latency-tracking latency-tracking-info-percentiles',
     /^(yes|50 99 99\.9)$/i,

@@ -15,10 +15,8 @@ import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
-import { readDeclarations } from './acl-file.ts';
-import { usersOf, type RedisUser } from './acl.ts';
-import { renamingsOf } from './command-rules.ts';
-import { applyDatabases, inAllDatabases, prepareDatabases } from './databases.ts';
+import { ConfiguredUsers } from './configured-users.ts';
+import { applyDatabases, prepareDatabases } from './databases.ts';
 import { load, planLoad } from './first-load.ts';
 import { prepareOwnServer } from './own-server.ts';
 import { Saves } from './saves.ts';
@@ -30,11 +28,9 @@ import { Volume } from './volume.ts';
 /** For each request of the server to itself, which can follow the replay of a long log. */
 export const OWN_TIMEOUT_MS = 600_000;
 
-const isOpenTo = (users: readonly RedisUser[]): boolean => users.some(({ password }) => password === null);
-
 async function redisSettingsOf(
   translation: Translation,
-  users: readonly RedisUser[],
+  acl: ConfiguredUsers,
   logger: Logger,
 ): Promise<RedisSettings> {
   const { directory, tls, socket } = translation;
@@ -49,22 +45,19 @@ async function redisSettingsOf(
     isMemoryOnly: translation.saveRules.length === 0 && !translation.files.isAppendOnly,
     tls: keys && { ...tls, keys },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
-    isDefaultUserOpen: isOpenTo(users),
     process: {
       logfile: encodeUtf8(translation.logFile),
       pidfile: encodeUtf8(translation.pidFile),
       daemonize: translation.isDaemon ? 'yes' : 'no',
     },
+    acl,
   };
 }
 
-function logReady(
-  { bind, port, tls, socket, isDefaultUserOpen, isProtected }: RedisSettings,
-  logger: Logger,
-): void {
+function logReady({ bind, port, tls, socket, acl, isProtected }: RedisSettings, logger: Logger): void {
   const isLocal =
     bind.every((address) => isLoopback(address.replace(/^-/, ''))) || (port === 0 && tls === null);
-  if (isDefaultUserOpen && !isLocal) {
+  if (acl.wasDefaultOpen && !isLocal) {
     if (isProtected)
       logger.warn(
         {},
@@ -150,13 +143,8 @@ function recordStop(
 export async function prepareRedis(translation: Translation) {
   const { directory, ignored, warnings, isSupervised } = translation;
   const volume = new Volume(directory);
-  const { lines, quoted } = readDeclarations(
-    translation,
-    directory,
-    volume.isLoaded && !volume.has('plain-acl'),
-  );
-  const users = usersOf(translation, lines);
-  checkEnvironment(process.env, { isOpen: isOpenTo(users), isSupervised });
+  const configured = new ConfiguredUsers(translation, volume);
+  checkEnvironment(process.env, { isOpen: configured.wasDefaultOpen, isSupervised });
   await lockDirectory(volume.volume);
   let phase: 'starting' | 'serving' | 'stopping' = 'starting';
   let open = (): Promise<void> => Promise.resolve();
@@ -172,13 +160,13 @@ export async function prepareRedis(translation: Translation) {
         {},
         `Redis is running in ${directory} as process ${redis}: if it uses the same files, kvraft lacks its latest writes; stop both, and start kvraft again`,
       );
-    const settings = await redisSettingsOf(translation, users, logger);
+    const settings = await redisSettingsOf(translation, configured, logger);
     volume.discardSave();
     const startOwn = await prepareOwnServer(volume, {
       connectionsMax: translation.connectionsMax,
       requiresTls: settings.port === 0 && settings.tls !== null,
     });
-    noteQuoting(volume, quoted, logger);
+    noteQuoting(volume, configured.quoted, logger);
     const plan = await planLoad(volume, translation, logger);
     volume.unmark('unchanged');
     volume.unmark('nosave');
@@ -210,17 +198,8 @@ export async function prepareRedis(translation: Translation) {
           await prepareDatabases(client, server.release, translation.databases);
           await load(plan, volume, client, translation, logger);
         }
-        const count = await applyDatabases(client, server.release, translation.databases, logger);
-        await setUsers(
-          server,
-          client,
-          {
-            users: inAllDatabases(users, count, server.release, logger),
-            renamings: renamingsOf(translation),
-          },
-          volume.tokenFile,
-          logger,
-        );
+        await applyDatabases(client, server.release, translation.databases, logger);
+        await setUsers({ server, translation, configured, volume, logger }, client);
       } finally {
         await client.close();
       }

@@ -4,7 +4,7 @@ import { join, parse, resolve, sep } from 'node:path';
 import { decodeUtf8, encodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { splitLine } from '../../server/protocols/redis/wire/resp-parser.ts';
-import { matchesGlob } from '../../state/redis/glob.ts';
+import { matchesGlob } from '../../base/glob.ts';
 
 export interface Directive {
   /** In lower case. */

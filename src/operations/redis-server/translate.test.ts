@@ -10,8 +10,9 @@ import { KvraftError } from '../../common/errors.ts';
 import { formatSaveRules } from '../../server/protocols/redis/snapshots.ts';
 import { sha256Of } from '../../common/password-hash.ts';
 import { readDeclarations } from './acl-file.ts';
-import { usersOf, type RedisUser } from './acl.ts';
-import { renamingsOf } from './command-rules.ts';
+import { usersOf, type DeclaredUser } from './acl.ts';
+import { prefixUserOf } from './prefix-users.ts';
+import { disabledIn, renamingsOf } from './renamed-commands.ts';
 import { namesOf, ROWS } from './directives.ts';
 import { parseFlags } from './syntax.ts';
 import { rowOf, translate, type Translation } from './translate.ts';
@@ -32,7 +33,7 @@ const ofFile = (text: string, ...flags: string[]): Translation => ofArgs(write('
 const warningsOf = (text: string, ...flags: string[]): string =>
   [...ofFile(text, ...flags).warnings.values()].join();
 
-function usersIn(text: string, ...flags: string[]): RedisUser[] {
+function usersIn(text: string, ...flags: string[]): Map<string, DeclaredUser> {
   const settings = ofFile(text, ...flags);
   return usersOf(settings, readDeclarations(settings, directory).lines);
 }
@@ -151,13 +152,10 @@ test('a refusal names the place and the reason, but no password', () => {
     ['rename-command FLUSHAL ""', /does not know the command/],
     [`user a on ${Array.from({ length: 17 }, (_, at) => `>secret${at}`).join(' ')}`, /at most 16 passwords/],
     ['user a on >secret >', /password is empty/],
-    [`user a on #${'A'.repeat(64)}`, /hash of a password/],
-    ['user a on >secret ~a*b', /only prefixes/],
-    ['user a on >secret %W~*', /cannot express the rule %W/],
-    ['user a on >secret (~a* +get)', /cannot express/],
-    ['user a on >secret +select|0', /cannot express/],
-    ['user a on secret', /cannot express one of the rules/],
-    ['user a on >secret +@all -@dangerus', /does not know @dangerus/],
+    [`user a on #${'A'.repeat(64)}`, /password hash must be/],
+    ['user a on >secret (~a* +get)', /selector/i],
+    ['user a on secret', /Syntax error/],
+    ['user a on >secret +@all -@dangerus', /Unknown command or category/],
     ['user kvraft on >secret', /needs the name/],
     ['requirepass secret\nuser default on nopass', /contradicts requirepass/],
     ['requirepass secret\nuser default on >other', /contradicts requirepass/],
@@ -175,18 +173,37 @@ test('an aclfile without the user default keeps requirepass', () => {
   write('users.acl', 'user a on >one ~a:* +get\nuser b off >two\n');
   const users = usersIn('requirepass three\naclfile users.acl\nrename-command GET ""');
   assert.deepEqual(
-    users.map(({ name, password }) => [name, password]),
+    [...users]
+      .map(([name, { texts }]) => [name, texts[0]])
+      .sort((a, b) => String(a).localeCompare(String(b))),
     [
       ['a', 'one'],
+      ['b', 'two'],
       ['default', 'three'],
     ],
   );
-  assert.ok(users.every(({ deny }) => deny.includes('get')));
+  assert.equal(users.get('b')?.isOn, false);
+  assert.deepEqual(disabledIn(ofFile('rename-command GET ""')), ['get']);
+});
+
+test('until the upgrade is finished, rules that prefixes cannot express are refused', () => {
+  for (const rules of ['~a*b', '%W~*', '+select|0', '&a?']) {
+    const user = usersIn(`user a on >secret ${rules}`).get('a') ?? assert.fail();
+    assert.throws(() => prefixUserOf('a', user, []), /until the upgrade is finished/, rules);
+  }
 });
 
 test('passwords are kept as text if possible, and otherwise as digests', () => {
   const [one, two] = [sha256Of('one'), sha256Of('two')];
-  const passwordOf = (text: string): unknown => usersIn(text)[0]?.password;
+  const passwordOf = (text: string): unknown => {
+    const [user = assert.fail()] = [...usersIn(text)].flatMap(([name, each]) =>
+      name === 'a' || text.includes('default') ? each : [],
+    );
+    if (user.acceptsAnyPassword) return { input: 'none' };
+    return user.passwords.length === 1 && user.texts.length === 1
+      ? user.texts[0]
+      : { input: 'sha256', digests: user.passwords };
+  };
   for (const rules of ['>one', `#${one} >one`, `>one >two !${two}`, `#${two} >one <two`, 'nopass >one'])
     assert.equal(passwordOf(`user a on ${rules}`), 'one', rules);
   assert.deepEqual(passwordOf(`user a on #${one}`), { input: 'sha256', digests: [one] });

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { sep } from 'node:path';
 import { KvraftError } from '../../common/errors.ts';
 import { isTuning } from '../../server/protocols/redis/commands/tuning.ts';
-import { matchesGlob } from '../../state/redis/glob.ts';
+import { matchesGlob } from '../../base/glob.ts';
 import { ARITIES, namesOf, ROWS, type Row } from './directives.ts';
 import { defaultSettings, type Settings } from './settings.ts';
 import { COMMAND_LINE, invalid, readDirectives, refusal, type Directive } from './syntax.ts';

@@ -1,84 +1,44 @@
 /** Gives the server the users of its `redis.conf`. Authentication is always on, so that its other ports are no way around them. */
 import { existsSync, readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import type { Grants } from '../../api/access-change.ts';
 import { assert } from '../../base/assert.ts';
-import type { Logger } from '../../base/logger.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { AccessManager } from '../../client/access-manager.ts';
 import type { Client } from '../../client/index.ts';
-import { limits } from '../../common/limits.ts';
+import { messageOf } from '../../common/errors.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
+import { hashPassword, identityOf, sha256Of } from '../../common/password-hash.ts';
 import { supports } from '../../common/releases.ts';
 import { hashOfToken, makeToken } from '../../common/token.ts';
+import {
+  CONFIGURED_ROLE_PREFIX,
+  isDeclared,
+  PasswordSets,
+  RENAMING_ROLE,
+  replacementsOf,
+} from '../../server/protocols/redis/acl/stored-users.ts';
+import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
-import { ADMIN } from '../../state/access/access.ts';
-import { ADMIN_COMMANDS } from '../../state/redis/command-names.ts';
-import { portRowsByName } from '../../state/redis/port-commands.ts';
+import { ADMIN, type AccessView } from '../../state/access/access.ts';
 import { applyUsers, declaredAccess } from '../serve/declared-users.ts';
-import { OPERATOR, type RedisUser } from './acl.ts';
+import { OPERATOR } from './acl.ts';
+import type { ConfiguredUsers } from './configured-users.ts';
+import { prefixUserOf } from './prefix-users.ts';
+import { disabledIn, renamingsOf } from './renamed-commands.ts';
 import { invalid } from './syntax.ts';
+import type { Translation } from './translate.ts';
+import type { Volume } from './volume.ts';
 
-/** Marks the roles that the configuration defines, and through them its users. */
-const ROLE_PREFIX = 'redis.conf/';
-
-/** All users of the configuration have this role if it renames commands. */
-const RENAMING_ROLE = `${ROLE_PREFIX}rename-command`;
-
-interface Declared {
-  readonly users: readonly RedisUser[];
-  readonly renamings: NonNullable<Grants['rename']>;
+interface UserParts {
+  readonly server: RunningServer;
+  readonly translation: Translation;
+  readonly configured: ConfiguredUsers;
+  readonly volume: Volume;
+  readonly logger: FailureLog;
 }
 
 const UPGRADE = 'you run kvraft upgrade --finish and restart the server';
-
-const isDeclared = (role: string): boolean => role.startsWith(ROLE_PREFIX);
-
-/** Until roles can allow commands, the admin role is the only way to grant an administrative one. */
-export function isAdministrator({ hasAllData, managesUsers, allow }: RedisUser, release: number): boolean {
-  if (supports(release, 'allowedCommands')) return hasAllData && managesUsers;
-  return hasAllData && allow.some((command) => portRowsByName.get(command)?.flags.has('admin'));
-}
-
-/** Each prefix counts once for every database, so a user can need several roles. */
-function rolesOf(user: RedisUser, release: number): { readonly name: string }[] {
-  const { name, read, write, deny } = user;
-  const allow = supports(release, 'allowedCommands') && !isAdministrator(user, release) ? user.allow : [];
-  const size = limits.rolePrefixesMax;
-  return Array.from({ length: Math.ceil(Math.max(1, read.length, write.length) / size) }, (_, at) => ({
-    name: `${ROLE_PREFIX}${name}/${at}`,
-    read: read.slice(at * size, (at + 1) * size),
-    write: write.slice(at * size, (at + 1) * size),
-    ...(at === 0 && { deny, allow }),
-  }));
-}
-
-/** What the configuration grants, but the cluster version does not support. */
-function* warningsOf({ users, renamings }: Declared, release: number): Generator<string> {
-  if (!supports(release, 'renamedCommands'))
-    for (const [command] of renamings) yield `the renamed command ${command} is disabled`;
-  for (const user of users) {
-    if (supports(release, 'allowedCommands') || isAdministrator(user, release)) continue;
-    const missing = user.allow.filter((command) => ADMIN_COMMANDS.includes(command));
-    if (missing.length > 0) yield `the user ${user.name} cannot run ${missing.join(', ')}`;
-  }
-}
-
-function checkPasswords(users: readonly RedisUser[], release: number): void {
-  const user = users.find(({ password }) => password !== null && typeof password !== 'string');
-  if (user === undefined || supports(release, 'passwordSets')) return;
-  throw invalid(
-    `the user ${user.name} can have only one >password until the upgrade is finished: start with that, run kvraft upgrade --finish, and then restore its rules`,
-  );
-}
-
-/** Without the support for new names, the original ones must still not work. */
-function renamingGrants({ renamings }: Declared, release: number): Grants {
-  const none = { read: [], write: [], manage: [] };
-  return supports(release, 'renamedCommands')
-    ? { ...none, rename: renamings }
-    : { ...none, deny: renamings.map(([command]) => command) };
-}
 
 function tokenIn(file: string): { readonly id: string; readonly hash: string } {
   const stored = existsSync(file) ? hashOfToken(readFileSync(file, 'utf8')) : null;
@@ -88,53 +48,145 @@ function tokenIn(file: string): { readonly id: string; readonly hash: string } {
   return { id, hash };
 }
 
-/** Also removes the users of an earlier configuration. It leaves those of `kvraft user add` alone. */
-export async function setUsers(
+async function declare(
   server: RunningServer,
-  { access }: Client,
-  configured: Declared,
-  tokenFile: string,
-  logger: Logger,
+  access: AccessManager,
+  declared: object,
+  passwords: readonly (string | null)[],
 ): Promise<void> {
-  const token = tokenIn(tokenFile);
-  const current = await access.list();
-  const { release } = server;
-  const { users, renamings } = configured;
-  checkPasswords(users, release);
-  const shared = renamings.length === 0 ? [] : [RENAMING_ROLE];
-  const grants = renamingGrants(configured, release);
-  assert(access instanceof AccessManager, 'a client has an AccessManager');
-  for (const role of shared)
-    if (!isDeepStrictEqual(server.access.roles.get(role), grants))
-      await access.change({ action: 'set-role', role, grants });
-  const accountOf = (user: RedisUser): object => ({
-    name: user.name,
-    roles: [
-      ...(isAdministrator(user, release) ? [ADMIN] : []),
-      ...shared,
-      ...rolesOf(user, release).map(({ name }) => name),
-    ],
-  });
-  const declared = declaredAccess.read(
-    {
-      roles: users.flatMap((user) => rolesOf(user, release)),
-      users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }, ...users.map(accountOf)],
-    },
-    'the users',
+  const failures = await applyUsers(
+    server,
+    access,
+    await access.list(),
+    declaredAccess.read(declared, 'the users'),
+    passwords,
   );
-  const failures = await applyUsers(server, access, current, declared, [
-    null,
-    ...users.map(({ password }) => password),
-  ]);
   if (failures.length > 0) throw invalid(`cannot set the users: ${failures.join('; ')}`);
-  for (const { name, roles, tokens } of current.users) {
-    if (name === OPERATOR)
-      for (const { id } of tokens.filter((each) => each.id !== token.id)) await access.removeToken(id);
-    if (roles.some(isDeclared) && !users.some((user) => user.name === name)) await access.removeUser(name);
+}
+
+async function setOperator({ server, volume }: UserParts, access: AccessManager): Promise<void> {
+  const token = tokenIn(volume.tokenFile);
+  await declare(server, access, { roles: [], users: [{ name: OPERATOR, roles: [ADMIN], tokens: [token] }] }, [
+    null,
+  ]);
+  for (const id of Object.keys(server.access.users.get(OPERATOR)?.tokens ?? {}))
+    if (id !== token.id) await access.removeToken(id);
+}
+
+/** Resolves with the roles that the users need. */
+async function setPrefixUsers(
+  { server, translation, configured, logger }: UserParts,
+  access: AccessManager,
+): Promise<string[]> {
+  // Without the support for new names, the original ones must still not work.
+  const renamed = renamingsOf(translation).map(([command]) => command);
+  const removed = [...renamed, ...disabledIn(translation)];
+  const users = [...configured.initial].flatMap((each) => prefixUserOf(...each, removed) ?? []);
+  const roles = users.flatMap((user) => user.roles);
+  const accounts = users.map(({ name, roleNames }) => ({ name, roles: roleNames }));
+  await declare(
+    server,
+    access,
+    { roles, users: accounts },
+    users.map(({ password }) => password),
+  );
+  for (const name of [...server.access.users.keys()])
+    if (isDeclared(server.access, name) && !users.some((user) => user.name === name))
+      await access.removeUser(name);
+  for (const command of renamed)
+    logger.warn({}, `the renamed command ${command} is disabled until ${UPGRADE}`);
+  for (const { name, missing } of users)
+    if (missing.length > 0)
+      logger.warn({}, `the user ${name} cannot run ${missing.join(', ')} until ${UPGRADE}`);
+  return roles.map(({ name }) => name);
+}
+
+/** Resolves with the roles that the users need besides their own. */
+async function setRuleUsers(
+  { server, translation, configured }: UserParts,
+  access: AccessManager,
+): Promise<string[]> {
+  const [rename, deny] = [renamingsOf(translation), disabledIn(translation)];
+  const grants = { read: [], write: [], manage: [], rename, ...(deny.length > 0 && { deny }) };
+  const stored = server.access.roles.get(RENAMING_ROLE);
+  const isNeeded = rename.length + deny.length > 0;
+  if (isNeeded && !isDeepStrictEqual(stored, grants))
+    await access.change({ action: 'set-role', role: RENAMING_ROLE, grants });
+  if (!isNeeded && stored !== undefined) await access.removeRole(RENAMING_ROLE);
+  const derive = async (digest: string, salt: Buffer): Promise<string> =>
+    (await hashPassword(digest, salt)).hash;
+  const sets = new PasswordSets(server.access, derive, configured.digests);
+  for (const change of await replacementsOf(server.access, configured.initial, sets, () => true))
+    await access.change(change);
+  return [RENAMING_ROLE];
+}
+
+/** A digest of each declared user's passwords and permissions. The roles that only the configuration changes are left out. */
+function fingerprintsOf(access: AccessView): Map<string, string> {
+  const fingerprints = new Map<string, string>();
+  for (const [name, { password, isOff, roles }] of access.users) {
+    const grants = roles.flatMap((role) => (role === RENAMING_ROLE ? [] : (access.roles.get(role) ?? [])));
+    if (isDeclared(access, name))
+      fingerprints.set(name, sha256Of(JSON.stringify([identityOf(password), isOff, grants])));
   }
-  for (const { name } of current.roles)
-    if (isDeclared(name) && !shared.includes(name) && !declared.roles.some((role) => role.name === name))
-      await access.removeRole(name);
-  if (!current.isOn) await access.enable();
-  for (const warning of warningsOf(configured, release)) logger.warn({}, `${warning} until ${UPGRADE}`);
+  return fingerprints;
+}
+
+/** Names the users whose changes at run time this start has discarded. */
+function warnOfDiscarded(
+  { server, volume, configured, logger }: UserParts,
+  before: ReadonlyMap<string, string>,
+): void {
+  const { syncedUsers: synced } = volume;
+  if (synced === null) return;
+  const after = fingerprintsOf(server.access);
+  const advice = configured.file === '' ? 'put them into the configuration' : 'run ACL SAVE';
+  for (const name of new Set([...before.keys(), ...after.keys()])) {
+    if (before.get(name) === synced.get(name) || before.get(name) === after.get(name)) continue;
+    const outcome = !before.has(name)
+      ? 'was deleted at run time, and exists again'
+      : after.has(name)
+        ? 'was changed at run time, and has its configured passwords and rules again'
+        : 'was created or changed at run time, and has been removed';
+    logger.ignoring(
+      `user ${name}`,
+      `the user ${name} ${outcome}: to keep such changes across a restart, ${advice}`,
+    );
+  }
+}
+
+/** Also removes the users of an earlier configuration, and those of ACL SETUSER. It leaves those of `kvraft user add` alone. */
+export async function setUsers(parts: UserParts, { access }: Client): Promise<void> {
+  const { server, translation, configured, volume, logger } = parts;
+  assert(access instanceof AccessManager, 'a client has an AccessManager');
+  const before = fingerprintsOf(server.access);
+  await setOperator(parts, access);
+  const needed = await (supports(server.release, 'aclRules') ? setRuleUsers : setPrefixUsers)(parts, access);
+  for (const role of [...server.access.roles.keys()])
+    if (role.startsWith(CONFIGURED_ROLE_PREFIX) && !needed.includes(role)) await access.removeRole(role);
+  if (!server.access.isOn) await access.enable();
+  // A new load has replaced all users.
+  if (before.size > 0) warnOfDiscarded(parts, before);
+  const own = configured.initial.get(DEFAULT_USER);
+  if (
+    translation.password !== '' &&
+    own?.isOn === true &&
+    !own.passwords.includes(sha256Of(translation.password))
+  )
+    logger.ignoring(
+      'requirepass',
+      `ignoring requirepass, because the rules of the user ${DEFAULT_USER} do not have that password`,
+    );
+  configured.noteSynced = () => {
+    try {
+      volume.recordUsers(fingerprintsOf(server.access));
+    } catch (error) {
+      // A server with a full disk must start.
+      logger.warn(
+        {},
+        `cannot record the users, so the next start may report changes that were saved: ${messageOf(error)}`,
+      );
+    }
+  };
+  configured.noteSynced();
 }

@@ -4,6 +4,7 @@
  *     server-0/         the data
  *     single-server/    the generated configuration, the secret, the token, and:
  *       redis.json      the `SyncRecord`
+ *       users.json      fingerprints of the users at the last start, ACL LOAD or ACL SAVE
  *       loading         exists until the first load is complete
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
  *       nosave          exists while the server is stopped by SHUTDOWN NOSAVE, which gives up the writes since the last sync
@@ -16,6 +17,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
@@ -95,13 +97,9 @@ export class Volume {
 
   /** Without a readable record, all of Redis's files count as changed. */
   get record(): SyncRecord {
-    try {
-      return JSON.parse(readFileSync(this.#path('redis.json'), 'utf8')) as SyncRecord;
-    } catch (error) {
-      if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT')
-        return { files: [], version: null, isWriteBack: false };
-      throw error;
-    }
+    return (
+      (this.#read('redis.json') as SyncRecord | null) ?? { files: [], version: null, isWriteBack: false }
+    );
   }
 
   updateRecord(fields: Partial<SyncRecord>): void {
@@ -117,6 +115,17 @@ export class Volume {
       home: stampsOf(this.#path(SECRET_FILE)).identity,
       stoppedAtMs: undefined,
     });
+  }
+
+  /** The fingerprints by name, or null without a readable record. */
+  get syncedUsers(): ReadonlyMap<string, string> | null {
+    const entries = this.#read('users.json') as [string, string][] | null;
+    return entries && new Map(entries);
+  }
+
+  recordUsers(fingerprints: ReadonlyMap<string, string>): void {
+    if (!isDeepStrictEqual(this.syncedUsers, fingerprints))
+      replaceFile(this.#path('users.json'), `${JSON.stringify([...fingerprints])}\n`, PRIVATE_FILE);
   }
 
   has(mark: Mark): boolean {
@@ -223,6 +232,16 @@ export class Volume {
       return await work(path);
     } finally {
       await rm(path, { recursive: true, force: true });
+    }
+  }
+
+  /** Returns null if the file is missing or is not JSON. */
+  #read(name: string): unknown {
+    try {
+      return JSON.parse(readFileSync(this.#path(name), 'utf8'));
+    } catch (error) {
+      if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT') return null;
+      throw error;
     }
   }
 

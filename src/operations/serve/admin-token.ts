@@ -5,6 +5,7 @@ import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
+import { ruleRoleOf } from '../../api/access-change.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { connectAsOwner } from './owner-client.ts';
 
@@ -20,6 +21,9 @@ const PATIENCE_MS = 24 * TTL_MS;
 export async function writeAdminToken(server: RunningServer, file: string, logger: Logger): Promise<void> {
   try {
     const client = await connectAsOwner(server, PATIENCE_MS);
+    // A Redis client can have created a user of this name, with a password of its own.
+    if (server.access.users.get(USER)?.roles.includes(ruleRoleOf(USER)) === true)
+      await client.access.removeUser(USER);
     await client.access.setUser(USER, { roles: ['admin'] });
     const { token } = await client.access.createToken(USER, { ttl: TTL_MS });
     replaceFile(file, `${token}\n`, PRIVATE_FILE);

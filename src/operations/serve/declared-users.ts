@@ -4,7 +4,7 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText } from '../../common/input/text.ts';
 import { limits } from '../../common/limits.ts';
-import { hashPassword, isHashOf, type Passwords } from '../../common/password-hash.ts';
+import { isHashOf } from '../../common/password-hash.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { AccessManager } from '../../client/access-manager.ts';
@@ -28,6 +28,7 @@ const usersAndRoles = {
       backup: optional(flag),
       deny: optional(texts),
       allow: optional(texts),
+      rules: optional(texts),
     }),
     limits.rolesMax,
   ),
@@ -135,25 +136,33 @@ export async function applyUsers(
   access: Access,
   current: AccessInfo,
   { roles, users }: DeclaredAccess,
-  passwords: readonly (Passwords | null | Error)[] = users.map(passwordOf),
+  passwords: readonly ReturnType<typeof passwordOf>[] = users.map(passwordOf),
 ): Promise<string[]> {
   assert(access instanceof AccessManager, 'a client has an AccessManager');
   const failures: string[] = [];
   const failed = (what: string) => (error: unknown) => void failures.push(`${what}: ${messageOf(error)}`);
-  for (const { name, read, write, backup = false, deny = [], allow = [] } of roles) {
+  for (const { name, read, write, backup = false, deny = [], allow = [], rules = [] } of roles) {
     const role = current.roles.find((each) => each.name === name);
     const isCurrent =
       role !== undefined &&
       isSame(
-        [role.read, role.write, role.manage, role.backup ?? false, role.deny ?? [], role.allow ?? []],
-        [read, write, [], backup, deny, allow],
+        [
+          role.read,
+          role.write,
+          role.manage,
+          role.backup ?? false,
+          role.deny ?? [],
+          role.allow ?? [],
+          role.rules ?? [],
+        ],
+        [read, write, [], backup, deny, allow, rules],
       );
     if (!isCurrent)
-      await access.setRole(name, { read, write, backup, deny, allow }).catch(failed(`role ${name}`));
+      await access.setRole(name, { read, write, backup, deny, allow, rules }).catch(failed(`role ${name}`));
   }
   const setUser = async (
     { name, roles, tokens = [] }: User,
-    password: Passwords | null | Error,
+    password: ReturnType<typeof passwordOf>,
   ): Promise<void> => {
     if (password instanceof Error) throw password;
     const user = current.users.find((each) => each.name === name);
@@ -161,7 +170,7 @@ export async function applyUsers(
     // Setting the same password again would end the user's logins.
     const hasThisPassword =
       password === null ? user?.hasPassword === false : stored !== null && (await isHashOf(password, stored));
-    if (!hasThisPassword) await setPassword(access, name, roles, password);
+    if (!hasThisPassword) await access.setUser(name, { roles, password });
     else if (!isSame(user?.roles.toSorted(), roles.toSorted())) await access.setUser(name, { roles });
     for (const token of tokens)
       if (user?.tokens.some(({ id }) => id === token.id) !== true) await access.addToken(name, token);
@@ -169,16 +178,6 @@ export async function applyUsers(
   for (const [at, user] of users.entries())
     await setUser(user, passwords[at] ?? null).catch(failed(`user ${user.name}`));
   return failures;
-}
-
-async function setPassword(
-  access: AccessManager,
-  user: string,
-  roles: readonly string[],
-  password: Passwords | null,
-): Promise<void> {
-  if (password === null || typeof password === 'string') await access.setUser(user, { roles, password });
-  else await access.change({ action: 'set-user', user, roles, password: await hashPassword(password) });
 }
 
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);

@@ -22,7 +22,7 @@ export interface ListenerOptions extends ClientPortOptions {
   /** The client threads that hold the sockets, or null if this thread holds them. */
   readonly threads?: ClientThreads | null;
   /** Determines the user of a client that has not logged in, whatever its certificate says. */
-  readonly identity?: Pick<Peer, 'certificate' | 'isDefaultUser'>;
+  readonly identity?: Pick<Peer, 'certificate'>;
   /** Returns the message with which to refuse a client, or null to accept it. Only a `SocketListener` calls it. */
   readonly screen?: (peer: Peer) => Uint8Array | null;
 }

@@ -6,8 +6,8 @@ import type { ClientPortOptions } from '../listeners/client-port.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { backlogOf } from '../listeners/socket-port.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
+import { isDefaultOpen } from '../protocols/redis/acl/logins.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
-import { DEFAULT_USER } from '../protocols/redis/redis-client.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
 import type { ListenerContext } from './listener-context.ts';
@@ -21,8 +21,6 @@ const PROTECTED = Buffer.from(
   '-DENIED kvraft is running in protected mode and has no password, so it accepts only local clients. ' +
     'Restart it with --requirepass <password>, or on a trusted network with --protected-mode no.\r\n',
 );
-
-const refuseRemote = ({ address }: Peer): Buffer | null => (isLoopback(address) ? null : PROTECTED);
 
 const yesNo = (flag: boolean): string => (flag ? 'yes' : 'no');
 
@@ -100,8 +98,10 @@ export class RedisPorts implements Listener {
 
   async #open(address: ClientPortOptions, tls: TlsAcceptor | null): Promise<void> {
     const { service, clock, logger, admission } = this.#context;
-    const { isDefaultUserOpen, isProtected } = this.#settings;
-    const cluster = redisCluster({ protocol: 'redis', port: address.port }, this.#context);
+    const { acl, isProtected } = this.#settings;
+    const cluster = { ...redisCluster({ protocol: 'redis', port: address.port }, this.#context), acl };
+    const refuseRemote = (peer: Peer): Buffer | null =>
+      isLoopback(peer.address) || !isDefaultOpen({ cluster, service }) ? null : PROTECTED;
     const listener = new RedisListener({
       ...{
         ...address,
@@ -119,10 +119,8 @@ export class RedisPorts implements Listener {
         parameters: { ...cluster.parameters, ...parametersOf(this.#settings), ...this.#snapshots.parameters },
       },
       // In Redis, a certificate does not replace a password.
-      identity: isDefaultUserOpen
-        ? { certificate: DEFAULT_USER, isDefaultUser: true }
-        : { certificate: null },
-      ...(isDefaultUserOpen && isProtected && address.path === undefined && { screen: refuseRemote }),
+      identity: { certificate: null },
+      ...(isProtected && address.path === undefined && { screen: refuseRemote }),
     });
     await listener.start();
     this.#listeners.push(listener);

@@ -5,6 +5,7 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { supports } from '../../common/releases.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
+import type { ConfiguredAcl } from '../protocols/redis/acl/configured.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
 import { subscriberChanges, type OutputLimits } from '../protocols/redis/commands/output-limits.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
@@ -24,9 +25,8 @@ export interface RedisSettings {
   readonly tcp: { keepAliveMs?: number; backlog?: number };
   /** A mode of 0 leaves the permissions to the umask. */
   readonly socket: { readonly path: string; readonly mode: number } | null;
-  /** Whether clients are the user `default` without logging in. */
-  readonly isDefaultUserOpen: boolean;
-  /** Refuses clients on other machines if `isDefaultUserOpen`. */
+  readonly acl: ConfiguredAcl;
+  /** Refuses clients on other machines while the user `default` needs no password. */
   readonly isProtected: boolean;
   /** 0 for no limit. */
   readonly idleSecondsMax: number;

@@ -51,8 +51,11 @@ export class PasswordThread implements PasswordHasher {
     this.#clock = clock;
   }
 
-  hash(password: string, done: (hash: PasswordHash | null) => void): void {
-    const salt = randomBytes(SALT_BYTES);
+  hash(
+    password: string,
+    done: (hash: PasswordHash | null) => void,
+    salt: Buffer = randomBytes(SALT_BYTES),
+  ): void {
     this.#derive(password, salt, COST, (key) =>
       done(
         key?.length !== HASH_BYTES

@@ -116,21 +116,29 @@ export class ReadView {
   /** What a later MULTI block needs to detect a change of this key. */
   watchedKey(key: string): WatchedKey {
     if (!this.#source.policy.isIdle(this.#principal))
-      this.#admit({ type: 'keys', keys: [key], action: 'watch' });
+      this.#admit({ type: 'keys', keys: [key], action: 'watch', redis: {} });
     const existed = this.#current(key, KEYS_ONLY) !== undefined;
     return { key, version: this.#source.machine.version, existed };
   }
 
-  /** The channels or patterns that clients of any server subscribe to, as far as the principal can read them. */
-  redisTopics(kind: TopicKind): string[] {
-    this.#admit(MAY_READ);
+  /** The channels or patterns that clients of any server subscribe to, as far as the principal can read them or a rule allows the command. */
+  redisTopics(kind: TopicKind, command: string): string[] {
+    const permissions = this.#principal.enforcedPermissions;
+    this.#admit(permissions?.hasRules === true ? AUTHENTICATED : MAY_READ);
     const names = this.#source.machine.pubsub.names(kind, this.stampMs);
-    return names.filter((name) => this.#principal.can('read', channelKey(name)));
+    if (permissions === null || permissions.grants(command)) return names;
+    return names.filter((name) => permissions.mayUse('read', channelKey(name)));
   }
 
   /** The number of subscribers of each channel, on all servers. */
-  redisSubscribers(kind: TopicKind, channels: readonly string[]): number[] {
-    this.#admit({ type: 'keys', keys: channels.map(channelKey), action: 'pubsub' });
+  redisSubscribers(kind: TopicKind, channels: readonly string[], command: string): number[] {
+    const isGranted = this.#principal.enforcedPermissions?.grants(command) === true;
+    this.#admit({
+      type: 'keys',
+      keys: isGranted ? [] : channels.map(channelKey),
+      action: 'pubsub',
+      redis: {},
+    });
     return channels.map((name) => this.#source.machine.pubsub.subscribers(kind + name, this.stampMs));
   }
 

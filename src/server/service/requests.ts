@@ -61,6 +61,8 @@ export interface AccessOptions {
    * and a denial is audited.
    */
   readonly isStep?: boolean;
+  /** Present if a Redis command makes the request, so that ACL rules apply as in Redis. `patterns` are those of PSUBSCRIBE. */
+  readonly redis?: { readonly patterns?: readonly string[] };
 }
 
 export interface RangeOptions extends AccessOptions {

@@ -108,8 +108,8 @@ test('every method of a view that returns data requires authentication', () => {
     redisQuota: (view) => view.redisQuota,
     redisIfShort: (view) => view.redisIfShort({ database: 0, resp: 2, commands: [['keys', '*']] }),
     redisScriptCount: (view) => view.redisScriptCount,
-    redisSubscribers: (view) => view.redisSubscribers('c', []),
-    redisTopics: (view) => view.redisTopics('c'),
+    redisSubscribers: (view) => view.redisSubscribers('c', [], 'pubsub|numsub'),
+    redisTopics: (view) => view.redisTopics('c', 'pubsub|channels'),
     watchedKey: (view) => view.watchedKey('redis/0/a'),
   };
   const withoutData = ['constructor', 'endsAtMs', 'metadata', 'versionAt'];

@@ -1,8 +1,9 @@
 import type { KeyUsage } from '../../api/http/usage.ts';
-import { rangeOf, type KeyRange } from '../../api/transaction.ts';
+import { rangeOf } from '../../api/transaction.ts';
 import type { Clock } from '../../base/clock.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { oneAtATime } from '../../base/one-at-a-time.ts';
+import { ALL_PERMISSIONS } from '../../state/access/permissions.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
 import { reportOf } from '../../state/usage/report.ts';
 import type { UsageQuery } from '../../state/usage/usage-scan.ts';
@@ -13,7 +14,7 @@ import type { AccessRequest } from './requests.ts';
 const TURN_MS = 2;
 const WAITING_MAX = 8;
 
-export type UsageRequest = Omit<UsageQuery, 'ranges'>;
+export type UsageRequest = Omit<UsageQuery, 'ranges' | 'includes'>;
 export type ScannedUsage = Omit<KeyUsage, 'answeredBy'>;
 
 interface UsageHost {
@@ -51,23 +52,25 @@ export class UsageScans {
   async #scan(principal: Principal, request: UsageRequest, signal?: AbortSignal): Promise<ScannedUsage> {
     const { machine, clock, logTimeMs, refusal } = this.#host;
     const range = rangeOf(request.prefix);
-    const readable = (): readonly KeyRange[] =>
-      principal.enforcedPermissions?.partsOf('read', range) ?? [range];
+    const permissions = principal.enforcedPermissions;
+    const scopeOf = (each: typeof permissions): string => (each ?? ALL_PERMISSIONS).scopeOf([range]);
     const checkState = (): void => {
       const error =
         signal?.aborted === true ? new KvraftError('ABORTED', 'the scan was cancelled') : refusal();
       if (error !== null) throw error;
     };
     checkState();
-    const ranges = readable();
-    const scan = machine.scanUsage({ ...request, ranges }, logTimeMs());
+    const ranges = permissions?.partsOf('read', range) ?? [range];
+    const includes =
+      permissions?.hasKeyPatterns === true ? (key: string) => permissions.may('read', key) : undefined;
+    const scan = machine.scanUsage({ ...request, ranges, includes }, logTimeMs());
     for (let endMs = clock.monotonicMs() + TURN_MS; !scan.step();) {
       if (clock.monotonicMs() < endMs) continue;
       await new Promise<void>((resolve) => clock.nextTurn(resolve));
       checkState();
       endMs = clock.monotonicMs() + TURN_MS;
     }
-    if (JSON.stringify(readable()) !== JSON.stringify(ranges))
+    if (scopeOf(principal.enforcedPermissions) !== scopeOf(permissions))
       throw new KvraftError(
         'PERMISSION_DENIED',
         'the permissions of the user changed during the scan: try again',

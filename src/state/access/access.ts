@@ -6,8 +6,8 @@ import type { SavedState, StateKey, StateStorage } from '../../replication/store
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { OpStatus } from '../../api/replies.ts';
 import type { StateHash } from '../format/state-hash.ts';
-import { type UserChange, type Grants } from '../../api/access-change.ts';
-import { NO_PERMISSIONS, Permissions } from './permissions.ts';
+import { isAccessName, ruleRoleOf, type UserChange, type Grants } from '../../api/access-change.ts';
+import { NO_PERMISSIONS, Permissions, type RedisFacts } from './permissions.ts';
 
 export interface Token {
   /** The SHA-256 hash of the token's secret, in base64. */
@@ -29,6 +29,8 @@ export interface User {
   readonly roles: readonly string[];
   readonly password: PasswordHash | null;
   readonly tokens: Readonly<Record<string, Token>>;
+  /** A disabled user cannot log in. */
+  readonly isOff?: true;
 }
 
 export interface AccessSettings {
@@ -55,6 +57,8 @@ export class Access {
   readonly #storage: StateStorage;
   readonly #hash: StateHash;
   readonly #tokenTimeMs: (stampMs: number) => number | null;
+  readonly #redis: RedisFacts;
+  #onChange = (): void => undefined;
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Grants>();
   /** Maps each token id to its user's name. */
@@ -70,7 +74,13 @@ export class Access {
   #nextMs: number | undefined = undefined;
 
   /** `tokenTimeMs` converts a log time to the wall-clock time that tokens store, or returns null if they store none. */
-  constructor(storage: StateStorage, hash: StateHash, tokenTimeMs: (stampMs: number) => number | null) {
+  constructor(
+    storage: StateStorage,
+    hash: StateHash,
+    redis: RedisFacts,
+    tokenTimeMs: (stampMs: number) => number | null,
+  ) {
+    this.#redis = redis;
     this.#tokenTimeMs = tokenTimeMs;
     this.#storage = storage;
     this.#hash = hash;
@@ -95,9 +105,17 @@ export class Access {
     if (known !== undefined) return known;
     const entry = this.#users.get(user);
     if (entry === undefined) return NO_PERMISSIONS;
-    const permissions = new Permissions(entry.roles.flatMap((role) => this.#grantsOf(role) ?? []));
+    const permissions = new Permissions(
+      entry.roles.flatMap((role) => this.#grantsOf(role) ?? []),
+      this.#redis,
+    );
     this.#permissions.set(user, permissions);
     return permissions;
+  }
+
+  /** Sets the function that is called when permissions may have changed, in the middle of applying an entry. */
+  observe(onChange: () => void): void {
+    this.#onChange = onChange;
   }
 
   load(): void {
@@ -119,6 +137,7 @@ export class Access {
     for (const [key, bytes] of this.#storage.range(prefixRange(namespaces.role))) {
       this.#roles.set(nameOf(key), parse(bytes) as Grants);
     }
+    this.#onChange();
   }
 
   /** True if the cluster has no users and no custom roles. */
@@ -207,11 +226,7 @@ export class Access {
         this.#putUser(change.user, undefined);
         return 'ok';
       case 'set-role':
-        if (change.role === ADMIN) return 'not-applied';
-        if (!this.#roles.has(change.role) && this.#roles.size >= limits.rolesMax) return 'too-large';
-        if (this.#locksOut({ role: change.role, grants: change.grants })) return 'not-applied';
-        this.#putRole(change.role, change.grants);
-        return 'ok';
+        return this.#setRole(change);
       case 'remove-role':
         if (change.role === ADMIN) return 'not-applied';
         if (!this.#roles.has(change.role)) return 'not-found';
@@ -229,22 +244,43 @@ export class Access {
     }
   }
 
-  #setUser({ user: name, when, roles, password }: Extract<UserChange, { action: 'set-user' }>): OpStatus {
+  #setUser(change: Extract<UserChange, { action: 'set-user' }>): OpStatus {
+    const { user: name, when, roles, password, rules } = change;
     const old = this.#users.get(name);
     if (when === 'absent' && old !== undefined) return 'exists';
     if (when === 'present' && old === undefined) return 'not-found';
-    if (roles?.some((role) => this.#grantsOf(role) === undefined) === true) return 'not-found';
+    const own = rules && { role: ruleRoleOf(name), grants: { read: [], write: [], manage: [], rules } };
+    if (own !== undefined && !isAccessName(own.role)) return 'not-applied';
+    if (roles?.some((role) => role !== own?.role && this.#grantsOf(role) === undefined) === true)
+      return 'not-found';
     if (old === undefined && this.#users.size >= limits.usersMax) return 'too-large';
-    const user = {
+    if (own !== undefined && !this.#hasCapacityFor(own.role)) return 'too-large';
+    const isOff = change.isOff ?? old?.isOff ?? false;
+    const user: User = {
       id: old?.id ?? this.#lastUser + 1,
       roles: roles ?? old?.roles ?? [],
       password: password === undefined ? (old?.password ?? null) : password,
       tokens: password === undefined ? (old?.tokens ?? {}) : withoutLogins(old),
+      ...(isOff && { isOff }),
     };
-    if (this.#locksOut({ user: name, roles: user.roles })) return 'not-applied';
+    if (this.#locksOut({ user: name, roles: isOff ? [] : user.roles, ...own })) return 'not-applied';
+    if (own !== undefined) this.#putRole(own.role, own.grants);
     this.#putUser(name, user);
     if (old === undefined) this.#lastUser = user.id;
     return 'ok';
+  }
+
+  #setRole({ role, grants }: Extract<UserChange, { action: 'set-role' }>): OpStatus {
+    if (role === ADMIN) return 'not-applied';
+    if (!this.#hasCapacityFor(role)) return 'too-large';
+    if (this.#locksOut({ role, grants })) return 'not-applied';
+    const rename = grants.rename ?? this.#roles.get(role)?.rename;
+    this.#putRole(role, rename === undefined ? grants : { ...grants, rename });
+    return 'ok';
+  }
+
+  #hasCapacityFor(role: string): boolean {
+    return this.#roles.has(role) || this.#roles.size < limits.rolesMax;
   }
 
   #addToken(
@@ -292,14 +328,15 @@ export class Access {
     return this.isOn && !this.#hasManager(change);
   }
 
-  /** True if some user has full management permission after this change. */
+  /** True if some user who is not disabled has full management permission after this change. */
   #hasManager(change: Changed): boolean {
     const grantsOf = (role: string): Grants | undefined =>
       role === change.role ? change.grants : this.#grantsOf(role);
     const manages = (roles: readonly string[]): boolean =>
       roles.some((role) => grantsOf(role)?.manage.includes('') === true);
     if (change.roles !== undefined && manages(change.roles)) return true;
-    for (const [name, { roles }] of this.#users) if (name !== change.user && manages(roles)) return true;
+    for (const [name, { roles, isOff }] of this.#users)
+      if (name !== change.user && isOff !== true && manages(roles)) return true;
     return false;
   }
 
@@ -313,6 +350,7 @@ export class Access {
     this.version++;
     const settings: AccessSettings = { on: this.isOn, version: this.version, lastUser: this.#lastUser };
     this.#put(SETTINGS_KEY, settings);
+    this.#onChange();
   }
 
   #putUser(name: string, user: User | undefined): void {
@@ -336,7 +374,7 @@ export class Access {
 
 /** The read-only view of `Access` for code outside the state machine. */
 export type AccessView = Readonly<
-  Pick<Access, 'isOn' | 'version' | 'users' | 'roles' | 'ownerOf' | 'permissionsOf'>
+  Pick<Access, 'isOn' | 'version' | 'users' | 'roles' | 'ownerOf' | 'permissionsOf' | 'observe'>
 >;
 
 /** A proposed change: new roles for a user, or new grants for a role (none if the role is removed). */

@@ -1,40 +1,166 @@
+import { assert } from '../../base/assert.ts';
 import { limits } from '../../common/limits.ts';
 import { rangeOf } from '../../api/transaction.ts';
-import type { Grants, KeyRange, PermissionLevel } from '../../api/access-change.ts';
+import { isCommandRule, type Grants, type KeyRange, type PermissionLevel } from '../../api/access-change.ts';
+import { CHANNELS_PREFIX } from '../../api/redis/request.ts';
+import { CommandRules, type DescribeCommand } from './command-rules.ts';
+import { KeyPatterns, keyPatternsIn, PatternSet, type KeyNeed } from './key-patterns.ts';
+import { hasKey, hasRange, joined, partsWithin } from './key-ranges.ts';
 
-/** A user's permissions, as key ranges. A permission on all keys also covers resources that are not keys. */
+/** What the rules of a role refer to. */
+export interface RedisFacts {
+  /** The number of databases whose prefixes are reserved. It never decreases. */
+  readonly databases: () => number;
+  readonly describe: DescribeCommand;
+}
+
+/** Outside Redis commands, a key pattern applies only if the rules allow the commands that could do the same. */
+const EQUIVALENTS = { read: ['get', 'scan'], write: ['set', 'del'] } as const;
+
+/**
+ * A user's permissions: key ranges, and Redis's ACL rules. A permission on all keys also covers resources that are not keys. Redis
+ * commands call `mayUse` and the methods after it, and all other requests those before it.
+ */
 export class Permissions {
   /** True for administrators too. */
   readonly mayBackUp: boolean;
-  /** The Redis commands that any of the user's roles denies, or null if there are none. */
+  /** The Redis commands that any of the user's roles denies by name, or null if there are none. */
   readonly deniedCommands: ReadonlySet<string> | null;
+  /** False if `denies` is false for every command. */
+  readonly deniesAny: boolean;
+  readonly hasRules: boolean;
+  /** True if rules are the only source of the user's keys and channels, as they are in Redis. */
+  readonly hasOnlyRules: boolean;
+  /** True if a rule gives the user keys. The parts that `partsOf` and `usablePartsOf` return can then have others too. */
+  readonly hasKeyPatterns: boolean;
+  /** True if `mayUse` depends on its `need`. */
+  readonly hasOneWayPatterns: boolean;
+  /** The rules for keys and channels. */
+  readonly patternRules: readonly string[];
   readonly #allowedCommands: ReadonlySet<string>;
   /** The command that each new name stands for, and null for the names that are no longer valid. Null if no role renames one. */
   readonly #commandsByName: ReadonlyMap<string, string | null> | null;
   readonly #ranges: Readonly<Record<PermissionLevel, readonly KeyRange[]>>;
+  /** One for each role that has such rules. */
+  readonly #commandRules: readonly CommandRules[];
+  readonly #keys: KeyPatterns | null;
+  /** The key patterns, as far as they apply outside Redis commands. */
+  readonly #plainKeys: Readonly<Record<PermissionLevel, KeyPatterns | null>>;
+  readonly #channels: PatternSet | null;
 
-  constructor(all: readonly Grants[]) {
-    const ranges = all.flatMap((grants) => grants.ranges ?? []);
-    const manage = all.flatMap((grants) => grants.manage.map(rangeOf));
-    const write = [...manage, ...all.flatMap((grants) => grants.write.map(rangeOf))];
-    const read = [...write, ...all.flatMap((grants) => grants.read.map(rangeOf))];
-    this.#ranges = {
-      read: joined([...read, ...ranges.filter(({ right }) => right !== 'write')]),
-      write: joined([...write, ...ranges.filter(({ right }) => right !== 'read')]),
-      manage: joined(manage),
-    };
+  /** Only grants with rules need `facts`. */
+  constructor(all: readonly Grants[], facts?: RedisFacts) {
+    this.#ranges = rangesOf(all);
     this.mayBackUp = this.mayAll('manage') || all.some(({ backup }) => backup === true);
     const denied = all.flatMap(({ deny = [] }) => deny);
     this.deniedCommands = denied.length === 0 ? null : new Set(denied);
     this.#allowedCommands = new Set(all.flatMap(({ allow = [] }) => allow));
-    const renamed = all.flatMap(({ rename = [] }) => rename);
-    this.#commandsByName =
-      renamed.length === 0
-        ? null
-        : new Map<string, string | null>([
-            ...renamed.map(([command]) => [command, null] as const),
-            ...renamed.map(([command, name]) => [name, command] as const),
-          ]);
+    this.#commandsByName = namesOf(all);
+
+    const rules = all.flatMap((grants) => grants.rules ?? []);
+    this.hasRules = rules.length > 0;
+    assert(facts !== undefined || !this.hasRules, 'rules need the facts about Redis');
+    this.hasOnlyRules = this.hasRules && this.#ranges.read.length + this.#ranges.write.length === 0;
+    this.#commandRules = all.flatMap((grants) => {
+      const own = grants.rules?.filter(isCommandRule) ?? [];
+      return facts === undefined || own.length === 0 ? [] : new CommandRules(own, facts.describe);
+    });
+    this.deniesAny = denied.length > 0 || this.#commandRules.some(({ allowsAll }) => !allowsAll);
+    this.patternRules = rules.filter((rule) => !isCommandRule(rule));
+    const patterns = keyPatternsIn(this.mayAll('read') && this.mayAll('write') ? [] : rules);
+    const keys =
+      facts === undefined || patterns.size === 0 ? null : new KeyPatterns(patterns, facts.databases);
+    const plain = (right: 'read' | 'write'): KeyPatterns | null =>
+      this.#commandRules.every((own) => EQUIVALENTS[right].every((command) => own.allows(command)))
+        ? keys
+        : null;
+    this.#keys = keys;
+    this.#plainKeys = { read: plain('read'), write: plain('write'), manage: null };
+    this.hasKeyPatterns = keys !== null;
+    this.hasOneWayPatterns = keys?.isOneWay === true;
+    const channels = rules.flatMap((rule) => (rule.startsWith('&') ? rule.slice(1) : []));
+    this.#channels = channels.length === 0 ? null : new PatternSet(channels, channels.includes('*'));
+  }
+
+  may(right: PermissionLevel, key: string): boolean {
+    return hasKey(this.#ranges[right], key) || this.#plainKeys[right]?.has(right as KeyNeed, key) === true;
+  }
+
+  /** True if the permission covers every key from `start` to `end` (exclusive, or null for no upper bound). */
+  mayRange(right: PermissionLevel, start: string, end: string | null): boolean {
+    return (
+      hasRange(this.#ranges[right], start, end) ||
+      this.#plainKeys[right]?.hasRange(right as KeyNeed, start, end) === true
+    );
+  }
+
+  /** True if the permission covers all keys, and therefore also resources that are not keys. */
+  mayAll(right: PermissionLevel): boolean {
+    return hasRange(this.#ranges[right], '', null);
+  }
+
+  /** True if the permission covers at least one key. */
+  mayAny(right: PermissionLevel): boolean {
+    return this.#ranges[right].length > 0 || this.#plainKeys[right]?.hasAny(right as KeyNeed) === true;
+  }
+
+  /** True if a key with this prefix can be readable. */
+  mayReadSome(prefix: string): boolean {
+    return this.partsOf('read', rangeOf(prefix)).length > 0;
+  }
+
+  /** Returns the sorted, disjoint parts of `range` outside which the permission covers no key. See `hasKeyPatterns`. */
+  partsOf(right: PermissionLevel, range: KeyRange): readonly KeyRange[] {
+    return withParts(this.rangesIn(right, range), this.#plainKeys[right]?.partsOf(right as KeyNeed, range));
+  }
+
+  /** Returns the parts of `range` that the permission covers without any rule. */
+  rangesIn(right: PermissionLevel, range: KeyRange): readonly KeyRange[] {
+    return partsWithin(this.#ranges[right], range);
+  }
+
+  /** A text that changes whenever the readable keys of these ranges do. Without key patterns, it is the same in all releases. */
+  scopeOf(ranges: readonly KeyRange[]): string {
+    const parts = JSON.stringify(ranges.flatMap((range) => this.rangesIn('read', range)));
+    if (!this.hasKeyPatterns) return parts;
+    const rules = this.patternRules.filter((rule) => !rule.startsWith('&'));
+    return JSON.stringify([parts, rules, this.#plainKeys.read !== null]);
+  }
+
+  /** Whether a Redis command can use a key of the store, or the key of a channel. A range must grant `right`, and a pattern `need`. */
+  mayUse(right: 'read' | 'write', key: string, need: KeyNeed = right === 'write' ? 'write' : 'any'): boolean {
+    const keys = this.#keys;
+    // Otherwise, a range and a pattern that both allow only writing would together allow a write that returns the value.
+    if (hasKey(this.#ranges[right], key) && (keys === null || hasKey(this.#ranges.read, key))) return true;
+    return keys?.has(need, key) === true || this.matchesChannel(key);
+  }
+
+  /** Whether a Redis command can read the value of every key with this prefix. */
+  mayUseAll(prefix: string): boolean {
+    const { start, end } = rangeOf(prefix);
+    return hasRange(this.#ranges.read, start, end) || this.#keys?.hasRange('read', start, end) === true;
+  }
+
+  /** Like `partsOf`, for the keys that a Redis command can list. */
+  usablePartsOf(range: KeyRange): readonly KeyRange[] {
+    return withParts(this.rangesIn('read', range), this.#keys?.partsOf('any', range));
+  }
+
+  /** Whether this is the key of a channel that a rule grants. */
+  matchesChannel(key: string): boolean {
+    return (
+      this.#channels !== null &&
+      key.startsWith(CHANNELS_PREFIX) &&
+      this.#channels.has(key.slice(CHANNELS_PREFIX.length))
+    );
+  }
+
+  /** As in Redis, a rule must have exactly the pattern of a PSUBSCRIBE. With a range, the user gets the readable channels of any pattern. */
+  maySubscribe(pattern: string): boolean {
+    return (
+      this.#ranges.read.length > 0 ||
+      this.patternRules.some((rule) => rule === '&*' || rule === `&${pattern}`)
+    );
   }
 
   /** Gives a Redis command its original name. Returns null if the user has called a renamed command by that name. */
@@ -47,52 +173,51 @@ export class Permissions {
   }
 
   /** Whether a role denies a Redis command, which is named as in its row. A denied container covers its subcommands. */
-  denies(command: string): boolean {
+  denies(command: string, args?: readonly string[]): boolean {
+    if (!this.deniesAny) return false;
+    for (const rules of this.#commandRules) if (!rules.allows(command, args?.[1])) return true;
     return this.deniedCommands !== null && covers(this.deniedCommands, command);
   }
 
-  /** Whether the user runs a Redis command as an administrator. Check `denies` separately. */
+  /** Whether a rule allows a Redis command, which then needs only the keys and channels that Redis checks. Check `denies` separately. */
+  grants(command: string): boolean {
+    return this.#commandRules.some((rules) => rules.allowsSome(command));
+  }
+
+  /** Whether the user runs a Redis command with the permissions of an administrator over Redis. Check `denies` separately. */
   administers(command: string): boolean {
+    return this.administersAllProtocols(command) || this.grants(command);
+  }
+
+  /** Like `administers`, for what the command shows or changes of the other protocols. No rule grants that. */
+  administersAllProtocols(command: string): boolean {
     return this.mayAll('manage') || covers(this.#allowedCommands, command);
   }
-
-  may(right: PermissionLevel, key: string): boolean {
-    const own = lastFrom(this.#ranges[right], key);
-    return own !== undefined && (own.end === null || key < own.end);
-  }
-
-  /** True if the permission covers every key from `start` to `end` (exclusive, or null for no upper bound). */
-  mayRange(right: PermissionLevel, start: string, end: string | null): boolean {
-    const own = lastFrom(this.#ranges[right], start);
-    return own !== undefined && (own.end === null || (end !== null && end <= own.end));
-  }
-
-  /** True if the permission covers all keys, and therefore also resources that are not keys. */
-  mayAll(right: PermissionLevel): boolean {
-    return this.mayRange(right, '', null);
-  }
-
-  /** True if the permission covers at least one key. */
-  mayAny(right: PermissionLevel): boolean {
-    return this.#ranges[right].length > 0;
-  }
-
-  /** True if at least one key with this prefix is readable. */
-  mayReadSome(prefix: string): boolean {
-    return this.partsOf('read', rangeOf(prefix)).length > 0;
-  }
-
-  /** Returns the parts of `range` that the permission covers, as sorted, disjoint ranges. */
-  partsOf(right: PermissionLevel, range: KeyRange): readonly KeyRange[] {
-    return this.#ranges[right].flatMap(({ start, end }) => {
-      const part = {
-        start: start > range.start ? start : range.start,
-        end: end === null || (range.end !== null && range.end < end) ? range.end : end,
-      };
-      return part.end === null || part.start < part.end ? [part] : [];
-    });
-  }
 }
+
+function rangesOf(all: readonly Grants[]): Record<PermissionLevel, readonly KeyRange[]> {
+  const ranges = all.flatMap((grants) => grants.ranges ?? []);
+  const manage = all.flatMap((grants) => grants.manage.map(rangeOf));
+  const write = [...manage, ...all.flatMap((grants) => grants.write.map(rangeOf))];
+  const read = [...write, ...all.flatMap((grants) => grants.read.map(rangeOf))];
+  return {
+    read: joined([...read, ...ranges.filter(({ right }) => right !== 'write')]),
+    write: joined([...write, ...ranges.filter(({ right }) => right !== 'read')]),
+    manage: joined(manage),
+  };
+}
+
+function namesOf(all: readonly Grants[]): Map<string, string | null> | null {
+  const renamed = all.flatMap(({ rename = [] }) => rename);
+  if (renamed.length === 0) return null;
+  return new Map<string, string | null>([
+    ...renamed.map(([command]) => [command, null] as const),
+    ...renamed.map(([command, name]) => [name, command] as const),
+  ]);
+}
+
+const withParts = (parts: readonly KeyRange[], more: readonly KeyRange[] | undefined): readonly KeyRange[] =>
+  more === undefined ? parts : parts.length === 0 ? more : joined([...parts, ...more]);
 
 function covers(names: ReadonlySet<string>, command: string): boolean {
   const bar = command.indexOf('|');
@@ -103,29 +228,9 @@ function covers(names: ReadonlySet<string>, command: string): boolean {
 export const commandDenial = (user: string, command: string): string =>
   `User ${user} has no permissions to run the '${command}' command`;
 
+/** Redis's words for a key or a channel that no pattern matches, followed by its name. */
+export const patternDenial = (kind: 'key' | 'channel', name: string): string =>
+  `No permissions to access a ${kind}: '${name}'`;
+
 export const ALL_PERMISSIONS = new Permissions([{ read: [], write: [], manage: [''] }]);
 export const NO_PERMISSIONS = new Permissions([]);
-
-/** Finds the last of the sorted ranges that starts at or before a key. A user can have one for each of thousands of Redis databases. */
-function lastFrom(ranges: readonly KeyRange[], key: string): KeyRange | undefined {
-  let low = 0;
-  for (let high = ranges.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    if ((ranges[middle] as KeyRange).start <= key) low = middle + 1;
-    else high = middle;
-  }
-  return low === 0 ? undefined : ranges[low - 1];
-}
-
-/** Merges ranges into sorted, disjoint ranges that cover the same keys. */
-function joined(ranges: readonly KeyRange[]): KeyRange[] {
-  const kept: KeyRange[] = [];
-  for (const { start, end } of ranges.toSorted((a, b) => (a.start < b.start ? -1 : 1))) {
-    const last = kept.at(-1);
-    if (last === undefined || (last.end !== null && last.end < start)) kept.push({ start, end });
-    else if (last.end !== null && (end === null || end > last.end)) {
-      kept[kept.length - 1] = { start: last.start, end };
-    }
-  }
-  return kept;
-}

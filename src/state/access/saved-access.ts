@@ -47,6 +47,7 @@ const isUser = hasFields({
   id: isUint,
   roles: isList(isAccessName, limits.userRolesMax),
   password: (value) => value === null || isPasswordHash(value),
+  isOff: isOptional((value) => value === true),
   tokens: (value) =>
     typeof value === 'object' &&
     value !== null &&
@@ -72,6 +73,7 @@ export function isSavedAccess(key: StateKey, bytes: Uint8Array, release = RELEAS
       key.startsWith(namespaces.user) &&
       isUser(value) &&
       isSupported({ action: 'set-user', user: name, password: (value as User).password }, release) &&
+      (supports(release, 'aclRules') || (value as User).isOff === undefined) &&
       (supports(release, 'tokenDetails') || !hasTokenDetails(value as User))
     );
   return isGrants(value) && isSupported({ action: 'set-role', role: name, grants: value as Grants }, release);

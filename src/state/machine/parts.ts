@@ -25,6 +25,7 @@ import type { KvOptions } from '../options.ts';
 import { Quotas } from '../keys/quotas.ts';
 import { BatchCache } from '../redis/batch-cache.ts';
 import { ChangeLimit } from '../redis/change-limit.ts';
+import { allDescriptions } from '../redis/descriptions.ts';
 import { DatabaseCount } from '../redis/database-count.ts';
 import { RedisExecutor } from '../redis/executor.ts';
 import { FieldRemoval } from '../redis/field-removal.ts';
@@ -59,7 +60,11 @@ export function createParts(below: StateStorage, options: KvOptions, limits: His
   const quotas = new Quotas(storage, hash);
   history.hasOnlyBriefKeys = (share) =>
     quotas.isBriefRange(rangeOf(share === 'redis' ? REDIS_PREFIX : ''), history.hasDefaultLimits);
-  const access = new Access(storage, hash, (stampMs) =>
+  const redisFacts = {
+    databases: () => history.reservedDatabases(),
+    describe: (command: string) => allDescriptions().get(command),
+  };
+  const access = new Access(storage, hash, redisFacts, (stampMs) =>
     supports(host.release(), 'tokenDetails') && clock.epochMs !== null ? stampMs + clock.epochMs : null,
   );
   const sessions = new Sessions(storage, hash, options, host.release);

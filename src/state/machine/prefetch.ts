@@ -53,7 +53,7 @@ export class StatePrefetch {
   }
 
   *#trialsOf(reads: Iterable<PlannedRead>, reader: Reader): Generator<Trial, void> {
-    const mayRead = (key: string): boolean => reader.permissions?.may('read', key) !== false;
+    const mayRead = (key: string): boolean => reader.permissions?.mayUse('read', key) !== false;
     for (const read of reads) {
       if (typeof read === 'string') {
         if (mayRead(read)) yield () => this.#tryValue(read);

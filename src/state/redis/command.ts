@@ -8,7 +8,7 @@ import type { Database } from './database.ts';
 import type { Reply } from '../../api/redis/reply.ts';
 import { isPayload } from '../../api/redis/request.ts';
 import { parseFlags, type Flag, type FlagText } from './flags.ts';
-import { argumentsAt, useAt, type KeySpec } from './key-spec.ts';
+import { argumentsAt, needAt, useAt, type KeySpec } from './key-spec.ts';
 import { COST, costOfBytes } from './work.ts';
 
 /** What the row of every command states, whether the state machine or the port runs it. */
@@ -167,11 +167,14 @@ function checkSizes(db: Database, args: readonly string[]): void {
 /** Checks the permissions and sizes of a command, and runs it. Throws a `RedisError` for an error reply. */
 export function runCommand(db: Database, command: Command, args: readonly string[]): Reply {
   db.work.charge(COST.command + args.length);
-  if (db.context.permissions?.denies(command.name) === true)
+  const { permissions } = db.context;
+  if (permissions?.denies(command.name, args) === true)
     throw db.deniedCommand(command.name, command.access === 'read' ? 'read' : 'write');
+  db.command = command.name;
   let position = 0;
   const keys = keysOf(command, args);
-  for (const key of keys) db.require(rightOf(command, position++), key);
+  for (const key of keys)
+    db.require(rightOf(command, position), key, needAt(permissions, command.keys, args, position++));
   const { observer } = db.context.state;
   if (observer !== null && command.access === 'read') for (const key of keys) observer.read(db.prefix, key);
   // Checked up front, so that a command never fails after it has stored some of its arguments.

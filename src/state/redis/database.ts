@@ -5,6 +5,7 @@
 import { encodeUtf8 } from '../../base/byte-strings.ts';
 import { createPrng, type Prng } from '../../base/prng.ts';
 import { supports } from '../../common/releases.ts';
+import type { KeyNeed } from '../access/key-patterns.ts';
 import { commandDenial, type Permissions } from '../access/permissions.ts';
 import { keyBytesCeilingAt } from '../format/key-sizes.ts';
 import {
@@ -109,7 +110,7 @@ export const wrongType = (): RedisError =>
 export const FLUSHED_SINGLY_MAX = 1_000;
 const NONE_FLUSHED: ReadonlySet<string> = new Set();
 
-/** A resumable local scan stops after this many hidden records, which take a few milliseconds. */
+/** A resumable local scan stops after this many hidden records, and any resumable scan after as many keys that no pattern matches. They take a few milliseconds. */
 const HIDDEN_PER_SCAN_MAX = 4_096;
 
 /** The value of a larger record stays in its value file until it is decoded. */
@@ -126,6 +127,8 @@ export class Database {
   /** The selected database. */
   index: number;
   resp: RespVersion;
+  /** The name of the command that runs, or empty before the first. */
+  command = '';
   /** The keys that the request has used, in the order of first use. */
   readonly slots: Slot[] = [];
   /** Changes to the rows of `RedisState`, where undefined removes one. */
@@ -216,24 +219,29 @@ export class Database {
   }
 
   /** Throws unless the key is within the size limit and the user has the permission. */
-  require(right: 'read' | 'write', key: string): void {
+  require(right: 'read' | 'write', key: string, need?: KeyNeed): void {
     const bytesMax = keyBytesCeilingAt(this.context.release) - this.prefix.length;
     if (key.length > bytesMax)
       this.refuse('keyBytesMax', `a key of ${key.length} bytes exceeds the limit of ${bytesMax}`);
     const { permissions } = this.context;
-    const isAllowed = permissions?.may(right, this.prefix + key) !== false;
+    const isAllowed = permissions?.mayUse(right, this.prefix + key, need) !== false;
     if (this.accesses !== null && !(isAllowed && this.#isRepeatedAccess(right, key)))
       this.accesses.push({ right, key: this.prefix + key, isPrefix: false, isAllowed });
     if (!isAllowed) throw this.denial(`the '${key}' key`);
   }
 
-  /** Throws unless the user has the permission on the whole database. */
+  /** Throws unless the user has the permission on the whole database, or a rule allows the command. */
   requireAll(right: 'read' | 'write'): void {
     const { permissions } = this.context;
     const { start, end } = rangeOf(this.prefix);
-    const isAllowed = permissions?.mayRange(right, start, end) !== false;
+    const isAllowed = permissions?.mayRange(right, start, end) !== false || this.isGranted;
     this.accesses?.push({ right, key: start, isPrefix: true, isAllowed });
     if (!isAllowed) throw this.denial(`all keys of database ${this.index}`);
+  }
+
+  /** Whether an ACL rule allows the command that runs. */
+  get isGranted(): boolean {
+    return this.command !== '' && this.context.permissions?.grants(this.command) === true;
   }
 
   /** The error for a command that a role denies. */
@@ -248,7 +256,7 @@ export class Database {
     return (
       allowsWrites?.(this) === true &&
       !this.isInReadOnlyScript &&
-      permissions?.may('write', this.prefix + key) !== false
+      permissions?.mayUse('write', this.prefix + key) !== false
     );
   }
 
@@ -439,7 +447,7 @@ export class Database {
     if (permissions?.mayAll('write') === false)
       for (const member of this.context.sharedKeysOf(lease)) {
         this.work.charge(COST.element);
-        if (!permissions.may('write', member)) throw this.denial(`the lease of the '${key}' key`);
+        if (!permissions.mayUse('write', member)) throw this.denial(`the lease of the '${key}' key`);
       }
     return { flags, lease };
   }
@@ -451,9 +459,10 @@ export class Database {
 
   /**
    * Visits the readable keys that have a prefix and are not below `from`, in order, until `visit` returns false. It must not use the
-   * database. Keys that the user cannot read are never examined, so they do not show in a cursor or in the work.
+   * database. Keys that the user cannot read are never examined, so they do not show in a cursor or in the work, unless they share
+   * the prefix of one of the user's patterns.
    *
-   * With `onPause`, a local read can also stop among many hidden records, and then passes the key to resume at.
+   * With `onPause`, it can also stop among many such keys or hidden records, and then passes the key to resume at.
    */
   scan(
     prefix: string,
@@ -473,7 +482,9 @@ export class Database {
       if (--hiddenLeft === 0) onPause?.(key.slice(own.length));
       return hiddenLeft > 0;
     };
-    for (const part of this.context.permissions?.partsOf('read', range) ?? [range]) {
+    const { permissions } = this.context;
+    let unmatchedLeft = HIDDEN_PER_SCAN_MAX;
+    for (const part of permissions?.usablePartsOf(range) ?? [range]) {
       if (hiddenLeft <= 0) return;
       for (const [key, type] of this.#keysIn(part, continuesAfter)) {
         if (key > (scannedThrough.get(scanned) ?? '') && this.#isStored(key)) {
@@ -481,7 +492,9 @@ export class Database {
           this.work.earnData(1, 0);
         }
         this.work.charge(COST.key);
-        if (!visit(key.slice(own.length), type)) return;
+        if (permissions?.hasKeyPatterns === true && !permissions.mayUse('read', key)) {
+          if (onPause !== undefined && --unmatchedLeft === 0) return onPause(key.slice(own.length));
+        } else if (!visit(key.slice(own.length), type)) return;
       }
     }
   }

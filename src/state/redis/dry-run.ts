@@ -6,7 +6,7 @@ import { rangeOf } from '../../api/transaction.ts';
 import { option } from './arguments.ts';
 import { channelsOf, containersOf, keysOf, rightOf, type Command, type CommandRow } from './command.ts';
 import { parseFlags } from './flags.ts';
-import { channelsAt, NO_KEYS } from './key-spec.ts';
+import { channelsAt, needAt, NO_KEYS } from './key-spec.ts';
 import { portRows, portRowsByName } from './port-commands.ts';
 import { channelKey } from './pubsub.ts';
 
@@ -62,15 +62,20 @@ export function denialOf(
   const prefix = databasePrefix(selected.index);
   const row = command ?? portRowOf(args, release);
   const right = command === undefined || command.access === 'read' ? 'read' : 'write';
-  if (permissions.denies(row.name) || !meetsRequirement(permissions, selected, row, right))
+  if (permissions.denies(row.name, args) || !meetsRequirement(permissions, selected, row, right))
     return { reason: 'command', object: row.name };
-  const may = (needed: 'read' | 'write', key: string): boolean =>
-    permissions.may(needed, key) && permissions.may('read', key);
+  const may = (needed: 'read' | 'write', key: string, at = 0): boolean =>
+    permissions.mayUse(needed, key, needAt(permissions, row.keys, args, at)) &&
+    permissions.mayUse('read', key);
   const key = keysOf(row, args).find(
-    (key, at) => !may(command === undefined ? 'read' : rightOf(command, at), prefix + key),
+    (key, at) => !may(command === undefined ? 'read' : rightOf(command, at), prefix + key, at),
   );
   if (key !== undefined) return { reason: 'key', object: key };
-  const channel = channelsOf(row, args).find((channel) => !may(right, channelKey(channel)));
+  if (row.name.startsWith('pubsub|') && permissions.grants(row.name)) return null;
+  const channel =
+    row.name === 'psubscribe'
+      ? args.slice(1).find((pattern) => !permissions.maySubscribe(pattern))
+      : channelsOf(row, args).find((channel) => !may(right, channelKey(channel)));
   return channel === undefined ? null : { reason: 'channel', object: channel };
 }
 
@@ -81,9 +86,10 @@ function meetsRequirement(
   right: 'read' | 'write',
 ): boolean {
   const mayAllOf = (start: string): boolean => permissions.mayRange(right, start, rangeOf(start).end);
+  if (permissions.grants(name)) return true;
   if (flags.has('manage')) return permissions.administers(name);
   if (flags.has('all_databases'))
     return permissions.mayAll(right) || databasePrefixes(databases).every(mayAllOf);
   if (flags.has('database')) return mayAllOf(databasePrefix(index));
-  return !flags.has('any_key') || permissions.mayAny('read');
+  return !flags.has('any_key') || permissions.hasRules || permissions.mayAny('read');
 }

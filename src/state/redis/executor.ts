@@ -415,7 +415,10 @@ export class RedisExecutor {
       key.length <= keyBytesCeilingAt(this.#parts.release()) &&
       Math.max(name.length, text.length) <= txn.options.valueBytesMax &&
       text.length <= PUT_SHARE_MAX * this.#work.settings.redisRequestMemoryBytesMax;
-    if (!fits || (permissions !== null && !(permissions.may('write', key) && permissions.may('read', key))))
+    if (
+      !fits ||
+      (permissions !== null && !(permissions.mayUse('write', key) && permissions.mayUse('read', key)))
+    )
       return null;
     const work = this.#work;
     if (!txn.fitsReply(OK_BYTES.length)) return failed('deferred');

@@ -25,7 +25,7 @@ type Tip = 'random' | 'random_order';
 type Category =
   `@${'admin' | 'dangerous' | 'connection' | 'scripting' | 'list' | 'set' | 'sortedset' | 'none'}`;
 
-/** The permissions that a command needs besides those on its keys and channels. Scripts can query them, so they are replicated behavior. */
+/** The permissions that a command needs besides those on its keys and channels, unless an ACL rule allows it. Scripts can query them, so they are replicated behavior. */
 type Requirement =
   /** It reads or writes all keys of the selected database. */
   | 'database'

@@ -29,7 +29,7 @@ function withChanged({ slots, work, context: { state } }: Database, indexes: rea
 /** The permission is needed for empty databases too. Otherwise, a denial would reveal which ones have keys. */
 function requireEach(db: Database): void {
   const { permissions } = db.context;
-  if (permissions === null || permissions.mayAll('write')) return;
+  if (permissions === null || permissions.mayAll('write') || db.isGranted) return;
   db.work.charge(COST.element * db.databases);
   for (let index = 0; index < db.databases; index++) {
     const { start, end } = rangeOf(databasePrefix(index));

@@ -1,5 +1,7 @@
 /** Which arguments of a Redis command are keys or channels, and what the command does with them. */
 import { parseInteger } from '../../api/redis/numbers.ts';
+import type { KeyNeed } from '../access/key-patterns.ts';
+import type { Permissions } from '../access/permissions.ts';
 
 /**
  * The key flags of Redis. A command reads (RO), changes (RW), overwrites (OW) or removes (RM) a key. `access` means that it returns
@@ -96,3 +98,16 @@ export function argumentsAt(positions: Positions, args: Args): Args {
 
 export const useAt = ({ firstUse, othersUse }: KeySpec, position: number): KeyUse =>
   position === 0 ? firstUse : othersUse;
+
+/** What a key pattern of this user must allow for the key at a position among the keys of a command. */
+export function needAt(
+  permissions: Permissions | null,
+  keys: KeySpec,
+  args: Args,
+  position: number,
+): KeyNeed {
+  if (permissions?.hasOneWayPatterns !== true) return 'any';
+  const use = keys.useWith?.(args) ?? useAt(keys, position);
+  const writes = /insert|update|delete/.test(use);
+  return use.includes('access') ? (writes ? 'both' : 'read') : writes ? 'write' : 'any';
+}

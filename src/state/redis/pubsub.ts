@@ -13,9 +13,9 @@ import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { namespaces, prefixRange } from '../format/namespaces.ts';
 import type { StateHash } from '../format/state-hash.ts';
-import { matchesGlob } from './glob.ts';
+import { matchesGlob } from '../../base/glob.ts';
 import { copyText } from '../../api/redis/encoding.ts';
-import { databasePrefix, REDIS_PREFIX } from '../../api/redis/request.ts';
+import { CHANNELS_PREFIX, databasePrefix } from '../../api/redis/request.ts';
 
 /** A topic is one of these letters, followed by a channel name or a pattern. */
 export const CHANNEL = 'c';
@@ -27,7 +27,7 @@ export type TopicKind = typeof CHANNEL | typeof PATTERN | typeof SHARD_CHANNEL;
 export const SUBSCRIPTIONS_TTL_MS = 10_000;
 
 /** The key whose permissions, rate quotas and audit rules apply to a channel. */
-export const channelKey = (channel: string): string => `${REDIS_PREFIX}channels/${channel}`;
+export const channelKey = (channel: string): string => CHANNELS_PREFIX + channel;
 
 /** The memory that every server needs for the count of one server's topic. */
 export const replicatedBytesOf = (topic: string): number => 96 + topic.length;
@@ -39,7 +39,7 @@ export interface Message {
   readonly kind: typeof CHANNEL | typeof SHARD_CHANNEL;
   readonly channel: string;
   readonly payload: string;
-  /** For a keyspace notification: the key in the store, which a subscriber must be allowed to read. */
+  /** For a keyspace notification: the key in the store, which a subscriber must be allowed to read, unless a rule grants the channel. */
   readonly key: string | null;
 }
 

@@ -141,10 +141,10 @@ export function polledKeys({ database, commands: [args = []], watched }: RedisRe
 
 /** The name of the first command of a request that the user's roles deny, or null. */
 export function firstDenied({ commands }: RedisRequest, permissions: Permissions): string | null {
-  if (permissions.deniedCommands === null) return null;
+  if (!permissions.deniesAny) return null;
   for (const args of commands) {
     const name = rowOf(args)?.name;
-    if (name !== undefined && permissions.denies(name)) return name;
+    if (name !== undefined && permissions.denies(name, args)) return name;
   }
   return null;
 }
@@ -152,8 +152,11 @@ export function firstDenied({ commands }: RedisRequest, permissions: Permissions
 /** A key that a command names, with its database's prefix. */
 export interface NamedKey {
   readonly command: Command;
+  readonly args: readonly string[];
   readonly right: 'read' | 'write';
   readonly key: string;
+  /** Its position among the command's keys. */
+  readonly position?: number;
   /** True for a flush, which names all keys with this prefix. */
   readonly isPrefix?: true;
 }
@@ -180,14 +183,14 @@ export function* namedKeys(
     if (flags.has('selects')) prefix = selectedPrefix(args, databases) ?? prefix;
     if (command.keys.channels !== undefined)
       for (const channel of channelsOf(command, args))
-        yield { command, right: 'write', key: channelKey(channel) };
+        yield { command, args, right: 'write', key: channelKey(channel) };
     if (command.access !== 'read' && flags.has('database'))
       for (const key of flags.has('all_databases')
         ? databasePrefixes(Math.min(databases, DEFAULT_DATABASES))
         : [prefix])
-        yield { command, right: 'write', key, isPrefix: true };
+        yield { command, args, right: 'write', key, isPrefix: true };
     for (const [position, key] of keysOf(command, args).entries())
-      yield { command, right: rightOf(command, position), key: prefix + key };
+      yield { command, args, right: rightOf(command, position), key: prefix + key, position };
   }
   return undefined;
 }

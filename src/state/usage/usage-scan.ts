@@ -8,6 +8,7 @@
 import type { LargeKey, UsageCounts } from '../../api/http/usage.ts';
 import type { KeyRange } from '../../api/transaction.ts';
 import { KvraftError } from '../../common/errors.ts';
+import { hasKey } from '../access/key-ranges.ts';
 import { entryType, takesVersion } from '../format/entry-log.ts';
 import type { HistoryLog } from '../history/history-log.ts';
 import type { History } from '../history/history.ts';
@@ -44,6 +45,8 @@ export interface UsageQuery {
   readonly prefix: string;
   /** The parts of the prefix's range to count, in order. */
   readonly ranges: readonly KeyRange[];
+  /** Selects the keys within the ranges. Default: all. */
+  readonly includes?: ((key: string) => boolean) | undefined;
   readonly depth: number;
   /** The number of largest keys to find. */
   readonly limit: number;
@@ -84,6 +87,7 @@ export class UsageScan {
   readonly #limit: number;
   /** What is left to count. The start of the first range advances. */
   readonly #ranges: KeyRange[];
+  readonly #includes: UsageQuery['includes'];
   readonly #logs: readonly HistoryLog[];
   readonly #moments = new Map<HistoryLog, MutableMoment>();
   /** For each collection or paged string: its key, or the size of its pages in the history while the key is unknown. */
@@ -97,6 +101,7 @@ export class UsageScan {
     this.#epoch = history.epoch;
     this.#limit = query.limit;
     this.#ranges = [...query.ranges];
+    this.#includes = query.includes;
     this.#logs = history.needsRedisLog(scope) ? [history.main, history.redis] : [history.main];
     this.table = new PrefixTable(query.prefix, query.depth, history.reservedDatabases());
     const baseline = (agoMs: number): Baseline => {
@@ -200,7 +205,7 @@ export class UsageScan {
 
   /** True if the key is one of those that remain to be counted. */
   #isAhead(key: string): boolean {
-    return this.#ranges.some(({ start, end }) => key >= start && (end === null || key < end));
+    return hasKey(this.#ranges, key) && this.#includes?.(key) !== false;
   }
 
   #readKeys(): void {
@@ -212,6 +217,7 @@ export class UsageScan {
         return;
       }
       cost += ITEM_COST + key.length + record.byteLength;
+      if (this.#includes?.(key) === false) continue;
       const version = recordVersion(record);
       const [isOld, isRecent] = [version <= this.growth.version, version <= this.recent.version];
       if (this.#keys.isVisible(record, key)) this.#countKey(key, record, !isOld, !isRecent);

@@ -317,7 +317,7 @@ const closed = (): KvraftError => new KvraftError('CLOSED', 'the test cluster wa
 
 /** Checks the scrypt hashes that the typed client stores. A test cluster starts no threads, so the check is synchronous. */
 const scryptPasswords = (clock: Clock): PasswordHasher => ({
-  hash: (password, done) => void hashPassword(password).then(done, () => done(null)),
+  hash: (password, done, salt) => void hashPassword(password, salt).then(done, () => done(null)),
   check(password, { salt, hash, cost, others = [] }, done) {
     const key = scryptSync(
       password.normalize('NFC'),

@@ -2,7 +2,7 @@
  * The accepted differences between operating `kvraft redis-server` and Valkey. This is the only list of them: the documentation shows
  * the same texts. The tester fails on any other difference, and on a listed one that it no longer finds.
  */
-import { matchesGlob } from '#dist/state/redis/glob.js';
+import { matchesGlob } from '#dist/base/glob.js';
 
 /** What was compared. The subject of a difference is a command, a parameter, a field or an action. */
 export type Kind =
@@ -44,10 +44,6 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'The append-only file is a single file, which only [saves](#snapshots) update.',
     cases: { files: 'append-only' },
   },
-  'Key patterns': {
-    text: "A user's key and channel patterns must be prefixes. The server refuses to start with others.",
-    cases: { start: 'patterns' },
-  },
   Signals: {
     text: 'kvraft ignores SIGUSR1, which kills Redis.',
     cases: { exit: 'SIGUSR1' },
@@ -82,12 +78,12 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Changes at run time': {
-    text: 'Users, passwords, TLS and the limit on clients change only with a restart, and CONFIG REWRITE is missing. CONFIG GET omits secrets and most details of TLS and sockets.',
+    text: 'TLS and the limit on clients change only with a restart, and CONFIG REWRITE is missing. CONFIG GET omits secrets and most details of TLS and sockets.',
     cases: {
-      'missing command': 'acl|setuser acl|deluser acl|load acl|save config|rewrite',
-      'missing parameter': 'requirepass tls-* unixsocket* enable-protected-configs rdma-* socket-mark-id',
-      'refused CONFIG SET': 'requirepass tls-* protected-mode maxclients rdma-port',
-      default: 'aclfile tls-auth-clients',
+      'missing command': 'config|rewrite',
+      'missing parameter': 'tls-* unixsocket* enable-protected-configs rdma-* socket-mark-id',
+      'refused CONFIG SET': 'tls-* protected-mode maxclients rdma-port',
+      default: 'tls-auth-clients',
     },
   },
   Process: {
@@ -121,7 +117,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     cases: {
       default: 'client-*-buffer-limit maxclients proto-max-bulk-len latency-monitor-threshold',
       'missing parameter': 'maxmemory-clients',
-      'refused CONFIG SET': 'acllog-max-len client-query-buffer-limit maxmemory-clients proto-max-bulk-len',
+      'refused CONFIG SET': 'client-query-buffer-limit maxmemory-clients proto-max-bulk-len',
       'ignored CONFIG SET': 'client-output-buffer-limit',
     },
   },

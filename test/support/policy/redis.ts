@@ -92,6 +92,7 @@ const keyRows: Readonly<Record<string, Row>> = {
   'get, between writes': ['read', READS, 'get KEY;del other/key'],
   'config|set': ['admin', [], 'config set notify-keyspace-events K'],
   'config|set, a replicated setting': ['admin', [], 'config set redisWorkMsMax 30000'],
+  'acl|deluser': ['admin', [], 'acl deluser absent'],
   'acl|log': ['admin', ['totals'], 'acl log'],
   'slowlog|reset': ['admin', [], 'slowlog reset'],
   'latency|latest': ['admin', ['totals'], 'latency latest'],

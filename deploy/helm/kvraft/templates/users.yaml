@@ -30,8 +30,10 @@
 {{- if $role.backup }}
 {{- $_ := set $entry "backup" true }}
 {{- end }}
-{{- if $role.deny }}
-{{- $_ := set $entry "deny" $role.deny }}
+{{- range $field := list "deny" "allow" "rules" }}
+{{- with get $role $field }}
+{{- $_ := set $entry $field . }}
+{{- end }}
 {{- end }}
 {{- $roles = append $roles $entry }}
 {{- end }}

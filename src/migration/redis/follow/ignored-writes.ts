@@ -1,6 +1,6 @@
 import { databasePrefix } from '../../../api/redis/request.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
-import { matchesGlob } from '../../../state/redis/glob.ts';
+import { matchesGlob } from '../../../base/glob.ts';
 import { namedKeys } from '../../../state/redis/table.ts';
 import type { Write } from './translate.ts';
 

@@ -4,7 +4,8 @@ import { limits } from '../../../common/limits.ts';
 import { makeToken } from '../../../common/token.ts';
 import type { AccessChange } from '../../../api/access-change.ts';
 import { EVICTION_POLICIES } from '../../../api/eviction-policies.ts';
-import { escapeBytes } from '../../listeners/escaped-bytes.ts';
+import { encodeUtf8 } from '../../../base/byte-strings.ts';
+import { escapeBytes, unescapeBytes } from '../../listeners/escaped-bytes.ts';
 import { tokenOf, type Principal } from '../../service/access/principal.ts';
 import type { WriteOutcome } from '../../service/kv-service.ts';
 import {
@@ -14,6 +15,7 @@ import {
   checkedName,
   checkedPassword,
   checkedRole,
+  checkedRule,
   checkedTokenId,
   checkedQuota,
 } from '../../../api/wire/access-changes.ts';
@@ -40,6 +42,7 @@ import {
 } from './http-shapes.ts';
 import { deadlineOf, errorOf, read, type HttpStore } from './http-store.ts';
 import type { Access } from '../../../api/http/access.ts';
+import { withPattern } from '../../../api/http/rules.ts';
 
 interface AccessRoutesOptions extends HttpStore {
   readonly cookie: LoginCookie;
@@ -57,6 +60,10 @@ const ranges = list(
   limits.roleRangesMax,
 );
 const commands = optional(list(made(text, checkedCommand), limits.roleCommandsMax));
+const rule = made(text, (written) =>
+  checkedRule(withPattern(written, (pattern) => unescapeBytes(encodeUtf8(pattern)))),
+);
+const rules = optional(list(rule, limits.roleRulesMax));
 const limit = optional(whole(0, Number.MAX_SAFE_INTEGER - 1));
 
 /** Names are in the body, because browsers and proxies would change one such as `..` in a path. */
@@ -79,6 +86,7 @@ const changeShape = operation({
     backup: optional(flag),
     deny: commands,
     allow: commands,
+    rules,
   }),
   'remove-role': record({ op: oneOf('remove-role'), role }),
   'create-token': record({
@@ -122,6 +130,7 @@ const pageShape = record({
       roles: roleNames,
       hasPassword: flag,
       acceptsAnyPassword: optional(flag),
+      isOff: optional(flag),
       tokens: list(
         record({
           id: text,
@@ -146,6 +155,8 @@ const pageShape = record({
       backup: optional(flag),
       deny: commands,
       allow: commands,
+      rules,
+      renamed: commands,
     }),
     Infinity,
   ),
@@ -229,23 +240,28 @@ function jsonOf(page: AccessPage, { login }: Principal): ShapeOf<typeof pageShap
     users: page.users.map(({ tokens, ...user }) => ({
       ...user,
       acceptsAnyPassword: user.acceptsAnyPassword,
+      isOff: user.isOff,
       tokens: tokens.map((token) => {
         const { id, ttlMs, isLogin = false } = token;
         return { id, ttl: ttlMs === 0 ? null : ttlMs / 1_000, isLogin, ...tokenDetails(token) };
       }),
     })),
-    roles: page.roles.map(({ name, read, write, manage, ranges = [], backup, deny, allow }) => ({
-      name,
-      read: read.map(escapeBytes),
-      write: write.map(escapeBytes),
-      manage: manage.map(escapeBytes),
-      ranges: ranges.map(({ right, start, end }) => {
-        return { right, start: escapeBytes(start), end: end === null ? null : escapeBytes(end) };
+    roles: page.roles.map(
+      ({ name, read, write, manage, ranges = [], backup, deny, allow, rules, renamed }) => ({
+        name,
+        read: read.map(escapeBytes),
+        write: write.map(escapeBytes),
+        manage: manage.map(escapeBytes),
+        ranges: ranges.map(({ right, start, end }) => {
+          return { right, start: escapeBytes(start), end: end === null ? null : escapeBytes(end) };
+        }),
+        backup,
+        deny,
+        allow,
+        rules: rules?.map((each) => withPattern(each, escapeBytes)),
+        renamed,
       }),
-      backup,
-      deny,
-      allow,
-    })),
+    ),
     quotas: page.quotas.map((quota) => ({
       prefix: escapeBytes(quota.prefix),
       keys: { used: quota.used.keys, max: quota.limits.keys ?? null },
@@ -290,6 +306,7 @@ class Changing {
           backup,
           deny = [],
           allow = [],
+          rules = [],
         } = request;
         const grants = {
           read,
@@ -299,6 +316,7 @@ class Changing {
           ...(backup === true && { backup }),
           ...(deny.length > 0 && { deny: [...new Set(deny)] }),
           ...(allow.length > 0 && { allow: [...new Set(allow)] }),
+          ...(rules.length > 0 && { rules }),
         };
         return this.#apply({ action: request.op, role, grants });
       }

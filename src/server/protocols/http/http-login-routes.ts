@@ -14,6 +14,7 @@ const me = record({
       start: optional(text),
       end: optional(orNull(text)),
       right: oneOf('read', 'write', 'manage'),
+      isPartial: optional(flag),
     }),
     Infinity,
   ),

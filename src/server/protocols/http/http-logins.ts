@@ -225,10 +225,12 @@ function grantsOf(permissions: Permissions): Grant[] {
       .partsOf(right, ALL)
       .filter(({ start, end }) => !higher.some((each) => permissions.mayRange(each, start, end)));
     higher.push(right);
-    return ranges.map(({ start, end }) =>
-      end === prefixEnd(start)
-        ? { prefix: escapeBytes(start), right }
-        : { start: escapeBytes(start), end: end === null ? null : escapeBytes(end), right },
-    );
+    return ranges.map(({ start, end }) => ({
+      ...(end === prefixEnd(start)
+        ? { prefix: escapeBytes(start) }
+        : { start: escapeBytes(start), end: end === null ? null : escapeBytes(end) }),
+      right,
+      ...(!permissions.mayRange(right, start, end) && { isPartial: true }),
+    }));
   });
 }

@@ -1,5 +1,6 @@
 /** The cluster as a Redis port sees it. */
 import type { ClientsRequest } from '../../service/redis/clients.ts';
+import type { ConfiguredAcl } from './acl/configured.ts';
 import type { Snapshots } from './snapshots.ts';
 
 export type Fields = Readonly<Record<string, string | number>>;
@@ -43,6 +44,8 @@ export interface RedisCluster {
   readonly isUnnamed?: boolean | undefined;
   /** Present if the server has taken the place of a Redis, and can write its files. */
   readonly snapshots?: Snapshots;
+  /** Present on such a server too. */
+  readonly acl?: ConfiguredAcl;
   /** How long a leader can be silent before it is replaced. */
   readonly failureTimeoutMs: number;
   /** This server, with the port of this listener. */

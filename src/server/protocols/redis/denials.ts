@@ -1,9 +1,48 @@
-/** Finds out what a denied request was denied, for ACL LOG. Only a request that has failed pays for this. */
+/** The denials of the port itself, and what a denied request was denied, for ACL LOG. Only a request that has failed pays for the latter. */
 import { databasePrefix, type RedisRequest } from '../../../api/redis/request.ts';
+import type { RedisError } from '../../../api/redis/reply.ts';
+import { commandDenial, patternDenial } from '../../../state/access/permissions.ts';
 import { denialOf, type Denial } from '../../../state/redis/dry-run.ts';
+import { channelKey } from '../../../state/redis/pubsub.ts';
 import { rowOf } from '../../../state/redis/table.ts';
 import { describeRedis, type DeniedRequest } from '../../service/kv-service.ts';
 import type { RedisClient } from './redis-client.ts';
+import { error } from './wire/resp-replies.ts';
+
+/** Audits a command that a role of the client's user denies, and returns its error. Returns null for any other command. */
+export function refuseIfDenied(
+  client: RedisClient,
+  name: string,
+  args: readonly string[],
+): RedisError | null {
+  const { principal, setup } = client;
+  if (principal.enforcedPermissions?.denies(name, args) !== true) return null;
+  setup.service.gate.auditor?.recordDeniedCommand(principal, name);
+  principal.wasDenied('permission', { command: name });
+  return error(`NOPERM ${commandDenial(client.userName, name)}`);
+}
+
+/**
+ * Likewise for a key or channel that no pattern matches, which Redis refuses as soon as its command is queued. Ranges are checked only by
+ * EXEC, because they depend on the database that the block will have selected.
+ */
+export function refuseIfUnmatched(client: RedisClient, args: readonly string[]): RedisError | null {
+  const { principal, setup, db: index } = client;
+  const permissions = principal.enforcedPermissions;
+  if (permissions?.hasOnlyRules !== true) return null;
+  const row = rowOf(args);
+  const denial = denialOf(permissions, { index, databases: client.databases }, row, args);
+  if (denial === null || denial.reason === 'command') return null;
+  const { reason, object } = denial;
+  const key = reason === 'key' ? databasePrefix(index) + object : channelKey(object);
+  const [action, right] = [
+    client.lastCommand,
+    row === undefined || row.access === 'read' ? 'read' : 'write',
+  ] as const;
+  setup.service.gate.auditor?.record(principal, { type: 'keys', keys: [key], action, right }, false);
+  principal.wasDenied('permission', { command: action, key });
+  return error(`NOPERM ${patternDenial(reason, object)}`);
+}
 
 /** The error of a key or channel that was checked only when the command ran. */
 const LATE_DENIAL = /^-(NOPERM|ERR ACL failure in script:) .*? to access the '(.*)' (key|channel)/;
@@ -13,7 +52,11 @@ const COMMAND_DENIAL = /^-[^\r]*? has no permissions to run the '([^']*)' comman
 /** The policy's error for a key of the store. */
 const POLICY_DENIAL = / is not allowed to (?:read|write) "redis\/(channels|\d+)\/(.*)"\r/;
 
+const PATTERN_DENIAL = /^-NOPERM No permissions to access a (key|channel): '(.*)'\r/;
+
 function namedIn(reply: string): Denial | null {
+  const [, kind, unmatched] = PATTERN_DENIAL.exec(reply) ?? [];
+  if (unmatched !== undefined) return { reason: kind === 'key' ? 'key' : 'channel', object: unmatched };
   const [, database, name] = POLICY_DENIAL.exec(reply) ?? [];
   const [, , object = name, reason = database] = LATE_DENIAL.exec(reply) ?? [];
   return object === undefined ? null : { reason: reason?.startsWith('channel') ? 'channel' : 'key', object };
@@ -38,7 +81,7 @@ export function logIfDenied(client: RedisClient, request: RedisRequest | null, r
   const permissions = client.principal.enforcedPermissions;
   const isInScript = reply.startsWith('-ERR ACL failure in script:');
   if (permissions === null || !(isInScript || reply.startsWith('-NOPERM '))) return;
-  const commands = request?.commands ?? [client.lastCommand.split('|')];
+  const commands = request?.commands ?? (PATTERN_DENIAL.test(reply) ? [] : [client.lastCommand.split('|')]);
   const [, command] = COMMAND_DENIAL.exec(reply.slice(0, 1_024)) ?? [];
   let denial: Denial | null = command === undefined ? null : { reason: 'command', object: command };
   const selected = { index: request?.database ?? client.db, databases: client.databases };

@@ -1,23 +1,18 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../../common/limits.ts';
-import { commandDenial } from '../../../state/access/permissions.ts';
 import { arityError, option } from '../../../state/redis/arguments.ts';
 import { containersOf, hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
 import { databasePrefix, requestBytes, type RedisRequest } from '../../../api/redis/request.ts';
-import {
-  commands as dataCommands,
-  findCommand,
-  unknownCommand,
-  unknownSubcommand,
-} from '../../../state/redis/table.ts';
+import { findCommand, unknownCommand, unknownSubcommand } from '../../../state/redis/table.ts';
+import { allDescriptions, type Descriptions } from '../../../state/redis/descriptions.ts';
 import { portRowGroups, type PortCommandName } from '../../../state/redis/port-commands.ts';
 import { clientsHandlers } from './commands/clients.ts';
 import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
 import { connectionHandlers } from './commands/connection.ts';
 import { aclHandlers } from './commands/acl.ts';
+import { refuseIfDenied, refuseIfUnmatched } from './denials.ts';
 import { diagnosisHandlers, feedMonitors } from './commands/diagnosis.ts';
-import { describeAll, type Descriptions } from './commands/descriptions.ts';
 import { helpCommands, introspectionHandlers, leftOut } from './commands/introspection.ts';
 import { saveHandlers } from './commands/save.ts';
 import { isOffered, sentinelHandlers } from './commands/sentinel.ts';
@@ -82,12 +77,10 @@ export const portCommandGroups: Readonly<Record<string, readonly PortCommand[]>>
   ]),
 );
 
-const listed = Object.values(portCommandGroups).flat();
-const helpRows = helpCommands([...dataCommands, ...listed]);
-export const portCommands: readonly PortCommand[] = [...listed, ...helpRows];
-
-/** The commands of all kinds of port. */
-export const allDescriptions = (): Descriptions => describeAll(portCommandGroups, helpRows);
+export const portCommands: readonly PortCommand[] = [
+  ...Object.values(portCommandGroups).flat(),
+  ...helpCommands(),
+];
 
 const described: Partial<Record<PortMode, Descriptions>> = {};
 
@@ -156,7 +149,7 @@ function planCommand(client: RedisClient, args: Args): Step {
     return reject(client, args, NO_LOGIN);
   }
   // It also checks whether a role denies such a command, and confirms the denial behind a read barrier.
-  const denial = own !== null || transaction !== null ? refuseIfDenied(client, command.name) : null;
+  const denial = own !== null || transaction !== null ? refuseIfDenied(client, command.name, args) : null;
   if (denial !== null) return reject(client, args, denial);
   if (client.isSubscribed && client.resp === 2 && !command.flags.has('subscribed')) {
     const allowed =
@@ -177,15 +170,6 @@ function planCommand(client: RedisClient, args: Args): Step {
   if (!command.flags.has('instant')) return () => command.run(client, args);
   const result = command.run(client, args);
   return typeof result === 'function' ? () => result : encodeReply(result as Reply, client.resp);
-}
-
-/** Audits a command that a role of the client's user denies, and returns its error. Returns null for any other command. */
-function refuseIfDenied(client: RedisClient, name: string): RedisError | null {
-  const { principal, setup } = client;
-  if (principal.enforcedPermissions?.denies(name) !== true) return null;
-  setup.service.gate.auditor?.recordDeniedCommand(principal, name);
-  principal.wasDenied('permission', { command: name });
-  return error(`NOPERM ${commandDenial(client.userName, name)}`);
 }
 
 /** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */
@@ -268,9 +252,8 @@ function logExcess(client: RedisClient, request: RedisRequest, bytes: number): s
 
 function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
   if (client.transaction !== null) return error('ERR WATCH inside MULTI is not allowed');
-  const keys = [...new Set(names)]
-    .map((name) => databasePrefix(client.db) + name)
-    .filter((key) => !client.watched?.has(key));
+  const all = [...new Set(names)].map((name) => databasePrefix(client.db) + name);
+  const keys = all.filter((key) => !client.watched?.has(key));
   const tooLong = keys.find(({ length }) => length > limits.keyBytesCeiling);
   if (tooLong !== undefined)
     return error(
@@ -279,8 +262,9 @@ function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
   const bytes = client.watchedBytes + commandBytes(keys);
   if (bytes > commandBytesMax(client.setup)) return tooLarge(client, 'watch', 'the watched keys exceed');
   return client.read((view) => {
-    for (const watched of keys.map((key) => view.watchedKey(key)))
-      (client.watched ??= new Map()).set(watched.key, watched);
+    // A key that is already watched needs the permission too.
+    for (const watched of all.map((key) => view.watchedKey(key)))
+      if (client.watched?.has(watched.key) !== true) (client.watched ??= new Map()).set(watched.key, watched);
     client.watchedBytes = bytes;
     return OK;
   });
@@ -289,6 +273,8 @@ function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
 function enqueue(client: RedisClient, transaction: MultiBlock, own: PortCommand | null, args: Args): string {
   if (own !== null && (own.flags.has('no_multi') || own.flags.has('refused_in_multi')))
     return reject(client, args, error('ERR Command not allowed inside a transaction'));
+  const denial = refuseIfUnmatched(client, args);
+  if (denial !== null) return reject(client, args, denial);
   if (own !== null && ++transaction.portCommands > QUEUED_PORT_COMMANDS_MAX)
     return reject(
       client,
@@ -370,7 +356,7 @@ function merge(
           continueFrom(index + 1);
         };
         // The roles may have changed since the command was queued, or the block may have logged in as another user.
-        const answer = refuseIfDenied(client, command.name) ?? command.run(client, args);
+        const answer = refuseIfDenied(client, command.name, args) ?? command.run(client, args);
         return typeof answer === 'function' ? answer(next) : next(answer);
       }
       const reply = replies.slice(at, (at = replyEnd(replies, at)));

@@ -8,7 +8,7 @@ import { CHANNEL, PATTERN, SHARD_CHANNEL, type TopicKind } from '../../../state/
 import { encodeReply, type RedisError, type Reply, type RespVersion } from '../../../api/redis/reply.ts';
 import type { WatchedKey } from '../../../api/redis/request.ts';
 import type { RequestListenerOptions } from '../../listeners/request-connection.ts';
-import type { Principal } from '../../service/access/principal.ts';
+import type { Login, Principal } from '../../service/access/principal.ts';
 import {
   endpoint,
   type CommandStatistics,
@@ -91,6 +91,10 @@ export class RedisClient {
   libraryVersion = '';
   hasReadInfo = false;
   hasUsedSentinel = false;
+  /** The last login, even if it has been revoked since. Null before the first one, and after RESET. */
+  login: Login | null = null;
+  /** True during a command that changes users, which can revoke the client's own login. */
+  isChangingUsers = false;
   resp: RespVersion = 2;
   db = 0;
   /** Set by CLIENT REPLY: the number of commands, including the current one, whose replies are discarded. */

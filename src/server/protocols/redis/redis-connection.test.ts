@@ -152,7 +152,7 @@ test('connection and server commands reply as in Redis', async (t) => {
     ['CONFIG SET list-max-listpack-size 5 maxmemory 0', '+OK'],
     ['CONFIG SET databases 100', /^-ERR CONFIG SET failed/],
     ['CONFIG SET stop-writes-on-bgsave-error no', '+OK'],
-    ['CONFIG SET requirepass x', /^-ERR Unknown option/],
+    ['CONFIG SET requirepass x', /^-ERR authentication is off/],
     ['COMMAND INFO get nosuch', /^\*2 \*10 \$3 get :2 \*2 \+readonly \+fast :1 :1 :1 .* \$-1$/],
     ['COMMAND GETKEYS ZUNIONSTORE to 2 a b', '*3 $2 to $1 a $1 b'],
     ['COMMAND DOCS get', '*2 $3 get *2 $5 group $6 string'],

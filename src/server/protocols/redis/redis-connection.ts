@@ -4,6 +4,7 @@ import type { ClientConnection, ConnectionStream } from '../../listeners/client-
 import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
+import { isRevoked, logInAsDefault } from './acl/logins.ts';
 import { describeClient } from './commands/clients.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
@@ -46,6 +47,7 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
     setup.service.redis.statistics.totals.connections++;
     this.principal = setup.service.gate.principal(stream.peer, 'redis');
     this.#state = new RedisClient(setup, this.principal, this);
+    logInAsDefault(this.#state);
     this.#flow = new FlowControl(stream, setup, FLOW_LIMITS);
     this.#flow.onOverflow = ({ message }) => {
       this.principal.refused('requestSize', { command: 'pipeline' });
@@ -76,6 +78,8 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
 
   received(chunk: Buffer): void {
     if (this.#pipeline.hasInputEnded) return;
+    // As in Redis, a client that has not logged in is admitted once `default` needs no password.
+    if (this.#state.login === null) logInAsDefault(this.#state);
     this.#quietSinceMs = null;
     this.#flow.received(chunk.length);
     this.#setup.service.redis.statistics.countInput(chunk.length);
@@ -152,6 +156,10 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
     this.#output.hasSent = false;
     if (isWaiting || this.#isListening || hasSent || this.#quietSinceMs === null) this.#quietSinceMs = nowMs;
     else if (this.#quietSinceMs < sinceMs) this.kill();
+  }
+
+  closeIfRevoked(): void {
+    if (!this.#state.isChangingUsers && isRevoked(this.#state)) this.kill();
   }
 
   describe(): string {

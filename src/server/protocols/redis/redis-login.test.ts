@@ -125,7 +125,7 @@ test('ACL shows permissions without credentials, predicts denials and logs them'
   await ada.expect(
     [
       'ACL LIST',
-      /user ada on \S+ ~\* &\* \+@all \S+ user app on \S+ ~app:\* resetchannels &__key\* &app:\* \+@all -acl\|log/,
+      /user ada on \S+ ~\* &\* \+@all \S+ user app on \S+ ~app:\* resetchannels &__key\* &app:\* \+@all -acl\|deluser -acl\|load -acl\|log/,
     ],
     ['ACL GETUSER app', / passwords \*0 /],
   );

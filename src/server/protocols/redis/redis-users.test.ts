@@ -5,12 +5,29 @@ import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 import type { Grants } from '../../../api/access-change.ts';
 import { AccessManager } from '../../../client/access-manager.ts';
-import { hashPassword, isHashOf, sha256Of, type Passwords } from '../../../common/password-hash.ts';
+import {
+  hashPassword,
+  isHashOf,
+  passwordSetOf,
+  SALT_BYTES,
+  sha256Of,
+  type PasswordHash,
+} from '../../../common/password-hash.ts';
 
-const digestsOf = (...passwords: string[]): Passwords => ({
-  input: 'sha256',
-  digests: passwords.map(sha256Of),
-});
+type Passwords = string | readonly string[] | { readonly input: 'none' };
+
+const digestsOf = (...passwords: string[]): Passwords => passwords.map(sha256Of);
+
+async function hashOf(passwords: Passwords): Promise<PasswordHash> {
+  if (typeof passwords === 'string') return hashPassword(passwords);
+  const salt = Buffer.alloc(SALT_BYTES);
+  if ('input' in passwords) return passwordSetOf(salt.toString('base64'), 'any');
+  const all = await Promise.all(passwords.map((digest) => hashPassword(digest, salt)));
+  return passwordSetOf(
+    all[0]?.salt ?? '',
+    all.map(({ hash }) => hash),
+  );
+}
 
 /** The user `app` can write all Redis keys. */
 async function withUser(t: TestContext, passwords: Passwords, more: Partial<Grants> = {}) {
@@ -29,7 +46,7 @@ async function withUser(t: TestContext, passwords: Passwords, more: Partial<Gran
     action: 'set-user',
     user: 'app',
     roles: ['app'],
-    password: await hashPassword(passwords),
+    password: await hashOf(passwords),
   });
   await access.enable();
   return { stage, access, app: await stage.open() };
@@ -72,9 +89,8 @@ test('a stored hash is that of exactly its passwords', async (t) => {
     { input: 'none' },
   ];
   for (const stored of all)
-    for (const wanted of all)
-      assert.equal(await isHashOf(wanted, await hashPassword(stored)), wanted === stored);
-  assert.ok(await isHashOf(digestsOf('a', 'b'), await hashPassword(digestsOf('b', 'a'))));
+    for (const wanted of all.filter((each) => typeof each === 'string'))
+      assert.equal(await isHashOf(wanted, await hashOf(stored)), wanted === stored);
 });
 
 test('a renamed command has only its new name, also in blocks and scripts, and no listing shows that', async (t) => {

@@ -1,4 +1,5 @@
 import { ADMIN, ADMIN_GRANTS, type AccessView, type User } from '../../../state/access/access.ts';
+import { hashesOf } from '../../../common/password-hash.ts';
 import type { QuotaView } from '../../../state/keys/quotas.ts';
 import type { ShownQuota } from '../../../api/access-change.ts';
 import type { AccessPage, ShownRole, ShownUser } from '../../../api/wire/access-page.ts';
@@ -77,8 +78,9 @@ function* ownRows(access: AccessView, name: string, logTimeMs: number): Iterable
 function* roleRow({ roles }: AccessView, name: string): Iterable<Row> {
   const grants = name === ADMIN ? ADMIN_GRANTS : roles.get(name);
   if (grants === undefined) return;
-  const { rename: _secret, ...visible } = grants;
-  yield { cursor: `r${name}`, role: { name, ...visible } };
+  const { rename = [], ...visible } = grants;
+  const renamed = rename.map(([command]) => command);
+  yield { cursor: `r${name}`, role: { name, ...visible, ...(renamed.length > 0 && { renamed }) } };
 }
 
 function* userRow({ users }: AccessView, name: string, logTimeMs: number): Iterable<Row> {
@@ -86,11 +88,12 @@ function* userRow({ users }: AccessView, name: string, logTimeMs: number): Itera
   if (user !== undefined) yield { cursor: `u${name}`, user: shown(name, user, logTimeMs) };
 }
 
-const shown = (name: string, { roles, password, tokens }: User, logTimeMs: number): ShownUser => ({
+const shown = (name: string, { roles, password, tokens, isOff }: User, logTimeMs: number): ShownUser => ({
   name,
   roles,
-  hasPassword: password !== null,
+  hasPassword: password?.input === 'none' || hashesOf(password).length > 0,
   ...(password?.input === 'none' && { acceptsAnyPassword: true }),
+  ...(isOff && { isOff }),
   tokens: Object.entries(tokens).map(([id, { endsAtMs, isLogin, label, createdAtMs, usedAtMs }]) => ({
     id,
     ttlMs: endsAtMs === 0 ? 0 : Math.max(1, endsAtMs - logTimeMs),

@@ -1,5 +1,6 @@
 import { decodeUtf8, encodeUtf8 } from '../../../base/byte-strings.ts';
 import type { Clock } from '../../../base/clock.ts';
+import { hashesOf, type PasswordHash } from '../../../common/password-hash.ts';
 import type { AccessChange, KeyRange } from '../../../api/access-change.ts';
 import { rowOf } from '../../../api/operations.ts';
 import { isKeyOp, type Op } from '../../../api/ops.ts';
@@ -190,15 +191,23 @@ function targetOf(change: AccessChange): string {
   return encodeUtf8(name);
 }
 
+const describePassword = (password: PasswordHash | null): string =>
+  password?.input === 'none' ? 'any' : hashesOf(password).length === 0 ? 'removed' : 'set';
+
 /** What a change grants. Lists its fields one by one, so that the hash of a password or token cannot reach the log. */
 function detailsOf(change: AccessChange): object | undefined {
   switch (change.action) {
     case 'set-user': {
-      const { roles, password } = change;
-      return { roles, password: password === undefined ? undefined : password === null ? 'removed' : 'set' };
+      const { roles, password, isOff, rules } = change;
+      return {
+        roles,
+        password: password === undefined ? undefined : describePassword(password),
+        isOff,
+        rules: rules?.map(decodeUtf8),
+      };
     }
     case 'set-role': {
-      const { read, write, manage, ranges, backup, deny } = change.grants;
+      const { read, write, manage, ranges, backup, deny, allow, rename, rules } = change.grants;
       return {
         ...{ read: read.map(decodeUtf8), write: write.map(decodeUtf8), manage: manage.map(decodeUtf8) },
         ranges: ranges?.map(({ right, start, end }) => ({
@@ -208,6 +217,9 @@ function detailsOf(change: AccessChange): object | undefined {
         })),
         backup,
         deny,
+        allow,
+        renamed: rename?.map(([command]) => command),
+        rules: rules?.map(decodeUtf8),
       };
     }
     case 'add-token':

@@ -2,7 +2,7 @@ import { silentLogger, type Logger } from '../../../base/logger.ts';
 import { Refusals } from '../refusals.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import type { PasswordHash, PasswordHasher } from '../../../common/password-hash.ts';
+import { identityOf, type PasswordHash, type PasswordHasher } from '../../../common/password-hash.ts';
 import { isSecretOf, parseToken, withoutSecret } from '../../../common/token.ts';
 import type { AccessView } from '../../../state/access/access.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
@@ -119,21 +119,24 @@ export class Gate implements PrincipalHost {
     };
     const accept = (login: Login): void => {
       const token = tokenOf(login);
-      if (token === null) answer(login);
+      if (token === null) answer(lasts(principal, login) ? { ...login, lasts: true } : login);
       else this.tokenUses.note(token, () => answer(login));
     };
     // The password can change while it is being verified. Logins by other users in the meantime do not matter.
     const basis = (): unknown =>
       'token' in credentials || parseToken(credentials.password) !== null
         ? this.access.version
-        : this.access.users.get(credentials.user)?.password?.hash;
+        : identityOf(this.access.users.get(credentials.user)?.password ?? null);
     const before = basis();
     this.#check(principal, credentials, (login) => {
       if (login instanceof KvraftError) return done(login);
-      if (login !== null && this.isValid(login)) return accept(login);
+      const isValid = login !== null && this.isValid(login);
+      // A login that outlasts its password must not rest on a password that only a lagging server still knows.
+      if (isValid && (isStale || !lasts(principal, login))) return accept(login);
       if (isStale) return answer(null);
       this.#setup.readBarrier(deadlineMs, (outcome) => {
         if (!outcome.ok) return done(outcome.error);
+        if (login !== null && this.isValid(login)) return accept(login);
         if (basis() === before) return answer(null);
         this.#check(principal, credentials, (login) => {
           if (login instanceof KvraftError) done(login);
@@ -149,8 +152,9 @@ export class Gate implements PrincipalHost {
     { peer, guard }: Principal,
     password: string,
     done: (hash: PasswordHash | KvraftError) => void,
+    salt?: Buffer,
   ): void {
-    this.#verifier.hash(peer.address, password, (hash) => guard.run(done, hash));
+    this.#verifier.hash(peer.address, password, (hash) => guard.run(done, hash), salt);
   }
 
   byCertificate(name: string): Login | null {
@@ -158,12 +162,15 @@ export class Gate implements PrincipalHost {
     return user === undefined ? null : { user: name, id: user.id, by: 'certificate' };
   }
 
-  isValid({ user: name, id, by }: Login): boolean {
+  isValid({ user: name, id, by, lasts: isLasting }: Login): boolean {
     const user = this.access.users.get(name);
-    if (user === undefined || user.id !== id) return false;
+    if (user === undefined || user.id !== id || (user.isOff === true && isLasting !== true)) return false;
     if (by === 'certificate') return true;
     if ('token' in by) return user.tokens[by.token]?.hash === by.hash && !isOrphan(user, by.token);
-    return user.password !== null && user.password.hash === by.password.hash;
+    // ACL rules keep the salt, and every other change of a password replaces it.
+    return isLasting === true
+      ? user.password?.salt === by.password.salt
+      : identityOf(user.password) === identityOf(by.password);
   }
 
   #recordFailure(principal: Principal, credentials: Credentials): void {
@@ -204,11 +211,13 @@ export class Gate implements PrincipalHost {
       );
     const user = this.access.users.get(name);
     const hash = user?.password ?? null;
-    this.#verifier.check({ address: peer.address, user: name, password, hash }, (matches) => {
+    const checked = (matches: boolean | KvraftError): void => {
       if (matches instanceof KvraftError) done(matches);
       else if (!matches || user === undefined || hash === null) done(null);
       else done({ user: name, id: user.id, by: { password: hash } });
-    });
+    };
+    if (hash?.input === 'none') clock.defer(() => checked(protocol === 'redis'));
+    else this.#verifier.check({ address: peer.address, user: name, password, hash }, checked);
   }
 
   #byToken(text: string): Login | null {
@@ -226,6 +235,10 @@ export class Gate implements PrincipalHost {
     return token === null ? undefined : this.access.ownerOf(token.id);
   }
 }
+
+/** See `Login.lasts`. Only ACL rules store passwords with an `input`. */
+const lasts = ({ protocol }: Principal, { by }: Login): boolean =>
+  protocol === 'redis' && typeof by === 'object' && 'password' in by && by.password.input !== undefined;
 
 /** The error must not reveal whether the user exists. */
 function wrong(credentials: Credentials, whyClosed: string): KvraftError {

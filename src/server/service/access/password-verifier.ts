@@ -1,7 +1,12 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
-import { inputOf, type PasswordHash, type PasswordHasher } from '../../../common/password-hash.ts';
+import {
+  identityOf,
+  inputOf,
+  type PasswordHash,
+  type PasswordHasher,
+} from '../../../common/password-hash.ts';
 
 interface Attempt {
   readonly address: string;
@@ -25,6 +30,7 @@ interface Check {
 /** A new password to hash. */
 interface Hashing {
   readonly attempt: Pick<Attempt, 'address' | 'password'>;
+  readonly salt: Buffer | undefined;
   readonly hashed: (hash: PasswordHash | KvraftError) => void;
 }
 
@@ -103,8 +109,8 @@ export class PasswordVerifier {
   }
 
   /** Calls back in a later turn, with an error if the queue is full. */
-  hash(address: string, password: string, hashed: Hashing['hashed']): void {
-    this.#enqueue({ attempt: { address, password }, hashed }, hashed);
+  hash(address: string, password: string, hashed: Hashing['hashed'], salt?: Buffer): void {
+    this.#enqueue({ attempt: { address, password }, salt, hashed }, hashed);
   }
 
   #enqueue(job: Job, refuse: (error: KvraftError) => void): void {
@@ -136,11 +142,15 @@ export class PasswordVerifier {
     this.#waitingChars -= password.length;
     if ('hashed' in job) {
       this.#current = job;
-      return this.#hasher.hash(password, (hash) => {
-        this.#current = null;
-        job.hashed(hash ?? overloaded('the server could not hash the password'));
-        this.#next();
-      });
+      return this.#hasher.hash(
+        password,
+        (hash) => {
+          this.#current = null;
+          job.hashed(hash ?? overloaded('the server could not hash the password'));
+          this.#next();
+        },
+        job.salt,
+      );
     }
     const known = this.#recall(job.digest);
     if (known !== null) {
@@ -190,9 +200,9 @@ export class PasswordVerifier {
     this.#remembered.set(digest, { isCorrect, atMs: this.#clock.monotonicMs() });
   }
 
-  /** The cache key. It includes the stored hash, so it changes with the user's password. */
+  /** The cache key. It includes the stored hashes, so it changes with the user's passwords. */
   #digest({ user, password, hash }: Attempt): string {
-    const text = JSON.stringify([user, inputOf(password, hash), hash?.hash]);
+    const text = JSON.stringify([user, inputOf(password, hash), identityOf(hash)]);
     return createHmac('sha256', this.#secret).update(text).digest('base64');
   }
 }

@@ -10,8 +10,6 @@ export interface Peer {
   readonly localAddress?: string | undefined;
   /** The common name of the client certificate, or null if there is no trusted certificate. */
   readonly certificate: string | null;
-  /** Set on a Redis port whose user `default` needs no password. `certificate` then names that user. */
-  readonly isDefaultUser?: true;
   /** Set if the connection uses TLS. */
   readonly isEncrypted?: true;
   /** Set for the program that embeds the server. It has all permissions unless it logs in as a user. */

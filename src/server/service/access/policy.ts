@@ -1,7 +1,8 @@
+import { decodeUtf8 } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { excessOf, isQuotaChange, type KeyRange } from '../../../api/access-change.ts';
-import { AWAITING_RESTORE } from '../../../state/access/access.ts';
-import { commandDenial, type Permissions } from '../../../state/access/permissions.ts';
+import { AWAITING_RESTORE, type AccessView } from '../../../state/access/access.ts';
+import { commandDenial, patternDenial, type Permissions } from '../../../state/access/permissions.ts';
 import { keyTooLong, longestKeyOf } from '../../../state/format/key-sizes.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
 import { readsBack, rowOf, tooNew } from '../../../api/operations.ts';
@@ -14,8 +15,14 @@ import {
   rangeOf,
   type TransactionRequest,
 } from '../../../api/transaction.ts';
-import type { KeyAccess, RedisRequest } from '../../../api/redis/request.ts';
-import { unallowable, undeniable } from '../../../state/redis/command-names.ts';
+import {
+  CHANNELS_PREFIX,
+  REDIS_PREFIX,
+  type KeyAccess,
+  type RedisRequest,
+} from '../../../api/redis/request.ts';
+import { unallowable, undeniable, unknownRule } from '../../../state/redis/command-names.ts';
+import { needAt } from '../../../state/redis/key-spec.ts';
 import {
   firstDenied,
   namedKeys,
@@ -33,6 +40,9 @@ import type { RequestRates } from './request-rates.ts';
 type WriteRequest = Extract<AccessRequest, { readonly type: 'write' }>;
 
 type OtherOp = Exclude<StateOp, { readonly op: 'redis' }>;
+
+/** Why permissions do not allow a request: the action, which completes "is not allowed to", or the key that no rule matches. */
+type Missing = string | { readonly unmatched: string };
 
 export interface PolicySetup {
   readonly machine: Pick<
@@ -125,7 +135,7 @@ export class Policy {
       if (closed !== null) return closed;
       principal.count();
       return request.type === 'write'
-        ? (switchDenial(principal, request.ops) ?? invalidChange(request.ops))
+        ? (switchDenial(principal, request.ops) ?? invalidChange(request.ops, machine.access))
         : null;
     }
     const permissions = principal.permissions;
@@ -135,11 +145,11 @@ export class Policy {
       if (writesKeys || !permissions.mayAll('manage')) return awaitingRestore();
     }
     if (request.type === 'write')
-      return this.#writeDenial(principal, permissions, request) ?? invalidChange(request.ops);
+      return this.#writeDenial(principal, permissions, request) ?? invalidChange(request.ops, machine.access);
     const command = request.type === 'redis' ? firstDenied(request.request, permissions) : null;
     if (command !== null) return new DeniedCommand(principal.user, command);
     const missing = missingFor(request, permissions, this.#databases);
-    return missing === null ? null : denied(principal.user, missing);
+    return missing === null ? null : refusalOf(principal.user, missing);
   }
 
   /** Refuses clients while the server waits for authentication. Its owner is exempt, because it creates the users. */
@@ -179,7 +189,7 @@ export class Policy {
       const command = op.op === 'redis' ? op.request && firstDenied(op.request, permissions) : null;
       if (command !== null) return new DeniedCommand(principal.user, command, index);
       const missing = this.#missingFor(op, principal, permissions);
-      if (missing !== null) return denied(principal.user, missing, index);
+      if (missing !== null) return refusalOf(principal.user, missing, index);
       if (this.#setup.keepsAuthentication === true && switchesTo(false, op))
         return new KvraftError('INVALID_ARGUMENT', AUTHENTICATION_KEPT);
       // As in etcd, a user must not add a key that keeps the users of a shared lease from revoking it.
@@ -197,7 +207,7 @@ export class Policy {
   }
 
   /** Describes the action that the permissions do not allow, or returns null if the operation is allowed. */
-  #missingFor(op: Op, principal: Principal, permissions: Permissions): string | null {
+  #missingFor(op: Op, principal: Principal, permissions: Permissions): Missing | null {
     if (op.op === 'redis') return op.request && missingForRedis(op.request, permissions, this.#databases);
     if (!isKeyOp(op)) return this.#allows(op, principal, permissions) ? null : actionOf(op);
     const { right } = rowOf(op);
@@ -230,7 +240,8 @@ export class Policy {
       case 'access': {
         // Users are allowed to change their own password.
         const { change } = op;
-        return change?.action === 'set-user' && change.user === principal.user && change.roles === undefined;
+        if (change?.action !== 'set-user' || change.user !== principal.user) return false;
+        return (change.roles ?? change.rules ?? change.isOff) === undefined;
       }
     }
   }
@@ -252,6 +263,18 @@ class DeniedCommand extends KvraftError {
   }
 }
 
+function refusalOf(user: string, missing: Missing, index?: number): KvraftError {
+  if (typeof missing === 'string') return denied(user, missing, index);
+  const { unmatched: key } = missing;
+  const name = decodeUtf8(key.slice(key.indexOf('/', REDIS_PREFIX.length) + 1));
+  const message = patternDenial(key.startsWith(CHANNELS_PREFIX) ? 'channel' : 'key', name);
+  return new KvraftError('PERMISSION_DENIED', message, { ...(index !== undefined && { index }) });
+}
+
+/** A user who has only Redis's rules gets Redis's error. */
+const onRedisKey = (permissions: Permissions, right: string, key: string): Missing =>
+  permissions.hasOnlyRules ? { unmatched: key } : onKey(right, key);
+
 const NO_LEASES: readonly number[] = [];
 
 /** The leases to which an operation can attach keys. */
@@ -268,9 +291,16 @@ function missingFor(
   request: Exclude<AccessRequest, WriteRequest>,
   permissions: Permissions,
   databases: number,
-): string | null {
+): Missing | null {
   if (request.type === 'redis') return missingForRedis(request.request, permissions, databases);
   if (request.type === 'admin') return missingForAdmin(request, permissions);
+  if (request.type !== 'any' && request.redis !== undefined && permissions.hasRules) {
+    const pattern = request.redis.patterns?.find((each) => !permissions.maySubscribe(each));
+    const key =
+      request.type === 'keys' ? request.keys.find((each) => !permissions.mayUse('read', each)) : undefined;
+    const unmatched = pattern === undefined ? key : CHANNELS_PREFIX + pattern;
+    return unmatched === undefined ? null : onRedisKey(permissions, 'read', unmatched);
+  }
   if (request.type === 'any' || (request.type === 'range' && request.isPartial === true)) {
     if (request.right === undefined || permissions.mayAny(request.right)) return null;
     return request.type === 'any' && request.key !== undefined
@@ -298,15 +328,21 @@ function missingForAdmin(
   return permissions.mayAll('manage') ? null : `run ${action}, which requires an administrator`;
 }
 
-/** Most Redis writes reveal something about the old value, so they need both permissions. */
-function missingForRedis(request: RedisRequest, permissions: Permissions, databases: number): string | null {
-  for (const { right, key, isPrefix } of namedKeys(request, databases)) {
-    if (isPrefix && !permissions.mayRange(right, key, prefixEnd(key))) return onRange(right, rangeOf(key));
-    if (!permissions.may(right, key)) return onKey(right, key);
-    if (!permissions.may('read', key)) return onKey('read', key);
+/** Most Redis writes reveal something about the old value, so they need a range with both permissions. A pattern allows what it does in Redis. */
+function missingForRedis(request: RedisRequest, permissions: Permissions, databases: number): Missing | null {
+  for (const { command, args, right, key, position = 0, isPrefix } of namedKeys(request, databases)) {
+    if (isPrefix) {
+      if (permissions.grants(command.name)) continue;
+      if (!permissions.mayRange(right, key, prefixEnd(key))) return onRange(right, rangeOf(key));
+      if (permissions.hasKeyPatterns) continue;
+    }
+    if (!permissions.mayUse(right, key, needAt(permissions, command.keys, args, position)))
+      return onRedisKey(permissions, right, key);
+    // A pattern has allowed all that the command does.
+    if (!permissions.hasKeyPatterns && !permissions.mayUse('read', key)) return onKey('read', key);
   }
   // A script need not name a key, but every replica stores it, and it can evict the scripts of other users.
-  return !permissions.mayAny('read') && usesScripts(request) ? 'use scripts' : null;
+  return !permissions.hasRules && !permissions.mayAny('read') && usesScripts(request) ? 'use scripts' : null;
 }
 
 /**
@@ -328,12 +364,15 @@ function switchDenial(principal: Principal, ops: readonly Op[]): KvraftError | n
 }
 
 /** Checked after permissions, because a change can be derived from a user or role that the principal is not allowed to see. */
-function invalidChange(ops: readonly Op[]): KvraftError | null {
+function invalidChange(ops: readonly Op[], { roles }: AccessView): KvraftError | null {
   for (const op of ops) {
     if (op.op !== 'access' || op.change === null) continue;
     const { change } = op;
-    const { deny = [], allow = [] } = change.action === 'set-role' ? change.grants : {};
-    const fault = excessOf(change) ?? undeniable(deny) ?? unallowable(allow);
+    const { deny = [], allow = [], rules = [] } = change.action === 'set-role' ? change.grants : {};
+    // ACL SETUSER also accepts the commands of Redis that kvraft lacks, and an edit of the role must be able to keep them.
+    const kept = new Set(change.action === 'set-role' ? roles.get(change.role)?.rules : []);
+    const added = rules.filter((rule) => !kept.has(rule));
+    const fault = excessOf(change) ?? undeniable(deny) ?? unallowable(allow) ?? unknownRule(added);
     if (fault !== null) return fault;
   }
   return null;
@@ -390,7 +429,7 @@ function* countedByRedis(
   for (const { key } of namedKeys(request, databases)) yield key;
   for (const start of scannedPrefixes(request, databases)) {
     const range = rangeOf(start);
-    yield permissions?.partsOf('read', range) ?? [range];
+    yield permissions?.usablePartsOf(range) ?? [range];
   }
 }
 

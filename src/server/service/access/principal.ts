@@ -18,6 +18,8 @@ export interface Login {
     | { readonly password: PasswordHash }
     | { readonly token: string; readonly hash: string }
     | 'certificate';
+  /** As in Redis, the login lasts when ACL rules disable the user or change its passwords. Only a Redis port has such logins. */
+  readonly lasts?: true;
 }
 
 /** The id of the token with which a client has logged in, or null. */

@@ -6,7 +6,7 @@ const PARTS_MAX = 256;
 
 /**
  * Returns a page of the keys that the permissions allow reading (all keys if they are null). Unreadable
- * ranges are skipped without being scanned.
+ * ranges are skipped without being scanned. The keys that a glob does not match are scanned, so a page can be short and end at one.
  */
 export function readableRange(
   permissions: Permissions | null,
@@ -19,15 +19,22 @@ export function readableRange(
   let bytes = 0;
   let partsRead = 0;
   const parts = permissions.partsOf('read', query);
-  for (const part of reverse ? parts.toReversed() : parts) {
-    if (entries.length >= limit || bytes >= bytesMax || partsRead++ >= PARTS_MAX) {
-      return { entries, next: reverse ? part.end : part.start };
+  for (let part of reverse ? parts.toReversed() : parts) {
+    for (;;) {
+      if (entries.length >= limit || bytes >= bytesMax || partsRead++ >= PARTS_MAX) {
+        return { entries, next: reverse ? part.end : part.start };
+      }
+      const left = { limit: limit - entries.length, bytesMax: bytesMax - bytes };
+      const page = read({ ...query, ...part, ...left });
+      for (const { key, record } of page.entries) bytes += key.length + record.value.length;
+      const readable = permissions.hasKeyPatterns
+        ? page.entries.filter(({ key }) => permissions.may('read', key))
+        : page.entries;
+      entries.push(...readable);
+      if (page.next === null) break;
+      if (readable.length === page.entries.length) return { entries, next: page.next };
+      part = reverse ? { start: part.start, end: page.next } : { start: page.next, end: part.end };
     }
-    const left = { limit: limit - entries.length, bytesMax: bytesMax - bytes };
-    const page = read({ ...query, ...part, ...left });
-    for (const { key, record } of page.entries) bytes += key.length + record.value.length;
-    entries.push(...page.entries);
-    if (page.next !== null) return { entries, next: page.next };
   }
   return { entries, next: null };
 }

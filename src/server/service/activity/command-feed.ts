@@ -32,6 +32,9 @@ export function feedLine(atUs: number, database: number, source: string, args: r
   return `${time} [${database} ${source}] ${quoted.join(' ')}`;
 }
 
+/** Whether a line has the source `<protocol>:<address>`, which those of Redis clients and the notices of MONITOR lack. */
+export const isOfOtherProtocol = (line: string): boolean => /^\S+ \[0 (?!kvraft:0\])[a-z][a-z-]*:/.test(line);
+
 /** The recent commands of this server's clients. It is filled only while a client of some server runs MONITOR. */
 export class CommandFeed {
   isOn = false;

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Principal } from '../access/principal.ts';
-import { feedLine, type FeedPage } from './command-feed.ts';
+import { feedLine, isOfOtherProtocol, type FeedPage } from './command-feed.ts';
 
 const POLL_EVERY_MS = 100;
 
@@ -70,7 +70,9 @@ export class Monitors {
     const { guard, enforcedPermissions: permissions } = monitor.principal;
     const isAllowed =
       permissions === null || (permissions.administers('monitor') && !permissions.denies('monitor'));
-    guard.run(() => (isAllowed ? monitor.show(lines) : monitor.kill()));
+    const seesAll = permissions?.administersAllProtocols('monitor') !== false;
+    const shown = seesAll ? lines : lines.filter((line) => !isOfOtherProtocol(line));
+    guard.run(() => (isAllowed ? monitor.show(shown) : monitor.kill()));
   }
 
   #linesOf({ responses, silent }: Feeds): string[] {

@@ -28,6 +28,8 @@ const shortened = (name: string): string => copyText(name.slice(0, NAME_BYTES_MA
 /** The latest denials on the Redis ports of one server, for ACL LOG. */
 export class AclLog {
   readonly newestFirst: LoggedDenial[] = [];
+  /** `acllog-max-len`. As in Redis, a lower value takes effect at the next denial. */
+  lengthMax: number = limits.redisAclLogEntriesMax;
   #nextId = 0;
 
   add(request: DeniedRequest, nowMs: number): void {
@@ -45,7 +47,7 @@ export class AclLog {
     const [earlier] = at === -1 ? [] : entries.splice(at, 1);
     const { id, count, firstMs } = earlier ?? { id: this.#nextId++, count: 0, firstMs: nowMs };
     entries.unshift({ ...denial, id, count: count + 1, firstMs, lastMs: nowMs });
-    entries.splice(limits.redisAclLogEntriesMax);
+    entries.splice(this.lengthMax);
   }
 
   clear(): void {

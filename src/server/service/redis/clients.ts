@@ -30,6 +30,8 @@ export interface ListedClient extends CacheOwner {
    * for a reply or for messages is not idle.
    */
   closeIfIdle(sinceMs: number): void;
+  /** Closes the connection if Redis would, because its user has been deleted or has lost a subscribed channel. */
+  closeIfRevoked(): void;
   /** Answers the commands that have arrived, and then closes the connection. */
   stop(): void;
   /** The client's line in CLIENT LIST. */
@@ -45,6 +47,7 @@ export class RedisClients {
   accepted = 0;
   /** While this is true, new connections are closed. */
   isDraining = false;
+  #isCheckDue = false;
 
   /** Stops all connections but one, and calls back once they are closed. Those that take longer than `waitMsMax` get no more replies. */
   drain(exceptId: number | undefined, clock: Clock, waitMsMax: number, done: () => void): void {
@@ -59,6 +62,16 @@ export class RedisClients {
     this.isDraining = true;
     for (const client of others()) client.principal.guard.run(() => client.stop());
     check();
+  }
+
+  /** Call this when users or roles have changed. It waits for the end of the entry that is being applied. */
+  closeRevoked(clock: Pick<Clock, 'defer'>): void {
+    if (this.#isCheckDue || this.connected.size === 0) return;
+    this.#isCheckDue = true;
+    clock.defer(() => {
+      this.#isCheckDue = false;
+      for (const client of this.connected) client.principal.guard.run(() => client.closeIfRevoked());
+    });
   }
 
   closeIdle(sinceMs: number): void {

@@ -86,6 +86,7 @@ export class RedisService {
       this.#run(cursorsCommand(fields), clock.monotonicMs() + UPDATE_MS_MAX, done);
     });
     this.scripts = new ReadOnlyScripts(hub.machine, clock, (...command) => this.#run(...command));
+    hub.machine.access.observe(() => this.clients.closeRevoked(clock));
     hub.machine.pubsub.onCursors = (fields) => this.cursors.learn(fields);
   }
 

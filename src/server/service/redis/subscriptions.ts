@@ -9,6 +9,7 @@ import {
   SUBSCRIPTIONS_TTL_MS,
   type Message,
 } from '../../../state/redis/pubsub.ts';
+import { ALL_PERMISSIONS } from '../../../state/access/permissions.ts';
 import type { RedisRequest } from '../../../api/redis/request.ts';
 import type { Stalls } from '../../../replication/replica/stalls/stalls.ts';
 import type { Principal } from '../access/principal.ts';
@@ -321,9 +322,13 @@ export class Subscriptions {
     const guardedBy = FAILOVER_CHANNELS.includes(channel) ? null : channelKey(channel);
     const deliver = (subscriber: Subscriber): void => {
       const { principal } = subscriber;
-      const isReadable = guardedBy === null || principal.can('read', guardedBy);
+      const permissions = principal.enforcedPermissions ?? ALL_PERMISSIONS;
+      const isReadable = guardedBy === null || permissions.mayUse('read', guardedBy);
       if (!principal.isAuthenticated || (!isReadable && pattern === null)) subscriber.kill();
-      else if (isReadable && (key === null || principal.can('read', key))) {
+      else if (
+        isReadable &&
+        (key === null || permissions.mayUse('read', key) || permissions.matchesChannel(channelKey(channel)))
+      ) {
         subscriber.deliver(message, pattern);
         this.#unflushed.add(subscriber);
       }

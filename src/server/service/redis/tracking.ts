@@ -2,6 +2,7 @@ import type { Clock, Timer } from '../../../base/clock.ts';
 import type { KvraftError } from '../../../common/errors.ts';
 import { databaseOf, REDIS_PREFIX } from '../../../api/redis/request.ts';
 import { intersectionOf, rangeOf, type KeyRange } from '../../../api/transaction.ts';
+import { ALL_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { KeyObserver } from '../../../state/keys/key-observer.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import { PrefixIndex } from '../watch/prefix-index.ts';
@@ -157,13 +158,13 @@ export class Tracking implements KeyObserver {
     // The writes of a block or a script are committed at its end, so its read may have returned the new value.
     if (skipped !== null && this.#currentReads.has(key)) this.#table.add(key, skipped);
     for (const tracker of this.#broadcasts.matching(nameOf(key)))
-      if (tracker !== skipped && tracker.owner.principal.can('read', key)) this.#invalidate(key, tracker);
+      if (tracker !== skipped && permissionsOf(tracker).mayUse('read', key)) this.#invalidate(key, tracker);
   }
 
   hidden(range: KeyRange): void {
     const part = intersectionOf(range, REDIS_KEYS);
     if (part === null) return;
-    const trackers = [...this.#scopes.keys()].filter((tracker) => readableIn(part, tracker).length > 0);
+    const trackers = [...this.#scopes.keys()].filter((tracker) => canCacheIn(part, permissionsOf(tracker)));
     this.#table.removeReaders(trackers);
     for (const tracker of trackers) this.clear(tracker);
   }
@@ -217,7 +218,11 @@ const watchesOf = ({ prefixes }: TrackingOptions): number => 1 + prefixes.length
 /** A key without its database's prefix. */
 const nameOf = (key: string): string => key.slice(key.indexOf('/', REDIS_PREFIX.length) + 1);
 
-const readableIn = (range: KeyRange, { owner }: Tracker): readonly KeyRange[] =>
-  owner.principal.enforcedPermissions?.partsOf('read', range) ?? [range];
+const permissionsOf = ({ owner }: Tracker): Permissions =>
+  owner.principal.enforcedPermissions ?? ALL_PERMISSIONS;
 
-const scopeOf = (tracker: Tracker): string => JSON.stringify(readableIn(REDIS_KEYS, tracker));
+/** A pattern applies in every database. */
+const canCacheIn = (range: KeyRange, permissions: Permissions): boolean =>
+  permissions.hasKeyPatterns || permissions.rangesIn('read', range).length > 0;
+
+const scopeOf = (tracker: Tracker): string => permissionsOf(tracker).scopeOf([REDIS_KEYS]);

@@ -71,7 +71,6 @@ export class ReadScope {
 function numberOf(permissions: Permissions | null, ranges: readonly KeyRange[]): number {
   if (permissions === null || ranges.every(({ start, end }) => permissions.mayRange('read', start, end)))
     return ALL_KEYS;
-  const parts = ranges.flatMap((range) => permissions.partsOf('read', range));
-  if (parts.length === 0) return NO_KEYS;
-  return SOME_KEYS + createHash('sha256').update(JSON.stringify(parts)).digest().readUIntBE(0, 6);
+  if (ranges.every((range) => permissions.partsOf('read', range).length === 0)) return NO_KEYS;
+  return SOME_KEYS + createHash('sha256').update(permissions.scopeOf(ranges)).digest().readUIntBE(0, 6);
 }

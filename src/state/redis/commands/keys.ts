@@ -18,7 +18,7 @@ import type { Database } from '../database.ts';
 import { allKeys, listedKeys, NO_KEYS, oneKey, subcommandKey, twoKeys } from '../key-spec.ts';
 import { keyBytesCeilingAt } from '../../format/key-sizes.ts';
 import { flushAll } from '../flush-all.ts';
-import { literalPrefix } from '../glob.ts';
+import { literalPrefix } from '../../../base/glob.ts';
 import { MEMORY } from '../request-memory.ts';
 import { randomKey } from '../random-key.ts';
 import { INT64_MAX, INT64_MIN } from '../../../api/redis/numbers.ts';

@@ -25,7 +25,7 @@ export const pubsubCommands: readonly Command[] = [
 /** Throws unless the user has the permission. */
 export function requireChannel(db: Database, right: 'read' | 'write', channel: string): void {
   const key = channelKey(channel);
-  const isAllowed = db.context.permissions?.may(right, key) !== false;
+  const isAllowed = db.context.permissions?.mayUse(right, key) !== false;
   db.accesses?.push({ right, key, isPrefix: false, isAllowed });
   if (!isAllowed) throw db.denial(`the '${channel}' channel`);
 }

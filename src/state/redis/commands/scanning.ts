@@ -2,7 +2,7 @@
 import { fail, integer, option, signedCount, syntaxError, type Args } from '../arguments.ts';
 import type { Database } from '../database.ts';
 import type { Dictionary } from '../dictionary.ts';
-import { matchesGlob } from '../glob.ts';
+import { matchesGlob } from '../../../base/glob.ts';
 import { double, type Reply } from '../../../api/redis/reply.ts';
 import { MEMORY } from '../request-memory.ts';
 import { decodeScore } from '../scores.ts';

@@ -139,7 +139,7 @@ function isAllowed(db: Database, command: Command | undefined, args: readonly st
       ? NOT_IN_SCRIPTS.has(name) ||
         OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
         (name === 'bgsave' && supports(release, 'serverCommandsInScripts')) ||
-        (/^(sync|replconf)$/.test(name) && supports(release, 'exactAclChecks'))
+        (/^(sync|replconf|bgrewriteaof)$/.test(name) && supports(release, 'exactAclChecks'))
       : supports(release, command.feature);
   return isKnown ? permissions === null || denialOf(permissions, db, command, args, release) === null : null;
 }

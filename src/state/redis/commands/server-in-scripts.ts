@@ -12,11 +12,14 @@ import { requireChannel } from './pubsub.ts';
 import { matches } from './scanning.ts';
 
 /** The readable channels or patterns that have subscribers. */
-function topics({ context: { state, permissions, stampMs }, work }: Database, kind: TopicKind): string[] {
+function topics(
+  { context: { state, permissions, stampMs }, work, isGranted }: Database,
+  kind: TopicKind,
+): string[] {
   work.charge(COST.element * state.pubsub.topicCount);
   const names = state.pubsub.names(kind, stampMs);
   work.charge(costOfSorting(names.length));
-  return names.filter((name) => permissions?.may('read', channelKey(name)) !== false);
+  return names.filter((name) => isGranted || permissions?.mayUse('read', channelKey(name)) !== false);
 }
 
 const channels =
@@ -33,15 +36,16 @@ const counts =
   (kind: TopicKind): Command['run'] =>
   (db, args) =>
     args.slice(2).flatMap((channel) => {
-      requireChannel(db, 'read', channel);
+      if (!db.isGranted) requireChannel(db, 'read', channel);
       db.work.charge(COST.key);
       return [channel, db.context.state.pubsub.subscribers(kind + channel, db.context.stampMs)];
     });
 
 /** As outside scripts, `used_memory` is the size that `maxmemory` counts, and the policy is that of the selected database. */
-function memoryInfo({ context, prefix }: Database): string[] {
-  const policy = context.permissions?.mayReadSome(prefix) === false ? undefined : context.evictionOf(prefix);
-  const quota = context.permissions?.mayReadSome(REDIS_PREFIX) === false ? null : context.redisQuota();
+function memoryInfo({ context, prefix, isGranted }: Database): string[] {
+  const sees = (keys: string): boolean => isGranted || context.permissions?.mayReadSome(keys) !== false;
+  const policy = sees(prefix) ? context.evictionOf(prefix) : undefined;
+  const quota = sees(REDIS_PREFIX) ? context.redisQuota() : null;
   return [
     ...(quota?.limits.bytes === undefined ? [] : [`used_memory:${quota.used.bytes}`]),
     ...[`maxmemory:${quota?.limits.bytes ?? 0}`, `maxmemory_policy:${policy ?? 'noeviction'}`],

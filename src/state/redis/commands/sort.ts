@@ -45,7 +45,13 @@ function destinationOf(args: readonly string[]): string[] {
   return found;
 }
 
-function optionsOf(args: Args, mayStore: boolean) {
+/** As in Redis, a user with key patterns can look up other keys only with the permission to read all of them. */
+function checkLookup({ context: { permissions }, prefix }: Database, name: 'BY' | 'GET'): void {
+  if (permissions?.hasKeyPatterns === true && !permissions.mayUseAll(prefix))
+    fail(`${name} option of SORT denied due to insufficient ACL permissions.`);
+}
+
+function optionsOf(db: Database, args: Args, mayStore: boolean) {
   const options = { isDescending: false, isAlpha: false, offset: 0, limit: -1, isUnsorted: false };
   const patterns = { by: null as string | null, store: null as string | null, get: [] as string[] };
   for (let at = 2; at < args.length; at++) {
@@ -57,6 +63,8 @@ function optionsOf(args: Args, mayStore: boolean) {
     else if (name === 'get') patterns.get.push(args[++at] ?? syntaxError());
     else if (name === 'by' || (name === 'store' && mayStore)) patterns[name] = args[++at] ?? syntaxError();
     else syntaxError();
+    if (name === 'get') checkLookup(db, 'GET');
+    else if (name === 'by' && patterns.by?.includes('*') === true) checkLookup(db, 'BY');
     options.isUnsorted ||= patterns.by?.includes('*') === false;
   }
   return { ...options, ...patterns };
@@ -111,7 +119,7 @@ const weighing =
   };
 
 function planOf(db: Database, args: Args, mayStore: boolean): SortPlan {
-  const { isDescending, isAlpha, isUnsorted, offset, limit, by, store, get } = optionsOf(args, mayStore);
+  const { isDescending, isAlpha, isUnsorted, offset, limit, by, store, get } = optionsOf(db, args, mayStore);
   const isSet = db.typeOf(args[1]) === 'set';
   // A set has no order of its own, so Redis sorts it for a result that is stored or that a script sees.
   const needsOrder = isSet && (store !== null || db.isInScript);

@@ -96,7 +96,7 @@ export class StoredCursors {
     const isReadable = (point: ScanPoint | undefined): boolean =>
       point !== undefined &&
       point.database !== null &&
-      permissions?.may('read', databasePrefix(point.database) + keyAtPosition(point.position)) !== false;
+      permissions?.mayUse('read', databasePrefix(point.database) + keyAtPosition(point.position)) !== false;
     // The order of the set differs after a restart.
     return (
       this.#get(nameOf(user, cursor)) ??

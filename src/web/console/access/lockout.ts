@@ -26,8 +26,8 @@ export function lockoutOf(state: Access, change: AccessChange): string | null {
 }
 
 /** A login token does not count, because it expires within hours. The console cannot know about client certificates. */
-const canLogIn = ({ hasPassword, tokens }: User): boolean =>
-  hasPassword || tokens.some(({ isLogin }) => !isLogin);
+const canLogIn = ({ hasPassword, isOff, tokens }: User): boolean =>
+  isOff !== true && (hasPassword || tokens.some(({ isLogin }) => !isLogin));
 
 function applied({ users, roles }: Access, change: AccessChange): Pick<Access, 'users' | 'roles'> {
   switch (change.op) {

@@ -1,9 +1,11 @@
 import { useState } from 'preact/hooks';
 import type { Access, Grants, KeyRange, Permission, Role } from '../../../api/http/access.ts';
+import { withPattern } from '../../../api/http/rules.ts';
 import { trimName } from '../../../common/input/words.ts';
 import { counted } from '../../ui/figures.ts';
 import { Badge, Button, Field, Table, type Column } from '../../ui/index.ts';
 import { access } from '../api/access.ts';
+import { keyOfText, textOfKey } from '../keys/key-text.ts';
 import { actionsColumn, manages, Open, titled } from './access-page.tsx';
 import { ChangeDialog } from './change-dialog.tsx';
 import { Checkbox, Prefix, PrefixInput, prefixOf, typedOf, type TypedPrefix } from './inputs.tsx';
@@ -36,12 +38,12 @@ const Range = ({ range: { right, start, end } }: { readonly range: KeyRange }) =
 );
 
 /** A role's permissions, with one line for each kind. */
-export function Permissions({ grants }: { readonly grants: Grants }) {
+export function Permissions({ grants }: { readonly grants: Omit<Role, 'name'> }) {
   const granted = permissions.filter(([right]) => grants[right].length > 0);
   if (
     granted.length + grants.ranges.length === 0 &&
     grants.backup !== true &&
-    (grants.deny ?? grants.allow) === undefined
+    (grants.deny ?? grants.allow ?? grants.rules ?? grants.renamed) === undefined
   )
     return <span class="permission quiet">no permissions</span>;
   return (
@@ -63,6 +65,14 @@ export function Permissions({ grants }: { readonly grants: Grants }) {
       {grants.deny !== undefined && <span class="permission">Denied commands: {grants.deny.join(', ')}</span>}
       {grants.allow !== undefined && (
         <span class="permission">Allowed commands: {grants.allow.join(', ')}</span>
+      )}
+      {grants.rules !== undefined && (
+        <span class="permission">
+          Redis rules: <bdi class="mono">{rulesOf(grants).join(' ')}</bdi>
+        </span>
+      )}
+      {grants.renamed !== undefined && (
+        <span class="permission">Renamed commands: {grants.renamed.join(', ')}</span>
       )}
     </>
   );
@@ -146,7 +156,56 @@ const CommandsField = ({ label, hint, state: [text, setText] }: CommandsProps) =
 const commandsIn = ([text]: TextState): string[] =>
   text.split(',').flatMap((command) => command.trim() || []);
 
+interface RulesProps {
+  readonly rules: readonly string[];
+  readonly onChange: (rules: readonly string[]) => void;
+}
+
+/** Each rule has its own field, because a pattern can contain any separator. */
+const RulesField = ({ rules, onChange }: RulesProps) => (
+  <fieldset class="grants">
+    <legend class="field-label">Redis ACL rules</legend>
+    {rules.map((rule, at) => (
+      <div key={at} class="grant">
+        <input
+          class="input mono"
+          aria-label="Rule"
+          autocomplete="off"
+          autocapitalize="none"
+          spellcheck={false}
+          required
+          value={rule}
+          onInput={({ currentTarget }) => onChange(rules.with(at, currentTarget.value))}
+        />
+        <Button
+          kind="quiet"
+          icon="close"
+          aria-label="Remove rule"
+          onClick={() => onChange(rules.toSpliced(at, 1))}
+        />
+      </div>
+    ))}
+    <Button icon="add" onClick={() => onChange([...rules, ''])}>
+      Add rule
+    </Button>
+    <p class="field-hint">
+      Such as ~app:*, %R~config:*, &amp;news:*, +@read or -keys. They apply in every Redis database.
+    </p>
+  </fieldset>
+);
+
 /** Creates a role if `role` is null, and edits it otherwise. */
+const rulesOf = (grants: Grants | null): readonly string[] =>
+  grants?.rules?.map((rule) => withPattern(rule, textOfKey)) ?? [];
+
+const prefixesOf = (lines: readonly Line[], wanted: Permission): string[] => [
+  ...new Set(
+    lines
+      .filter(({ right, prefix }) => right === wanted && prefix.text !== '')
+      .map(({ prefix }) => prefixOf(prefix)),
+  ),
+];
+
 function RoleDialog({ role }: { readonly role: Role | null }) {
   const [typed, setTyped] = useState(role?.name ?? '');
   const name = trimName(typed);
@@ -155,19 +214,18 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
   const [backup, setBackup] = useState(role?.backup ?? false);
   const denied = useState(role?.deny?.join(', ') ?? '');
   const allowed = useState(role?.allow?.join(', ') ?? '');
+  const [rules, setRules] = useState(rulesOf(role));
   const [deny, allow] = [commandsIn(denied), commandsIn(allowed)];
   const isTaken = role === null && access.value?.roles.some((other) => other.name === name) === true;
-  const prefixes = (wanted: Permission): string[] => [
-    ...new Set(
-      lines
-        .filter(({ right, prefix }) => right === wanted && prefix.text !== '')
-        .map(({ prefix }) => prefixOf(prefix)),
-    ),
-  ];
+  const prefixes = (wanted: Permission): string[] => prefixesOf(lines, wanted);
   const changeBackup = (isChecked: boolean): void => {
     setBackup(isChecked);
     // A role for backups needs no prefix, and an empty field would keep the form from being submitted.
     if (isChecked) setLines(lines.filter((line) => line !== NEW_LINE));
+  };
+  const changeRules = (changed: readonly string[]): void => {
+    setRules(changed);
+    setLines(lines.filter((line) => line !== NEW_LINE));
   };
   const grants = { read: prefixes('read'), write: prefixes('write'), manage: prefixes('manage'), ranges };
   return (
@@ -184,6 +242,7 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
               ...(backup && { backup }),
               ...(deny.length > 0 && { deny }),
               ...(allow.length > 0 && { allow }),
+              ...(rules.length > 0 && { rules: rules.map((rule) => withPattern(rule, keyOfText)) }),
             }
       }
       done={role === null ? 'Role created.' : 'Role saved.'}
@@ -260,6 +319,7 @@ function RoleDialog({ role }: { readonly role: Role | null }) {
         hint="Such as info, latency, config|set. The role's users run them as an administrator would."
         state={allowed}
       />
+      <RulesField rules={rules} onChange={changeRules} />
     </ChangeDialog>
   );
 }

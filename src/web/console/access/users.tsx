@@ -10,7 +10,8 @@ import { ChangeDialog } from './change-dialog.tsx';
 import { Checkbox } from './inputs.tsx';
 import { Permissions } from './roles.tsx';
 
-function credentialsOf({ hasPassword, acceptsAnyPassword, tokens }: User): string {
+function credentialsOf({ hasPassword, acceptsAnyPassword, isOff, tokens }: User): string {
+  if (isOff === true) return 'disabled';
   const { length } = tokens.filter(({ isLogin }) => !isLogin);
   const kinds = [
     ...(hasPassword ? [acceptsAnyPassword === true ? 'any password' : 'password'] : []),

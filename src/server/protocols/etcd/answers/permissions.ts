@@ -46,12 +46,12 @@ export function withPermission(grants: Grants, { permType, key, range_end }: Per
 export const withoutPermission = (grants: Grants, keys: KeyRange): Grants | null =>
   rangesOf(grants).some((range) => isSame(range, keys)) ? replaced(grants, keys, []) : null;
 
-/** Carries over what etcd lacks: managing other prefixes, taking backups, and denied commands. */
+/** Carries over all that etcd lacks, such as managing other prefixes, taking backups, and the rules for Redis. */
 function replaced(grants: Grants, keys: KeyRange, added: readonly RangeGrant[]): Grants {
   const others = rangesOf({ ...grants, manage: [] }).filter((range) => !isSame(range, keys));
   const manage = grants.manage.filter((prefix) => !isSame(rangeOf(prefix), keys));
-  const { backup, deny } = grants;
-  return { ...grantsOf([...others, ...added]), manage, ...(backup && { backup }), ...(deny && { deny }) };
+  const { read: _read, write: _write, manage: _manage, ranges: _ranges, ...kept } = grants;
+  return { ...grantsOf([...others, ...added]), manage, ...kept };
 }
 
 const rangesOf = ({ read, write, manage, ranges = [] }: Grants): RangeGrant[] => [

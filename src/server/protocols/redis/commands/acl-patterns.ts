@@ -35,9 +35,9 @@ export function patternsOfRange(start: string, end: string | null): string[] {
 /** The patterns of the names below a prefix of the store on which a user has a permission. */
 export const patternsOf = (permissions: Permissions, right: 'read' | 'write', prefix: string): string[] =>
   permissions
-    .partsOf(right, rangeOf(prefix))
+    .rangesIn(right, rangeOf(prefix))
     // A Redis write needs both permissions.
-    .flatMap((part) => permissions.partsOf('read', part))
+    .flatMap((part) => permissions.rangesIn('read', part))
     .flatMap(({ start, end }) =>
       patternsOfRange(
         start.slice(prefix.length),

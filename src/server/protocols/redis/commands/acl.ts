@@ -1,4 +1,4 @@
-/** The reading ACL commands, which show kvraft's users and their permissions in Redis's terms. They never show credentials. */
+/** The ACL commands. The reading ones show all of kvraft's users in Redis's terms. */
 import { randomBytes } from 'node:crypto';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { double, map, OK, set, type Reply } from '../../../../api/redis/reply.ts';
@@ -8,16 +8,21 @@ import { ALL_PERMISSIONS, type Permissions } from '../../../../state/access/perm
 import { arityError, option } from '../../../../state/redis/arguments.ts';
 import { hasArity } from '../../../../state/redis/command.ts';
 import { ADMIN_COMMANDS } from '../../../../state/redis/command-names.ts';
+import { allDescriptions, CATEGORIES, type Descriptions } from '../../../../state/redis/descriptions.ts';
 import { denialOf } from '../../../../state/redis/dry-run.ts';
 import type { PortCommandName } from '../../../../state/redis/port-commands.ts';
 import { channelKey } from '../../../../state/redis/pubsub.ts';
 import { rowOf } from '../../../../state/redis/table.ts';
 import type { LoggedDenial, ReadView } from '../../../service/kv-service.ts';
+import { lineOf, partsOf } from '../acl/descriptions.ts';
+import { isDefaultOpen } from '../acl/logins.ts';
+import type { AclUser } from '../acl/acl-user.ts';
+import { storedUser } from '../acl/stored-users.ts';
+import { userChangeHandlers } from '../acl/user-changes.ts';
 import { DEFAULT_USER, type Handlers, type RedisClient, type ResultOrTask } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER } from '../wire/resp-replies.ts';
 import { patternsOf } from './acl-patterns.ts';
-import { CATEGORIES, type Descriptions } from './descriptions.ts';
-import { asAdministrator } from './server.ts';
+import { asAdministrator } from './as-administrator.ts';
 
 type Args = readonly string[];
 
@@ -28,56 +33,72 @@ const LOG_ENTRIES = 10;
 const tooManyArguments = ([, name]: Args): Reply =>
   error(`ERR unknown subcommand or wrong number of arguments for '${name}'. Try ACL HELP.`);
 
-const isOpenUser = ({ principal, setup }: RedisClient, name: string): boolean =>
-  setup.service.gate.access.users.get(name)?.password?.input === 'none' ||
-  (name === DEFAULT_USER &&
-    (principal.enforcedPermissions === null || principal.peer.isDefaultUser === true));
-
 /** The users that the client is allowed to see, by their Unicode names. Until authentication is enabled, every client is `default`. */
 function usersOf(client: RedisClient, view: ReadView, command: PortCommandName): Map<string, Permissions> {
   const users = view.userPermissions(command);
   return client.principal.enforcedPermissions === null ? users.set(DEFAULT_USER, ALL_PERMISSIONS) : users;
 }
 
-/** Redis's rules do not name a database, so the keys are those of the selected one. */
-function rulesOf(
-  client: RedisClient,
-  name: string,
-  permissions: Permissions,
-): Record<'flags' | 'keys' | 'channels' | 'commands', string[]> {
-  const prefix = databasePrefix(client.db);
+/** The rules that come closest to any permissions. Redis's rules do not name a database, so the prefixes are those of the selected one. */
+function rulesOf(permissions: Permissions, database: number): string[] {
+  const prefix = databasePrefix(database);
   const writable = new Set(patternsOf(permissions, 'write', prefix));
   const readable = patternsOf(permissions, 'read', prefix).filter((pattern) => !writable.has(pattern));
+  const isDenied = (command: string): boolean => permissions.denies(command);
+  const leaves = [...allDescriptions().values()].flatMap(({ name, subcommands }) =>
+    subcommands.length === 0 ? name : [],
+  );
   const denied = new Set([
-    ...ADMIN_COMMANDS.filter((command) => !permissions.administers(command) && !permissions.denies(command)),
+    ...ADMIN_COMMANDS.filter((command) => !permissions.administers(command) && !isDenied(command)),
     ...(permissions.deniedCommands ?? []),
+    ...(permissions.hasRules ? leaves.filter(isDenied) : []),
   ]);
+  return [
+    ...Array.from(writable, (pattern) => `~${pattern}`),
+    ...readable.map((pattern) => `%R~${pattern}`),
+    ...patternsOf(permissions, 'read', channelKey('')).map((pattern) => `&${pattern}`),
+    ...permissions.patternRules,
+    '+@all',
+    ...Array.from(denied, (command) => `-${command}`),
+  ];
+}
+
+/** Only a server with a `redis.conf` knows the digests of passwords. */
+function describeUser(
+  client: RedisClient,
+  command: PortCommandName,
+  name: string,
+  permissions: Permissions,
+): AclUser {
+  const { setup, principal } = client;
+  const { access } = setup.service.gate;
+  const stored = access.isOn ? storedUser(access, name) : null;
+  const digests = client.administers(command) ? setup.cluster.acl?.digests : undefined;
+  if (stored !== null)
+    return { ...stored, passwords: stored.passwords.flatMap((hash) => digests?.get(hash) ?? []) };
+  const user = access.users.get(name);
+  const isOpen = name === DEFAULT_USER && (principal.enforcedPermissions === null || isDefaultOpen(setup));
   return {
-    flags: ['on', ...(isOpenUser(client, name) ? ['nopass'] : []), 'sanitize-payload'],
-    keys: [
-      ...Array.from(writable, (pattern) => `~${pattern}`),
-      ...readable.map((pattern) => `%R~${pattern}`),
-    ],
-    channels: patternsOf(permissions, 'read', channelKey('')).map((pattern) => `&${pattern}`),
-    commands: ['+@all', ...Array.from(denied, (command) => `-${command}`)],
+    isOn: isOpen || user?.isOff !== true,
+    acceptsAnyPassword: isOpen || user?.password?.input === 'none',
+    passwords: [],
+    rules: rulesOf(permissions, client.db),
   };
 }
 
-function listUsers(client: RedisClient, view: ReadView): Reply {
-  const lines = Array.from(usersOf(client, view, 'acl|list'), ([name, permissions]) => {
-    const { flags, keys, channels, commands } = rulesOf(client, name, permissions);
-    const reset = channels.includes('&*') ? [] : ['resetchannels'];
-    return ['user', encodeUtf8(name), ...flags, ...keys, ...reset, ...channels, ...commands].join(' ');
-  });
-  return lines.sort();
-}
+const listUsers = (client: RedisClient, view: ReadView): Reply =>
+  Array.from(usersOf(client, view, 'acl|list'), ([name, permissions]) =>
+    lineOf(name, describeUser(client, 'acl|list', name, permissions)),
+  ).sort();
 
-function getUser(client: RedisClient, view: ReadView, [, , name = '']: Args): Reply {
-  const permissions = usersOf(client, view, 'acl|getuser').get(decodeUtf8(name));
+function getUser(client: RedisClient, view: ReadView, [, , given = '']: Args): Reply {
+  const name = decodeUtf8(given);
+  const permissions = usersOf(client, view, 'acl|getuser').get(name);
   if (permissions === undefined) return null;
-  const { flags, keys, channels, commands } = rulesOf(client, name, permissions);
+  const user = describeUser(client, 'acl|getuser', name, permissions);
+  const { flags, keys, channels, commands } = partsOf(user);
   return map([
-    ...['flags', set(flags), 'passwords', [], 'commands', commands.join(' ')],
+    ...['flags', set(flags), 'passwords', user.passwords, 'commands', commands.join(' ')],
     ...['keys', keys.join(' '), 'channels', channels.join(' '), 'selectors', []],
   ]);
 }
@@ -165,5 +186,6 @@ export const aclHandlers = (commandsOf: (client: RedisClient) => Descriptions) =
     'acl|getuser': reading(getUser),
     'acl|dryrun': reading((client, view, args) => dryRun(client, view, args, commandsOf(client))),
     'acl|genpass': generatePassword,
+    ...userChangeHandlers,
     'acl|log': (client, args) => asAdministrator(client, 'acl|log', (done) => done(readLog(client, args))),
   }) satisfies Handlers;

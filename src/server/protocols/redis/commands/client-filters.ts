@@ -66,10 +66,13 @@ const negatable: Readonly<Record<string, ParseFilter>> = {
       return error(`ERR Unknown client type '${value}'`);
     return (line) => option(value) === (fieldOf(line, 'flags').includes('P') ? 'pubsub' : 'normal');
   },
-  user(value, _label, { isAdministrator, setup }) {
+  user(value, _label, client) {
+    const isAdministrator = client.administers('client|kill') || client.administers('client|list');
     // Other users must not learn which users exist.
     const isUnknown =
-      isAdministrator && value !== DEFAULT_USER && !setup.service.gate.access.users.has(decodeUtf8(value));
+      isAdministrator &&
+      value !== DEFAULT_USER &&
+      !client.setup.service.gate.access.users.has(decodeUtf8(value));
     return isUnknown ? error(`ERR No such user '${value}'`) : equals('user')(value);
   },
   db(value, label, { databases }) {

@@ -12,6 +12,7 @@ import {
   type Handlers,
   type RedisClient,
 } from '../redis-client.ts';
+import { isDefaultOpen, logInAsDefault } from '../acl/logins.ts';
 import { logDenial } from '../denials.ts';
 import { admitsGuests } from '../sentinel/guests.ts';
 import { helloFields } from '../sentinel/roles.ts';
@@ -47,9 +48,18 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
   const name = decodeUtf8(user ?? DEFAULT_USER);
   const password = decodeUtf8(secret);
   const isToken = name === DEFAULT_USER && parseToken(password) !== null;
-  if (principal.peer.isDefaultUser === true && name === DEFAULT_USER && !isToken) {
+  const isDefault = name === DEFAULT_USER && !isToken;
+  // A server that has grown into a cluster no longer has the `bind` and the protected mode that guarded this user.
+  if (
+    isDefault &&
+    setup.cluster.acl === undefined &&
+    gate.access.isOn &&
+    gate.access.users.get(name)?.password?.input === 'none'
+  )
+    return WRONG_PASSWORD;
+  if (isDefault && isDefaultOpen(setup)) {
     if (user === null) return NO_PASSWORD;
-    principal.enter(gate.byCertificate(DEFAULT_USER));
+    logInAsDefault(client);
     if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
     return succeed();
   }
@@ -62,6 +72,7 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
       (refusal) => {
         if (refusal?.code === 'UNAUTHENTICATED') principal.enter(before);
         if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
+        if (refusal === null) client.login = principal.login;
         if (refusal === null) return done(succeed());
         if (refusal.code !== 'UNAUTHENTICATED') return done(refusal);
         if (!gate.access.isOn && name === DEFAULT_USER) return done(user === null ? NO_PASSWORD : succeed());
@@ -121,6 +132,8 @@ function reset(client: RedisClient): ResultOrTask {
       client.principal.enter(
         certificate === null ? null : client.setup.service.gate.byCertificate(certificate),
       );
+      client.login = null;
+      logInAsDefault(client);
       done(failure ?? status('RESET'));
     });
 }

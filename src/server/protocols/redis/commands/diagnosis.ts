@@ -2,6 +2,7 @@
 import { encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
+import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
 import type { CommandRow } from '../../../../state/redis/command.ts';
 import type { PortCommandName } from '../../../../state/redis/port-commands.ts';
 import {
@@ -14,7 +15,7 @@ import {
 } from '../../../service/kv-service.ts';
 import type { Handlers, RedisClient, ResultOrTask, Task } from '../redis-client.ts';
 import { error, verbatim } from '../wire/resp-replies.ts';
-import { asAdministrator } from './server.ts';
+import { asAdministrator } from './as-administrator.ts';
 
 type Args = readonly string[];
 
@@ -23,7 +24,10 @@ const ENTRIES_SHOWN = 10;
 const EVENT = 'command';
 const REDACTED = '(redacted)';
 
-/** Replies with what the slow logs of all servers answer. Unless they run `command` as administrators, users get only their own entries, for readable keys. */
+/**
+ * Replies with what the slow logs of all servers answer. Unless they run `command` as administrators, users get only their own entries, for
+ * readable keys. An ACL rule grants those for all Redis keys.
+ */
 function fromSlowLogs(
   client: RedisClient,
   command: PortCommandName,
@@ -31,12 +35,14 @@ function fromSlowLogs(
   reply: (answers: readonly SlowLogAnswer[]) => Reply,
 ): Task {
   const { setup, principal } = client;
-  const isAdministrator = client.administers(command);
-  const asked = isAdministrator
-    ? question
-    : { ...question, user: principal.user, limit: SLOW_LOG_LENGTH_MAX };
+  const isAdministrator = principal.enforcedPermissions?.administersAllProtocols(command) !== false;
+  const isGranted = client.administers(command);
+  const user = isGranted ? undefined : principal.user;
+  const asked = isAdministrator ? question : { ...question, user, limit: SLOW_LOG_LENGTH_MAX };
+  const isVisible = (key: string): boolean =>
+    isGranted ? key.startsWith(REDIS_PREFIX) : principal.can('read', key);
   const visible = (answer: SlowLogAnswer): SlowLogAnswer => {
-    const entries = answer.entries.filter(({ key }) => key === '' || principal.can('read', key));
+    const entries = answer.entries.filter(({ key }) => key === '' || isVisible(key));
     return { ...answer, entries, length: entries.length };
   };
   return (done) =>

@@ -1,12 +1,10 @@
 /** COMMAND, which describes the command tables, and the errors for the Redis commands that kvraft does not have. */
 import { option } from '../../../../state/redis/arguments.ts';
-import { containersOf, hasArity, keysOf, type CommandRow } from '../../../../state/redis/command.ts';
+import { containerOf, hasArity, keysOf } from '../../../../state/redis/command.ts';
 import { map, set, status, type RedisError, type Reply } from '../../../../api/redis/reply.ts';
-import type { Flag } from '../../../../state/redis/flags.ts';
-import { NO_KEYS } from '../../../../state/redis/key-spec.ts';
+import { helpRows, type Description, type Descriptions } from '../../../../state/redis/descriptions.ts';
 import type { Handler, Handlers, PortCommand, RedisClient } from '../redis-client.ts';
 import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
-import type { Description, Descriptions } from './descriptions.ts';
 import { keyFlags, keySpecs } from './key-specs.ts';
 
 /** The reason for each command or subcommand that is left out. */
@@ -17,7 +15,6 @@ const reasons = new Map(
     'kvraft manages replication itself': 'replicaof slaveof psync',
     'it tests the internals of Redis': 'pfdebug pfselftest',
     'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',
-    'use kvraft user and kvraft role': 'acl|setuser acl|deluser acl|load acl|save',
     'use LATENCY HISTORY': 'latency|graph',
     'change the configuration file':
       'config|rewrite sentinel|set sentinel|monitor sentinel|remove sentinel|config sentinel|flushconfig',
@@ -29,6 +26,7 @@ const reasons = new Map(
     'a pending entry always has a consumer: use XCLAIM with IDLE': 'xnack',
     'streams have no idempotent producers': 'xcfgset xidmprecord',
     'kvraft has no equivalent':
+      'commandlog clusterscan client|import-source script|show ' +
       'debug lolwut client|pause client|unpause memory|doctor memory|stats memory|malloc-stats script|debug',
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
@@ -58,19 +56,14 @@ const docsOf = ({ name, group, subcommands }: Description): Reply[] => [
   map(['group', group, ...(subcommands.length > 0 ? ['subcommands', map(subcommands.flatMap(docsOf))] : [])]),
 ];
 
-/** The flags that a generated HELP takes from the first subcommand of its container. */
-const INHERITED: readonly Flag[] = ['sentinel', 'guest', '@connection', '@scripting', '@none'];
-
-/** Creates `<container> HELP` for each container that lacks it among these commands. */
-export function helpCommands(rows: readonly CommandRow[]): PortCommand[] {
-  return [...containersOf(rows)].flatMap((container) => {
-    const own = rows.filter(({ name }) => name.startsWith(`${container}|`));
-    const names = own.map(({ name }) => name.slice(container.length + 1));
-    if (names.includes('help')) return [];
+/** Creates `<container> HELP` for each container that lacks it. */
+export function helpCommands(): PortCommand[] {
+  return helpRows().map(({ listed, ...row }) => {
+    const container = containerOf(row.name);
+    const names = listed.map(({ name }) => name.slice(container.length + 1));
     const head = `${container.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
     const lines = [head, ...[...names, 'help'].map((name) => name.toUpperCase())].map(status);
-    const flags = new Set<Flag>(['slow', 'loading', ...INHERITED.filter((flag) => own[0]?.flags.has(flag))]);
-    return { name: `${container}|help`, arity: 2, flags, keys: NO_KEYS, run: () => lines };
+    return { run: () => lines, ...row };
   });
 }
 

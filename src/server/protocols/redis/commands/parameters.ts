@@ -2,7 +2,7 @@
 import type { QuotaLimits } from '../../../../api/access-change.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { parseSetting, settingFault, SETTINGS, type SettingName } from '../../../../api/settings.ts';
-import { limits } from '../../../../common/limits.ts';
+import { encodeUtf8 } from '../../../../base/byte-strings.ts';
 import { supports } from '../../../../common/releases.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import type { ReadView, SlowLogSettings } from '../../../service/kv-service.ts';
@@ -20,6 +20,7 @@ export class Changes {
   maxmemory: QuotaLimits = {};
   readonly settings: Partial<Record<SettingName, number>> = {};
   events: string | null = null;
+  password: string | null = null;
   readonly slowLog: Partial<Record<keyof SlowLogSettings, number>> = {};
   /** The changes of this server alone. */
   readonly local: (() => void)[] = [];
@@ -73,7 +74,7 @@ const fixedValues = ({ setup }: RedisClient): Fields => ({
   ...{ save: '', appendonly: 'yes', appendfsync: 'always', 'cluster-enabled': 'no' },
   ...{ 'no-appendfsync-on-rewrite': 'no', daemonize: 'no', unixsocket: '', 'protected-mode': 'no' },
   ...{ 'enable-debug-command': 'no', 'enable-module-command': 'no', activedefrag: 'no' },
-  ...{ 'acllog-max-len': limits.redisAclLogEntriesMax, 'acl-pubsub-default': 'resetchannels', aclfile: '' },
+  ...{ 'acl-pubsub-default': 'resetchannels', aclfile: encodeUtf8(setup.cluster.acl?.file ?? '') },
   ...{ 'latency-tracking': 'yes', 'latency-tracking-info-percentiles': LATENCY_PERCENTILES.join(' ') },
   'client-query-buffer-limit': setup.service.store.settings.redisCommandBytesMax,
   ...withOldNames({
@@ -115,15 +116,21 @@ const maxmemory = (name: string): Parameter => ({
   },
 });
 
-const setting = (name: SettingName, current: number): Parameter => ({
+/** `isAllowed` is false if the rules of Redis grant CONFIG SET, and the setting concerns other protocols. */
+const setting = (name: SettingName, current: number, isAllowed = true): Parameter => ({
   get: () => current,
   set: (value, { settings }) =>
-    settingFault(name, (settings[name] = parseSetting(name, value) ?? NaN)) ?? undefined,
+    isAllowed
+      ? (settingFault(name, (settings[name] = parseSetting(name, value) ?? NaN)) ?? undefined)
+      : 'only an administrator can change this setting',
 });
 
 /** The parameters that all servers share. */
-function clusterParameters({ setup: { service } }: RedisClient): Parameters {
+function clusterParameters(client: RedisClient): Parameters {
+  const { service } = client.setup;
   const { store, activity } = service;
+  const permissions = client.principal.enforcedPermissions;
+  const setsAll = permissions?.hasRules !== true || permissions.administersAllProtocols('config|set');
   const slowLog = (name: keyof SlowLogSettings): Parameter => ({
     get: () => activity.slowLog.settings[name],
     set: integerIn(slowLogMin(name), Infinity, (amount, changes) => (changes.slowLog[name] = amount)),
@@ -131,7 +138,7 @@ function clusterParameters({ setup: { service } }: RedisClient): Parameters {
   return {
     ...Object.fromEntries(MAXMEMORY_PARAMETERS.map((name) => [name, maxmemory(name)])),
     ...mapValues(Object.entries(service.settings.values), (value, name) =>
-      setting(name as SettingName, value),
+      setting(name as SettingName, value, setsAll || name.startsWith('redis')),
     ),
     ...mapValues(Object.entries(activity.slowLog.settings), (_, name) =>
       slowLog(name as keyof SlowLogSettings),
@@ -188,6 +195,33 @@ const fileParameters = (snapshots: Snapshots): Parameters => ({
   },
 });
 
+const setPassword: Setter = (value, changes) => void (changes.password = value);
+
+function aclParameters(client: RedisClient): Parameters {
+  const { acl } = client.setup.cluster;
+  const { aclLog } = client.setup.service.redis;
+  return {
+    'acllog-max-len': {
+      get: () => aclLog.lengthMax,
+      set: integerIn(0, 10_000, (amount, { local }) => local.push(() => (aclLog.lengthMax = amount))),
+    },
+    ...(acl !== undefined && {
+      'acl-pubsub-default': {
+        get: () => (acl.grantsChannels ? 'allchannels' : 'resetchannels'),
+        set: (value, { local }) =>
+          /^(all|reset)channels$/i.test(value)
+            ? void local.push(() => (acl.grantsChannels = /^all/i.test(value)))
+            : 'argument(s) must be one of the following: allchannels, resetchannels',
+      },
+    }),
+    // As in Redis, a user who is allowed CONFIG GET sees the password.
+    ...(acl !== undefined &&
+      client.administers('config|get') && {
+        requirepass: { get: () => encodeUtf8(acl.password), set: setPassword },
+      }),
+  };
+}
+
 /** The parameters that have a value, by their names in lower case. */
 export function parametersOf(client: RedisClient): Parameters {
   const { cluster, service } = client.setup;
@@ -197,12 +231,14 @@ export function parametersOf(client: RedisClient): Parameters {
       isInert(name) ? inert(client, name, value) : fixed(value),
     ),
     ...clusterParameters(client),
+    ...aclParameters(client),
     ...(cluster.snapshots !== undefined && fileParameters(cluster.snapshots)),
   };
 }
 
 /** Returns null for an unknown parameter. */
 export function setterOf(client: RedisClient, known: Parameters, name: string): Setter | null {
+  if (name === 'requirepass') return setPassword;
   const parameter = Object.hasOwn(known, name) ? known[name] : undefined;
   return parameter?.set ?? (isInert(name) ? inert(client, name).set : null);
 }

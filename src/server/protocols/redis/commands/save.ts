@@ -5,7 +5,7 @@ import { option } from '../../../../state/redis/arguments.ts';
 import type { Handlers, RedisClient, Result, ResultOrTask } from '../redis-client.ts';
 import type { Snapshots } from '../snapshots.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
-import { asAdministrator } from './server.ts';
+import { asAdministrator } from './as-administrator.ts';
 
 const NO_FILE = error(
   'ERR this server has no snapshot file: every write is already on disk; for a backup, use redis-cli --rdb, or kvraft backup',

@@ -3,9 +3,11 @@ import type { AccessChange } from '../../../../api/access-change.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
 import { accessFailure } from '../../../../api/wire/access-changes.ts';
-import type { ResultOrTask, Handlers, RedisClient, Result } from '../redis-client.ts';
+import type { ResultOrTask, Handlers, RedisClient } from '../redis-client.ts';
 import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { role } from '../sentinel/roles.ts';
+import { setRequiredPassword } from '../acl/user-changes.ts';
+import { asAdministrator } from './as-administrator.ts';
 import { info, lastSave } from './info.ts';
 import { maxmemoryChange } from './maxmemory.ts';
 import { Changes, parametersOf, setterOf } from './parameters.ts';
@@ -37,7 +39,7 @@ function setParameters(client: RedisClient, args: readonly string[]): ResultOrTa
 }
 
 function applyChanges(client: RedisClient, changes: Changes): ResultOrTask {
-  const { maxmemory, settings, events, slowLog, local } = changes;
+  const { maxmemory, settings, events, slowLog, local, password } = changes;
   return asAdministrator(client, 'config|set', (done) => {
     const { setup, principal, deadlineMs } = client;
     const setSlowLog = (): void => {
@@ -69,25 +71,15 @@ function applyChanges(client: RedisClient, changes: Changes): ResultOrTask {
     };
     const setSettings = (): void =>
       write(Object.keys(settings).length === 0 ? null : { action: 'set-settings', settings }, setEvents);
-    if (Object.keys(maxmemory).length === 0) return setSettings();
-    setup.service.read(principal, deadlineMs, (view) =>
-      view.ok ? write(maxmemoryChange(view.redisQuota, maxmemory), setSettings) : done(view.error),
-    );
+    const setMaxmemory = (): void => {
+      if (Object.keys(maxmemory).length === 0) return setSettings();
+      setup.service.read(principal, deadlineMs, (view) =>
+        view.ok ? write(maxmemoryChange(view.redisQuota, maxmemory), setSettings) : done(view.error),
+      );
+    };
+    if (password === null) return setMaxmemory();
+    setRequiredPassword(client, password, (result) => (result === OK ? setMaxmemory() : done(result)));
   });
-}
-
-/** Runs a command that requires an administrator, or a role that allows it. `action` names it in a denial and in the audit log. */
-export function asAdministrator(
-  client: RedisClient,
-  command: string,
-  run: (done: (result: Result) => void) => void,
-  action = command,
-): ResultOrTask {
-  const { setup, principal, deadlineMs } = client;
-  return (done) =>
-    setup.service.authorize(principal, { type: 'admin', action, command }, deadlineMs, (denial) =>
-      denial === null ? run(done) : done(denial),
-    );
 }
 
 const resetStatistics = (client: RedisClient): ResultOrTask =>

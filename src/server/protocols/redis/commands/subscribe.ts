@@ -1,6 +1,7 @@
 /** The subscriber's side of publish/subscribe. */
 import type { KvraftError } from '../../../../common/errors.ts';
 import { limits } from '../../../../common/limits.ts';
+import { option } from '../../../../state/redis/arguments.ts';
 import { channelBytesMaxAt } from '../../../../state/format/key-sizes.ts';
 import { rangeOf } from '../../../../api/transaction.ts';
 import {
@@ -60,11 +61,12 @@ function accessOf(kind: TopicKind, names: readonly string[]): AccessRequest {
       isPartial: true,
       right: 'read',
       action: 'subscribe',
+      redis: { patterns: names },
     };
   const channels = names.filter((name) => !FAILOVER_CHANNELS.includes(name));
   return channels.length === 0
     ? AUTHENTICATED
-    : { type: 'keys', keys: channels.map(channelKey), action: 'subscribe' };
+    : { type: 'keys', keys: channels.map(channelKey), action: 'subscribe', redis: {} };
 }
 
 function subscribe(client: RedisClient, kind: TopicKind, names: readonly string[]): ResultOrTask {
@@ -149,23 +151,23 @@ export function unsubscribeAll(client: RedisClient, done: (failure: KvraftError 
 
 /** Answers a form of PUBSUB from the counts of all servers, including the subscriptions that this server has yet to confirm. */
 const inspect =
-  (reply: (view: ReadView, args: readonly string[]) => Reply): Handler =>
+  (reply: (view: ReadView, args: readonly string[], command: string) => Reply): Handler =>
   (client, args) =>
   (done) => {
-    const read = client.read((view) => reply(view, args.slice(2)));
+    const read = client.read((view) => reply(view, args.slice(2), `pubsub|${option(args[1])}`));
     client.setup.service.redis.subscriptions.afterUpdates(() => client.principal.guard.run(read, done));
   };
 
 const channels = (kind: TopicKind): Handler =>
-  inspect((view, [pattern = '*', ...more]) =>
+  inspect((view, [pattern = '*', ...more], command) =>
     more.length > 0
       ? error("ERR unknown subcommand or wrong number of arguments for 'channels'. Try PUBSUB HELP.")
-      : matching(view.redisTopics(kind), [pattern]),
+      : matching(view.redisTopics(kind, command), [pattern]),
   );
 
 const counts = (kind: TopicKind): Handler =>
-  inspect((view, names) =>
-    view.redisSubscribers(kind, names).flatMap((count, at) => [names[at] ?? '', count]),
+  inspect((view, names, command) =>
+    view.redisSubscribers(kind, names, command).flatMap((count, at) => [names[at] ?? '', count]),
   );
 
 export const subscribeHandlers = {
@@ -179,5 +181,5 @@ export const subscribeHandlers = {
   'pubsub|shardchannels': channels(SHARD_CHANNEL),
   'pubsub|numsub': counts(CHANNEL),
   'pubsub|shardnumsub': counts(SHARD_CHANNEL),
-  'pubsub|numpat': inspect((view) => view.redisTopics(PATTERN).length),
+  'pubsub|numpat': inspect((view, _args, command) => view.redisTopics(PATTERN, command).length),
 } satisfies Handlers;

@@ -9,7 +9,7 @@ import { option } from '../../../../state/redis/arguments.ts';
 import type { StateDump } from '../../../service/kv-service.ts';
 import type { Handlers, RedisClient, Result, ResultOrTask, Transfer } from '../redis-client.ts';
 import { Encoded, error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
-import { asAdministrator } from './server.ts';
+import { asAdministrator } from './as-administrator.ts';
 
 const NO_REPLICAS =
   'kvraft manages replication itself, and sends dumps only to redis-cli --rdb, from version 6';

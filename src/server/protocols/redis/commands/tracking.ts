@@ -27,6 +27,7 @@ const BROADCAST: AccessRequest = {
   isPartial: true,
   right: 'read',
   action: 'watch',
+  redis: {},
 };
 
 /** RESP2 has no push messages, so only a subscriber can get invalidations, and only through REDIRECT. */
@@ -86,7 +87,7 @@ function findTarget(client: RedisClient, id: number | null): CacheOwner | RedisE
     if (
       other.id === id &&
       other.isOpen &&
-      (client.isAdministrator || other.principal.user === client.principal.user)
+      (client.administers('client|tracking') || other.principal.user === client.principal.user)
     )
       return other;
   const home = id % SERVER_IDS;

@@ -2,7 +2,7 @@
  * The parameters that have no effect in kvraft, but that a directive or CONFIG SET can set. Names are separated by white space, and a `*`
  * stands for any text.
  */
-import { matchesGlob } from '../../../../state/redis/glob.ts';
+import { matchesGlob } from '../../../../base/glob.ts';
 
 export const INTERNALS = `hash-max-* hash-seed list-max-* list-compress-depth set-max-* zset-max-* stream-* hll-sparse-max-bytes array-*
   vset-* lazyfree-* active-* activedefrag activerehashing jemalloc-bg-thread hz dynamic-hz lfu-* maxmemory-samples

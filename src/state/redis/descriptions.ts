@@ -1,7 +1,12 @@
-/** Derives the flags, ACL categories and tips of each command from its row, as Redis 7.2 reports them. */
-import { containerOf, isHelp, type Command, type CommandRow } from '../../../../state/redis/command.ts';
-import { NO_KEYS } from '../../../../state/redis/key-spec.ts';
-import { commandGroups } from '../../../../state/redis/table.ts';
+/**
+ * Derives the flags, ACL categories and tips of each command from its row, as Redis 7.2 reports them. The rules of a role can name
+ * categories, so those are replicated behavior.
+ */
+import { containerOf, containersOf, isHelp, type Command, type CommandRow } from './command.ts';
+import type { Flag } from './flags.ts';
+import { NO_KEYS } from './key-spec.ts';
+import { portRowGroups, portRows } from './port-commands.ts';
+import { commandGroups, commands } from './table.ts';
 
 /** A command, or a container of subcommands. */
 export interface Description extends Pick<CommandRow, 'name' | 'arity' | 'keys'> {
@@ -93,11 +98,28 @@ function describe(row: Row, group: string): Description {
   };
 }
 
-/** Describes the data commands and those of the port. Each of the `helpRows` belongs to the group of its container. */
-export function describeAll(
-  portGroups: Readonly<Record<string, readonly Row[]>>,
-  helpRows: readonly Row[],
-): Descriptions {
+/** The flags that a generated HELP takes from the first subcommand of its container. */
+const INHERITED: readonly Flag[] = ['sentinel', 'guest', '@connection', '@scripting', '@none'];
+
+/** A `<container> HELP` for each container that lacks one, with the rows that it lists. */
+export function helpRows(): (CommandRow & { readonly listed: readonly CommandRow[] })[] {
+  const rows = [...commands, ...portRows];
+  return [...containersOf(rows)].flatMap((container) => {
+    const listed = rows.filter(({ name }) => name.startsWith(`${container}|`));
+    if (listed.some(({ name }) => isHelp(name))) return [];
+    const inherited = INHERITED.filter((flag) => listed[0]?.flags.has(flag));
+    const flags = new Set<Flag>(['slow', 'loading', ...inherited]);
+    return { name: `${container}|help`, arity: 2, flags, keys: NO_KEYS, listed };
+  });
+}
+
+let described: Descriptions | undefined;
+
+/** The data commands, and those of all kinds of port. */
+export const allDescriptions = (): Descriptions => (described ??= describeAll());
+
+/** A generated HELP belongs to the group of its container. */
+function describeAll(): Descriptions {
   const all = new Map<string, Description>();
   const add = (row: Row, group: string): void => {
     const description = describe(row, group);
@@ -116,8 +138,8 @@ export function describeAll(
       });
     if (name !== row.name) all.get(name)?.subcommands.push(description);
   };
-  for (const [group, rows] of [...Object.entries(commandGroups), ...Object.entries(portGroups)])
+  for (const [group, rows] of [...Object.entries(commandGroups), ...Object.entries(portRowGroups)])
     for (const row of rows) add(row, group);
-  for (const row of helpRows) add(row, all.get(containerOf(row.name))?.group ?? 'server');
+  for (const row of helpRows()) add(row, all.get(containerOf(row.name))?.group ?? 'server');
   return all;
 }

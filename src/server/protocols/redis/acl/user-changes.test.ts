@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
+import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
+
+const DENIED = /^-NOPERM/;
+
+/** The administrator `ada` has given `app` these rules. Both have logged in. */
+async function withRules(t: TestContext, rules: string) {
+  useCheapPasswords(t);
+  const stage = await redisStage(t);
+  const anonymous = await stage.cluster.client();
+  await anonymous.access.setUser('ada', { password: 'secret', roles: ['admin'] });
+  const db = await stage.cluster.client({ user: 'ada', password: 'secret' });
+  await db.access.enable();
+  const [ada, app] = [await stage.open(), await stage.open()];
+  await ada.expect(['AUTH ada secret', '+OK'], [`ACL SETUSER app on >pw ${rules}`, '+OK']);
+  await app.expect(['AUTH app pw', '+OK']);
+  return { stage, db, ada, app };
+}
+
+test('key patterns apply in every database, in blocks, scripts and listings', async (t) => {
+  const { db, ada, app } = await withRules(t, '~*:own %R~r? %W~w[0-9] +@all');
+  await db.settings.set('redisDatabases', 2_000);
+  await ada.expect(['SELECT 1999', '+OK'], ['MSET other 1 r1 2', '+OK']);
+  await app.expect(
+    ['SELECT 1999', '+OK'],
+    ['SET w1 1', '+OK'],
+    ['GET r1', /2/],
+    ['KEYS *', /^(?![^]*other)[^]*r1/],
+    ['SCAN 0', /^(?![^]*other)[^]*r1/],
+    ['SET a:own 1', '+OK'],
+  );
+  for (const command of [
+    'GET w1',
+    'SET w1 2 GET',
+    'DEL r1',
+    'GET other',
+    'RENAME other a:own',
+    'WATCH other',
+  ])
+    await app.expect([command, DENIED]);
+  await app.expect(['SORT b:own BY oth*', /denied/]);
+  assert.match(await app.call(['EVAL', "return redis.call('get', 'other')", '0']), /^-.*permissions/);
+});
+
+test('on other protocols, patterns grant only the Redis keys that they match', async (t) => {
+  const { stage, db, ada } = await withRules(t, '~*:own %W~w* +@all');
+  await ada.expect(['MSET a:own 1 other 2 w 3', '+OK']);
+  await db.put('b:own', '4');
+  const app = await stage.cluster.client({ user: 'app', password: 'pw' });
+  await app.get('redis/0/a:own');
+  for (const key of ['redis/0/other', 'redis/0/w', 'b:own']) {
+    await assert.rejects(app.get(key), { code: 'PERMISSION_DENIED' });
+    await assert.rejects(app.put('b:own', ''), { code: 'PERMISSION_DENIED' });
+  }
+  for await (const { key } of app.keys({ prefix: 'redis/0/' })) assert.equal(key, 'redis/0/a:own');
+  await assert.rejects(app.access.setUser('c', { roles: ['admin'] }), { code: 'PERMISSION_DENIED' });
+});
+
+test('ACL SETUSER neither creates nor changes an administrator', async (t) => {
+  const { stage, app } = await withRules(t, '~* &* +@all');
+  await app.expect(
+    ['ACL SETUSER ada >mine', /^-/],
+    ['ACL DELUSER ada', /^-/],
+    ['ACL SETUSER b on >pw ~* &* +@all', '+OK'],
+  );
+  const b = await stage.cluster.client({ user: 'b', password: 'pw' });
+  await assert.rejects(b.access.setUser('c', { roles: ['admin'] }), { code: 'PERMISSION_DENIED' });
+  await assert.rejects(b.put('outside', ''), { code: 'PERMISSION_DENIED' });
+});
+
+test('a refused rule changes nothing, and a removed password stops working at once', async (t) => {
+  const { stage, ada, app } = await withRules(t, '~a +get');
+  await ada.expect(
+    ['ACL SETUSER app +set +nothing', /^-ERR Error in ACL SETUSER modifier/],
+    ['ACL SETUSER app (~b +get)', /selector/i],
+  );
+  await app.expect(['SET a 1', DENIED], ['ACL SETUSER app +@all', DENIED]);
+  await ada.expect(['ACL SETUSER app >new <pw +set', '+OK']);
+  await app.expect(['SET a 1', '+OK']);
+  await (await stage.open()).expect(['AUTH app pw', /^-WRONGPASS/], ['AUTH app new', '+OK']);
+  await ada.expect(['ACL SETUSER app off', '+OK']);
+  await (await stage.open()).expect(['AUTH app new', /^-WRONGPASS/]);
+});
+
+test('the connections of a deleted user close, and so does a subscriber that loses its channel', async (t) => {
+  const { stage, ada, app } = await withRules(t, '&n?ws +@all');
+  const subscriber = await stage.open();
+  await subscriber.expect(
+    ['AUTH app pw', '+OK'],
+    ['PSUBSCRIBE new?', DENIED],
+    ['SUBSCRIBE news', /subscribe/],
+  );
+  await ada.expect(['ACL SETUSER app resetchannels', '+OK']);
+  assert.equal(await subscriber.next(), CLOSED);
+  await app.expect(['PING', '+PONG']);
+  await ada.expect(['ACL DELUSER app absent', ':1']);
+  assert.equal(await app.next(), CLOSED);
+});
