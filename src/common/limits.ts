@@ -90,6 +90,11 @@ export const limits = {
   /** The limit on a role's Redis commands, separately for the denied, allowed and renamed ones. */
   roleCommandsMax: 500,
   roleRulesMax: 1_000,
+  /** The text of a Lua script or function library. */
+  redisScriptTextBytesMax: 2 * 1_024 * KIB,
+  /** All function libraries, with the names and descriptions of their functions. Every server keeps them in memory. */
+  redisLibrariesBytesMax: 8 * 1_024 * KIB,
+  redisLibraryNameBytesMax: 255,
   nameCharsMax: 128,
   /** Stored with leases, so lowering it would invalidate old log entries. */
   clientNameCharsMax: 128,

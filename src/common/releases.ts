@@ -207,6 +207,10 @@ const FEATURES = {
   newerCommands: 6,
   /** The fields of Redis hashes can expire, with the commands for that, and HGETDEL. */
   fieldExpiry: 6,
+  /** Function libraries, which are also in backups, and FCALL. */
+  functions: 6,
+  /** SCRIPT SHOW; `os.clock`, WAIT and WAITAOF in scripts; and a script that declares writes is refused above `maxmemory`. */
+  newerScripting: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

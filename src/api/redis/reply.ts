@@ -163,3 +163,6 @@ export function replyBytes(reply: Reply, bytesMax: number): number {
 }
 
 const ITEM_BYTES = 8;
+
+/** Programs and alerts search for this text of Redis. */
+export const OVER_MAXMEMORY = "OOM command not allowed when used memory > 'maxmemory'.";

@@ -205,6 +205,8 @@ export interface KeyAccess {
   readonly deniedCommand?: string;
 }
 
-/** Whether an argument is the payload of RESTORE. It holds a whole collection, so the limit for a command applies, not that for a value. */
+/** Whether an argument is the payload of RESTORE or FUNCTION RESTORE. It holds a whole collection or many libraries, so the limit for a command applies, not that for a value. */
 export const isPayload = (args: readonly string[], at: number): boolean =>
-  at === 3 && /^restore$/i.test(args[0] as string);
+  at === 3
+    ? /^restore$/i.test(args[0] as string)
+    : at === 2 && /^function$/i.test(args[0] as string) && /^restore$/i.test(args[1] as string);

@@ -1,7 +1,7 @@
 /** Applies the commands of an append-only file to temporary databases, and tracks the keys that kvraft cannot represent. */
 import { DATABASES_MAX, ReplyError, type RedisKey } from '../../api/collections/commands.ts';
 import { rowBytes } from '../../api/collections/read.ts';
-import { missingDatabase, type Loss } from '../../api/redis/rdb/items.ts';
+import { libraryItem, lostLibrary, missingDatabase, type Loss } from '../../api/redis/rdb/items.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
 import { invalid } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -70,6 +70,10 @@ export class CommandApplier {
     for (const write of writes) {
       const refusal = await this.#refusalOf([write]);
       if (refusal === null) continue;
+      if (wordOf(write.args[0]) === 'function') {
+        this.#lose(lostLibrary(libraryItem(write.args.join(' ')).name, refusal.message));
+        continue;
+      }
       this.#skipWritten(write, await this.#causeOf(write, refusal));
       const failure = await this.#refusalOf(this.#writes.splice(0));
       if (failure !== null) throw failure;
@@ -122,9 +126,8 @@ export class CommandApplier {
   }
 
   #addFunction(args: Args): void {
-    if (!/^(load|restore)$/i.test(args[1] ?? '')) return;
-    const name = /name=(\S+)/.exec(args.slice(2).join(' '))?.[1] ?? '';
-    this.#lose({ kind: 'loss', what: 'functions', name, database: null, isSkipped: false });
+    this.#bytes += rowBytes(args);
+    this.#writes.push({ database: 0, args });
   }
 
   /** An unknown command is assumed to write its first argument, as those of the common modules do. */

@@ -8,6 +8,7 @@ const LATER_MS = 4_000_000_000_000;
 
 function shown(item: RdbItem): string {
   if (item.kind === 'aux') return item.name;
+  if (item.kind === 'library') return `library ${item.name}`;
   const key = `${item.database}/${item.name.slice(0, 9)}`;
   if (item.kind === 'loss') return [key, item.what, item.detail].join(' ').trim();
   return `${key}=${item.rows.join(' ')}${item.expiresAtMs === null ? '' : `@${item.expiresAtMs}`}`;
@@ -91,7 +92,7 @@ test('it is no loss once it has been deleted, replaced or has expired', async ()
   assert.deepEqual(await replayed('APPEND large x', large), ['0/large largeValue']);
 });
 
-test('functions, long names and high databases are reported', async () => {
+test('invalid functions, long names and high databases are reported', async () => {
   const commands = [
     'FUNCTION LOAD #!lua\tname=lib\ncode',
     `SET ${'n'.repeat(9_000)} v; SET away 1; MOVE away 10000`,
@@ -99,13 +100,20 @@ test('functions, long names and high databases are reported', async () => {
   ];
   assert.deepEqual(await replayed(commands.join('; ')), [
     ...[
-      'null/lib functions',
       '10000/away database above 9999',
       '10000/high database above 9999',
+      "null/lib functions (ERR Error compiling function: user_function:2: '=' expected near '<eof>' (in FUNCTION))",
       '0/nnnnnnnnn longKey',
     ],
     ...['2/low database above 9999'],
   ]);
+});
+
+test('the libraries are those after the last command', async () => {
+  const load = (name: string): string =>
+    `FUNCTION LOAD #!lua\tname=${name}\nredis.register_function('${name}',function()end)`;
+  const commands = [load('a'), 'FUNCTION FLUSH', load('b'), load('c'), 'FUNCTION DELETE b', 'FLUSHALL'];
+  assert.deepEqual(await replayed(commands.join('; ')), ['library c']);
 });
 
 test('a script is refused', async () => {

@@ -4,6 +4,7 @@
  */
 import { DATABASES_MAX, type Commands } from '../../api/collections/commands.ts';
 import { missingDatabase, type KeyPart, type Loss, type RdbItem } from '../../api/redis/rdb/items.ts';
+import { listLibraries, loadLibraries } from '../libraries.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
 import { CommandApplier } from './command-applier.ts';
 import { causeIn } from './placeholders.ts';
@@ -40,6 +41,8 @@ export class AofReplay implements AsyncDisposable {
     for await (const { items, commands } of chunks) {
       await loader.add(items);
       for (const item of items) if (item.kind === 'loss') this.#addLoss(item);
+      const libraries = items.filter((item) => item.kind === 'library');
+      for (const loss of await loadLibraries(this.#redis.write, libraries)) this.#lose(loss);
       if (commands.length > 0) await loader.finish();
       await this.#applier.add(commands);
     }
@@ -59,7 +62,7 @@ export class AofReplay implements AsyncDisposable {
       isSkipping = true;
       return [{ kind: 'loss', ...cause, name: part.name, database, isSkipped: true }];
     };
-    yield [...this.#losses.values()];
+    yield [...this.#losses.values(), ...((await listLibraries(this.#redis.read)) ?? [])];
     for await (const parts of this.#redis.parts()) yield parts.flatMap(itemsFor);
     this.expiredCount = this.#redis.keyCount - keys;
   }

@@ -8,10 +8,12 @@ import { ageText } from '../../base/age-text.ts';
 import { redisOf } from '../../client/collections.ts';
 import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { invalid, KvraftError } from '../../common/errors.ts';
 import { silentReporter, type Reporter } from '../../common/reporter.ts';
 import { DatabaseMap } from '../database-map.ts';
+import { loadLibraries } from '../libraries.ts';
 import { KeyLoader } from '../rdb/key-loader.ts';
+import { Losses } from '../rdb/losses.ts';
 import { DataFile } from './data-file.ts';
 import { openKeys, type KeySource } from './key-source.ts';
 import { selectFiles } from './select-files.ts';
@@ -58,6 +60,10 @@ export async function loadRedisData(
     reporter.notice(await describeAge(files, given === path, nowMs));
     isWriting = true;
     const { write } = redisOf(client, signal);
+    for (const line of Losses.linesOf(await loadLibraries(write, keys.survey.libraries))) {
+      if (!skipUnsupported) throw invalid(`cannot load ${line}; use --skip-unsupported to load the rest`);
+      reporter.warn(`not supported: ${line}`);
+    }
     return {
       name,
       ...(await writeKeys(keys, write, destination, nowMs)),

@@ -1,5 +1,12 @@
-import { missingDatabase, type KeyPart, type RdbItem } from '../../api/redis/rdb/items.ts';
+import {
+  missingDatabase,
+  lostLibrary,
+  type KeyPart,
+  type LibraryItem,
+  type RdbItem,
+} from '../../api/redis/rdb/items.ts';
 import { invalid } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { DatabaseMap } from '../database-map.ts';
 import { Losses } from '../rdb/losses.ts';
 
@@ -15,6 +22,7 @@ export const hasDatabase = ({ map, count }: Destination, { database }: KeyPart):
 
 /** Finds what would stop a load, before anything is written. */
 export class Survey {
+  readonly libraries: LibraryItem[] = [];
   readonly #nowMs: number;
   readonly #losses = new Losses();
   readonly #databases = new Set<number>();
@@ -22,6 +30,7 @@ export class Survey {
   /** The number of databases that the keys need, if the cluster has fewer. */
   #neededCount = 0;
   #hasUnsupportedCommands = false;
+  #libraryBytes = 0;
 
   constructor(nowMs: number, destination: Destination) {
     this.#destination = destination;
@@ -33,7 +42,18 @@ export class Survey {
       if (item.kind === 'loss') {
         this.#losses.add(item);
         this.#hasUnsupportedCommands ||= item.what === 'command';
-      } else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs) this.#addKey(item);
+      } else if (item.kind === 'library') this.#addLibrary(item);
+      else if (item.kind === 'key' && (item.expiresAtMs ?? Infinity) > this.#nowMs) this.#addKey(item);
+  }
+
+  #addLibrary(library: LibraryItem): void {
+    const { length } = library.code;
+    if (
+      length > limits.redisScriptTextBytesMax ||
+      (this.#libraryBytes += length) > limits.redisLibrariesBytesMax
+    )
+      this.#losses.add(lostLibrary(library.name, 'too large'));
+    else this.libraries.push(library);
   }
 
   #addKey(part: KeyPart): void {

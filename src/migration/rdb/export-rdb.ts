@@ -1,5 +1,6 @@
 /** `kvraft export --format rdb`: converts the Redis keys of a backup, so that the file is one consistent state. */
 import { VERSION } from '../../api/redis/rdb/format.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { atSomeServer, preferredServers, type Connector } from '../../backup/servers.ts';
 import type { Chunks } from '../../backup/storage/storage.ts';
 import { takeBackup } from '../../backup/take.ts';
@@ -7,6 +8,7 @@ import type { FileTarget } from '../../backup/target.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Progress, Reporter } from '../../common/reporter.ts';
+import type { Library } from '../../state/redis/libraries.ts';
 import {
   RdbEncoder,
   versionNeededBy,
@@ -40,6 +42,10 @@ interface Contents {
   readonly version: number;
 }
 
+interface Surveyed extends Contents {
+  readonly libraries: readonly Library[];
+}
+
 export async function exportRdb(
   target: FileTarget,
   request: RdbExport,
@@ -48,12 +54,12 @@ export async function exportRdb(
   await using state = await SavedState.create(prefix);
   const run = { ...request, state };
   await withProgress('reading', reporter, (progress) => download(run, progress));
-  const { keys, version: needed } = await survey(run);
+  const { keys, version: needed, libraries } = await survey(run);
   const version = versionToWrite(needed, options);
   const location = await withProgress('exporting', reporter, (progress) =>
-    target.write(chunksOf(run, { keys, version }, progress)),
+    target.write(chunksOf(run, { keys, version, libraries }, progress)),
   );
-  const warning = warningForVersion(version, needed, options);
+  const warning = warningForVersion(version, needed, options, libraries.length);
   if (warning !== null) reporter.warn(warning);
   return { keys, version, location };
 }
@@ -84,25 +90,31 @@ async function download(
 }
 
 /** The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own. */
-async function survey({ state, prefix, signal }: Run): Promise<Contents> {
+async function survey({ state, prefix, signal }: Run): Promise<Surveyed> {
   let keys = 0;
   let version: number = VERSION.streams;
-  for await (const values of savedValues(await state.open(), prefix)) {
+  const libraries: Library[] = [];
+  // Libraries belong to no database, so only an export of all Redis keys has them.
+  const onLibrary = REDIS_PREFIX.startsWith(prefix)
+    ? (library: Library) => void libraries.push(library)
+    : undefined;
+  for await (const values of savedValues(await state.open(), prefix, onLibrary)) {
     stopIfAborted(signal);
     for (const value of values) {
       keys++;
       version = Math.max(version, versionNeededBy(value));
     }
   }
-  return { keys, version };
+  return { keys, version: libraries.length > 0 ? Math.max(version, VERSION.functions) : version, libraries };
 }
 
 async function* chunksOf(
   { state, prefix, signal, options }: Run,
-  { keys, version }: Contents,
+  { keys, version, libraries }: Surveyed,
   progress: Progress,
 ): Chunks {
   const encoder = new RdbEncoder(version, Date.now(), options.rdbListpacks);
+  yield* encoder.addLibraries(libraries);
   let done = 0;
   for await (const values of savedValues(await state.open(), prefix)) {
     for (const value of values) {

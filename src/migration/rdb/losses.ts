@@ -16,6 +16,12 @@ export class Losses {
     names.add(bytesOf(database === null ? shown : `redis/${database}/${shown}`));
   }
 
+  static linesOf(losses: readonly Loss[]): string[] {
+    const all = new Losses();
+    for (const loss of losses) all.add(loss);
+    return all.lines();
+  }
+
   /** One line for each kind, with its count and the first names. */
   lines(): string[] {
     return Array.from(this.#names, ([title, { count, text }]) => `${title} (${count}): ${text}`);

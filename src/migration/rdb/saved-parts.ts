@@ -8,6 +8,7 @@ import { wallTimeOf, type BackupHead } from '../../state/backup/format.ts';
 import { collectionType, rawValue, storedExpiryMs } from '../../state/format/records.ts';
 import { namespaces } from '../../state/format/namespaces.ts';
 import type { Collection } from '../../state/redis/collection.ts';
+import { decodeLibrary, type Library } from '../../state/redis/libraries.ts';
 import { wallTimeAt, type SavedValue } from '../../state/redis/rdb-encoder.ts';
 import { measuredEnd, rowsOf } from '../../state/redis/value-rows.ts';
 import { SavedCollections } from '../../backup/saved-collections.ts';
@@ -27,6 +28,7 @@ const BATCH_BYTES = 256 * 1024;
 export async function* savedValues(
   file: SavedBlocks,
   prefix: string,
+  onLibrary?: (library: Library) => void,
 ): AsyncGenerator<Iterable<SavedValue>, void> {
   using collections = new SavedCollections(file.head);
   const { clock } = collections;
@@ -35,6 +37,8 @@ export async function* savedValues(
   function* valuesIn(entries: readonly BackupEntry[]): Generator<SavedValue, void> {
     for (const [stored, record] of entries) {
       if (stored === RESERVED_KEY) databases = decodeReserved(record) ?? DEFAULT_DATABASES;
+      const library = onLibrary && decodeLibrary(stored, record);
+      if (library) onLibrary(library);
       // The pages of a collection precede its record.
       if (stored.startsWith(namespaces.page)) {
         collections.addPage([stored, record]);

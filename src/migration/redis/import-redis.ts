@@ -5,6 +5,7 @@ import { redisOf } from '../../client/collections.ts';
 import type { Client } from '../../client/index.ts';
 import { invalid, messageOf } from '../../common/errors.ts';
 import { DatabaseMap } from '../database-map.ts';
+import { listLibraries } from '../libraries.ts';
 import { check, type CheckReport } from './check.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';
@@ -70,7 +71,7 @@ export async function importRedis(run: RedisImport, options: ImportOptions): Pro
   await confirmSource();
   if (!options.follow) {
     const copy = new RedisCopy(side, await sideOf(translated), signal, selection.map);
-    return importOnce(source.send, copy, selection, options, confirmSource, reporter);
+    return importOnce(source.send, kvraft, copy, selection, options, confirmSource, reporter);
   }
   await follow(
     { ...run, side, master, ignored: new IgnoredWrites(options.ignoreWrites) },
@@ -94,7 +95,7 @@ function refuseCollisions({ databases }: RedisInfo, selection: Selection): void 
 
 /** `flag` is the option that requires the source to be a real Redis, if any. */
 async function inspectSource(
-  { source, client, switchover: { signal } }: RedisImport,
+  { source, client, selection, switchover: { signal } }: RedisImport,
   flag: string | null,
 ): Promise<{ side: Side; info: RedisInfo; findings: Survey }> {
   const info = await readInfo(source.send);
@@ -104,7 +105,12 @@ async function inspectSource(
   if (flag !== null && info.fields.has('kvraft_version'))
     throw invalid(`the URL names a kvraft server, but ${flag} needs Redis`);
   const side = await sideOf(source);
-  return { side, info, findings: await survey(source, info, await client.access.list({ signal })) };
+  selection.includesLibraries = (await listLibraries(redisOf(client, signal).send)) !== null;
+  return {
+    side,
+    info,
+    findings: await survey(source, info, await client.access.list({ signal }), selection),
+  };
 }
 
 function refuseConflicts(

@@ -1,16 +1,28 @@
 /** An import that scans Redis once, and what it reports. */
 import type { Send } from '../../api/collections/commands.ts';
 import { counted } from '../../base/counted.ts';
+import type { RedisAccess } from '../../client/collections.ts';
 import type { Reporter } from '../../common/reporter.ts';
+import { listLibraries, loadLibraries } from '../libraries.ts';
+import { Losses } from '../rdb/losses.ts';
 import type { ImportOptions } from './options.ts';
 import { inDatabases, type RedisCopy } from './redis-copy.ts';
 import { keyCount, readInfo, refuseIfStale, usedDatabases } from './redis-info.ts';
 import type { Selection } from './selection.ts';
-import { lossesIn } from './survey.ts';
+import { hasFunctions, lossesIn } from './survey.ts';
+
+/** Returns the libraries that were not copied. One that only kvraft has stays. */
+async function copyLibraries(source: Send, kvraft: RedisAccess, replaces: boolean): Promise<string[]> {
+  const libraries = await listLibraries(source);
+  if (libraries === null) return ['the function libraries, because the Redis user lacks +function|list'];
+  const existing = await listLibraries(kvraft.send);
+  return Losses.linesOf(await loadLibraries(kvraft.write, libraries, { existing, replaces }));
+}
 
 /** Writes the differences, and returns what kvraft cannot hold. */
 export async function copyPass(
   source: Send,
+  kvraft: RedisAccess,
   copy: RedisCopy,
   selection: Selection,
   replaces: boolean,
@@ -30,7 +42,12 @@ export async function copyPass(
     copy.refused,
     ([reason, { count, text }]) => `${counted(count, 'key')} (${reason}): ${text}`,
   );
-  return [...lossesIn(info, selection), ...refused];
+  const hasLibraries = selection.includesLibraries && hasFunctions(info);
+  return [
+    ...lossesIn(info, selection),
+    ...refused,
+    ...(hasLibraries ? await copyLibraries(source, kvraft, replaces) : []),
+  ];
 }
 
 /** Finds the keys that only kvraft has, also in the databases that Redis has drained and that INFO therefore omits. */
@@ -47,13 +64,14 @@ export async function findOthers(
 /** Resolves with true if kvraft has exactly the data of Redis. `confirmSource` throws if the source may lack recent writes. */
 export async function importOnce(
   source: Send,
+  kvraft: RedisAccess,
   copy: RedisCopy,
   selection: Selection,
   options: ImportOptions,
   confirmSource: () => Promise<void>,
   reporter: Reporter,
 ): Promise<boolean> {
-  const losses = await copyPass(source, copy, selection, options.existing === 'replace', reporter);
+  const losses = await copyPass(source, kvraft, copy, selection, options.existing === 'replace', reporter);
   const info = await readInfo(source);
   const used = usedDatabases(info, selection.databases);
   await inDatabases(reporter, 'verifying', used, keyCount(info, used), (database, onKeys) =>

@@ -4,7 +4,12 @@ import type { RedisAccess } from '../../client/collections.ts';
 import { invalid } from '../../common/errors.ts';
 import { DatabaseMap } from '../database-map.ts';
 
+export const LIBRARIES_NOT_COPIED =
+  'Redis has functions, which are not copied: kvraft needs a finished upgrade, and a user who can run FUNCTION';
+
 export class Selection {
+  /** Whether the function libraries of Redis are imported. The import sets this once it knows that kvraft has functions. */
+  includesLibraries = false;
   /** The databases of Redis that are imported. */
   readonly databases: readonly number[];
   readonly map: DatabaseMap;
@@ -25,6 +30,11 @@ export class Selection {
       if (!this.wants(database) && map.targetOf(database) !== database)
         throw invalid(`--map-db names database ${database}, which is not imported`);
     }
+  }
+
+  /** Whether the import writes all databases of kvraft. */
+  get includesAll(): boolean {
+    return this.databases.length === this.#count;
   }
 
   /** The databases of kvraft that the import writes. */

@@ -8,7 +8,7 @@ import { counted } from '../../base/counted.ts';
 import { KeyNames } from '../key-names.ts';
 import type { RedisConnection } from './redis-connection.ts';
 import { readInfo, type RedisInfo } from './redis-info.ts';
-import type { Selection } from './selection.ts';
+import { LIBRARIES_NOT_COPIED, type Selection } from './selection.ts';
 
 /** The commands of operators, replicas and monitoring, which an application does not miss. */
 const OPERATIONAL =
@@ -21,6 +21,9 @@ export function lossesIn({ databases }: RedisInfo, selection: Selection): string
     return obstacle === null ? [] : `${counted(keys, 'key')} of database ${database}, because ${obstacle}`;
   });
 }
+
+export const hasFunctions = ({ fields }: RedisInfo): boolean =>
+  Number(fields.get('number_of_functions') ?? 0) > 0;
 
 /** Resolves with null if Redis refuses the command. */
 export async function askIfAllowed(send: Send, ...args: readonly string[]): Promise<RedisReply> {
@@ -39,17 +42,19 @@ export interface Survey {
 }
 
 /** `access` describes the users of kvraft. */
-export async function survey(source: RedisConnection, info: RedisInfo, access: AccessInfo): Promise<Survey> {
+export async function survey(
+  source: RedisConnection,
+  info: RedisInfo,
+  access: AccessInfo,
+  { includesLibraries }: Selection,
+): Promise<Survey> {
   const { send, endpoint } = source;
   const topics = Object.entries({
     'commands in use': await missingCommands(send),
     'keyspace notifications': notifications(await readSetting(send, 'notify-keyspace-events')),
     users: await missingUsers(send, access),
     eviction: eviction(info),
-    functions:
-      Number(info.fields.get('number_of_functions') ?? 0) === 0
-        ? []
-        : ['Redis has functions, which kvraft does not support: use EVAL'],
+    functions: includesLibraries || !hasFunctions(info) ? [] : [LIBRARIES_NOT_COPIED],
     authentication:
       endpoint.password === '' || access.isOn
         ? []

@@ -10,9 +10,11 @@ export interface WriteCount {
   readonly writes: number;
 }
 
-/** Without subcommands, because Redis 6.2 does not count them separately. */
+/** Without subcommands, because Redis 6.2 does not count them separately, and therefore without FUNCTION, which also reads. */
 const WRITES: ReadonlySet<string> = new Set([
-  ...commands.filter(({ access }) => access === 'write').map(({ name }) => containerOf(name).toUpperCase()),
+  ...commands
+    .filter(({ access, isScripting }) => access === 'write' && !isScripting)
+    .map(({ name }) => containerOf(name).toUpperCase()),
   'SWAPDB',
 ]);
 

@@ -130,6 +130,7 @@ export async function load(
   { file, files }: LoadPlan,
   volume: Volume,
   client: Client,
+  server: { readonly version: number },
   { files: names, skipsUnsupported: skipUnsupported }: Translation,
   logger: Logger,
 ): Promise<void> {
@@ -141,7 +142,7 @@ export async function load(
     );
     logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
   } else logger.info({}, `starting without data, because there is no file to load in ${volume.directory}`);
-  const { version } = await client.status();
+  const { version } = server;
   const rdbVersion = await rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
   volume.recordSync({ files, names, version, rdbVersion, isWriteBack: false });
   volume.unmark('loading');

@@ -57,7 +57,7 @@ export async function saveFiles(
     const files = written.map((name) => ({ name, hash, ...stampsOf(join(directory, name)) }));
     volume.recordSync({ files, version, isWriteBack: true });
     const wrote = `wrote ${counted(totals.keys, 'key')} to ${written.map((name) => join(directory, name)).join(' and ')}`;
-    const warning = warningForVersion(totals.rdbVersion, totals.neededRdbVersion, format);
+    const warning = warningForVersion(totals.rdbVersion, totals.neededRdbVersion, format, totals.libraries);
     return {
       version,
       summary: archive === null ? wrote : `${wrote}\nthe replaced files are in ${archive}`,

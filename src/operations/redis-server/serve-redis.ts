@@ -196,7 +196,7 @@ export async function prepareRedis(translation: Translation) {
       try {
         if (plan !== null) {
           await prepareDatabases(client, server.release, translation.databases);
-          await load(plan, volume, client, translation, logger);
+          await load(plan, volume, client, server, translation, logger);
         }
         await applyDatabases(client, server.release, translation.databases, logger);
         await setUsers({ server, translation, configured, volume, logger }, client);

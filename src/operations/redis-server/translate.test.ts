@@ -215,7 +215,7 @@ test('passwords are kept as text if possible, and otherwise as digests', () => {
 });
 
 test('rename-command follows earlier lines, and never brings a removed command back', () => {
-  const lines = ['CONFIG a', 'A b', 'KEYS ""', 'KEYS c', 'GET ""', 'SET get', 'FCALL d'];
+  const lines = ['CONFIG a', 'A b', 'KEYS ""', 'KEYS c', 'GET ""', 'SET get', 'SWAPDB d'];
   assert.deepEqual(renamingsOf(ofFile(lines.map((line) => `rename-command ${line}\n`).join(''))), [
     ['config', 'b'],
     ['set', 'get'],

@@ -119,7 +119,7 @@ export interface RunningServer {
   /** Applies the settings of a `redis.conf`, and then opens its ports. Call it at most once. */
   serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void>;
   redisHost(): RedisHost;
-  /** The version of the last change of a key. It is still available after `stop`. */
+  /** The version of the last change of a key, plus the number of changes of function libraries. It is still available after `stop`. */
   readonly version: number;
   /** The cluster version. */
   readonly release: number;
@@ -489,7 +489,8 @@ export class Server implements OpenServer {
   }
 
   get version(): number {
-    return this.#open.machine.version;
+    const { version, redis } = this.#open.machine;
+    return version + redis.libraries.changeCount;
   }
 
   async serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void> {

@@ -167,10 +167,11 @@ export class ReadView {
     return ['info', 'config|get', 'config|set'].some((command) => permissions.administers(command));
   }
 
-  /** The number of stored Lua scripts. */
-  get redisScriptCount(): number {
+  get redisScriptCounts(): Readonly<Record<'scripts' | 'functions' | 'libraries', number>> {
     this.#admit(AUTHENTICATED);
-    return this.#source.machine.redis.scriptCount;
+    const { scriptCount, libraries } = this.#source.machine.redis;
+    const { catalog } = libraries;
+    return { scripts: scriptCount, functions: catalog.functionCount, libraries: catalog.libraries.length };
   }
 
   /** The sizes of the Redis databases that have keys. Unless the principal runs INFO as an administrator, it must be able to read all of one. */

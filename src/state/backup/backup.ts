@@ -25,6 +25,7 @@ import {
   unpaged,
   withPages,
 } from '../format/records.ts';
+import { libraryEntries } from '../redis/libraries.ts';
 import { livePages } from '../redis/saved-pages.ts';
 import { halfRestored, isHalfRestored } from './restore.ts';
 import { loadHeader } from '../saved/state-header.ts';
@@ -87,7 +88,7 @@ export class StateBackup {
 }
 
 /**
- * Yields the entries that a backup contains: keys, users and roles, quotas, replicated settings and completed imports. The pages of a collection precede its record. Indexes are rebuilt on
+ * Yields the entries that a backup contains: keys, function libraries, users and roles, quotas, replicated settings and completed imports. The pages of a collection precede its record. Indexes are rebuilt on
  * restore. Sessions, leases and changes belong to the clients of one cluster, and the replica's own entries
  * describe its members.
  */
@@ -107,6 +108,7 @@ function* takenEntries(state: SavedState, stampMs: number): Generator<Step, unde
       yield [live.key, record];
     }
   }
+  yield* libraryEntries(state);
   yield* accessEntries(state);
   yield* quotaEntries(state);
   const settings = state.get(REPLICATED_SETTINGS_KEY);

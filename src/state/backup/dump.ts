@@ -19,6 +19,7 @@ import {
   type RdbFormat,
   type SavedValue,
 } from '../redis/rdb-encoder.ts';
+import { savedLibraries, savedLibraryChanges } from '../redis/libraries.ts';
 import { openCollection } from '../redis/saved-pages.ts';
 import { withStandIns, withValues } from '../values/saved-values.ts';
 import { decodeReserved, RESERVED_KEY } from './backup-block.ts';
@@ -32,11 +33,12 @@ const OVERHEAD_BYTES = { key: 16, element: 8 } as const;
 const NOTHING = Buffer.alloc(0);
 
 export class StateDump {
-  /** The version of the last change in the state. */
+  /** The version of the last change of a key in the state, plus the number of changes of its function libraries. */
   readonly version: number;
   /** These are complete once `next` has returned the first bytes. */
   readonly totals = {
     keys: 0,
+    libraries: 0,
     estimatedBytes: 0,
     neededRdbVersion: VERSION.streams as number,
     rdbVersion: 0,
@@ -60,7 +62,7 @@ export class StateDump {
    */
   constructor(held: HeldState, stampMs: number, nowMs: number, format: RdbFormat, memory: MemoryAccount) {
     const { version, wallTimeMs = nowMs } = new StateBackup(held, stampMs).facts;
-    this.version = version;
+    this.version = version + held.read(savedLibraryChanges);
     this.#held = held;
     this.#memory = memory;
     this.#logTimeMs = stampMs;
@@ -91,6 +93,10 @@ export class StateDump {
 
   *#encode(format: RdbFormat): Generator<Buffer, void> {
     const { totals } = this;
+    const libraries = savedLibraries(this.#values);
+    totals.libraries = libraries.length;
+    for (const { code } of libraries) totals.estimatedBytes += code.length + OVERHEAD_BYTES.key;
+    if (libraries.length > 0) totals.neededRdbVersion = VERSION.functions;
     // The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own.
     for (const live of this.#scan()) {
       if (live === null) yield NOTHING;
@@ -98,6 +104,7 @@ export class StateDump {
     }
     totals.rdbVersion = versionToWrite(totals.neededRdbVersion, format);
     const encoder = new RdbEncoder(totals.rdbVersion, this.#wallTimeMs, format.rdbListpacks);
+    yield* encoder.addLibraries(libraries.splice(0));
     for (const live of this.#scan()) {
       const saved = live && this.#read(live);
       if (live === null) yield NOTHING;

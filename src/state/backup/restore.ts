@@ -43,6 +43,7 @@ import { releaseOfChanges } from '../../api/settings.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../cluster/settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../pages/pages.ts';
 import type { DatabaseCount } from '../redis/database-count.ts';
+import { decodeLibrary, LIBRARY_ROWS, type Library } from '../redis/libraries.ts';
 import type { LiveImport } from '../redis/live-import.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
@@ -293,6 +294,8 @@ export class Restore {
       collection = key.startsWith(namespaces.page) ? collectionOfPage(key) : undefined;
       if (collection !== undefined) this.#pages(collection).replace(key, value);
       else if (key.startsWith(namespaces.record)) this.#restoreRecord(key.slice(1), value, state, stampMs);
+      else if (key.startsWith(LIBRARY_ROWS))
+        this.#parts.redis.libraries.restore(decodeLibrary(key, value) as Library);
       else if (key === SETTINGS_KEY)
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
@@ -366,6 +369,8 @@ export class Restore {
       const saved = savedSettings(record);
       return saved !== null && releaseOfChanges(saved) <= this.#parts.release();
     }
+    if (key.startsWith(LIBRARY_ROWS))
+      return supports(this.#parts.release(), 'functions') && decodeLibrary(key, record) !== null;
     const hasFurther = supports(this.#parts.release(), 'databaseCount');
     if (key === RESERVED_KEY) return hasFurther && decodeReserved(record) !== null;
     if (key === SWITCHED_KEY)

@@ -13,6 +13,7 @@ const names = [
   'clock',
   'diskLimit',
   'expiryMigration',
+  'libraryChanges',
   'memberMemory',
   'nearlyFull',
   'redisCompaction',

@@ -95,6 +95,7 @@ export class KvStateMachine implements StateMachine<Reply> {
     | 'scriptOf'
     | 'cursors'
     | 'scriptCount'
+    | 'libraries'
     | 'keyStatistics'
     | 'expiriesOf'
     | 'expiringHashesIn'

@@ -35,8 +35,10 @@ export interface Command extends CommandRow {
   readonly run: (db: Database, args: Args) => Reply;
   /** Present if it may call `Database.block`. */
   readonly blocking: Blocking | undefined;
-  /** Present if its first argument is a script to run: either its text or its SHA-1. */
-  readonly script: { readonly hasText: boolean; readonly isReadOnly: boolean } | undefined;
+  /** Present if its first argument is a script to run: its text, its SHA-1, or the name of a function. */
+  readonly script:
+    | { readonly hasText: boolean; readonly isReadOnly: boolean; readonly isFunction?: true }
+    | undefined;
   /** If present, this decides instead of `access` whether the command goes through the log. */
   readonly mayWrite: ((args: readonly string[]) => boolean) | undefined;
   /** The state machine does not know the command until the cluster version has this feature. */
@@ -44,7 +46,7 @@ export interface Command extends CommandRow {
   // These follow from the flags. They are stored, because a script runs many short commands.
   /** Whether INFO counts its keys as hits or misses. */
   readonly countsLookups: boolean;
-  /** True for EVAL, its variants and SCRIPT. */
+  /** True for EVAL, its variants, SCRIPT, FCALL and FUNCTION. */
   readonly isScripting: boolean;
 }
 
@@ -110,7 +112,7 @@ export const blocking = (type: CollectionType, command: Command, groupOf?: Block
   blocking: { type, groupOf },
 });
 
-/** Marks commands that a later release has added. All subcommands of a container must have the same feature. */
+/** Marks commands that a later release has added. A container is as old as its first subcommand. */
 export const since = (feature: Feature, rows: readonly Command[]): readonly Command[] =>
   rows.map((command) => ({ ...command, feature }));
 

@@ -23,13 +23,20 @@ import { isInRange, rangeOf, type KeyRange } from '../../api/transaction.ts';
 import type { ExceededLimit } from '../../api/replies.ts';
 import { fail } from './arguments.ts';
 import { Collection, type RemovedPages } from './collection.ts';
-import { NULL_ARRAY, RedisError, type Reply, type RespVersion } from '../../api/redis/reply.ts';
+import {
+  NULL_ARRAY,
+  OVER_MAXMEMORY,
+  RedisError,
+  type Reply,
+  type RespVersion,
+} from '../../api/redis/reply.ts';
 import { databasePrefix, REDIS_PREFIX, type Blocked, type KeyAccess } from '../../api/redis/request.ts';
 import type { OnHidden } from '../keys/key-space.ts';
 import { StandIn } from '../format/stand-in.ts';
 import type { RequestCursors } from './cursors/request.ts';
 import type { FieldClock } from './expiring-hash.ts';
 import { KnownSlots } from './known-slots.ts';
+import type { Catalog } from './libraries.ts';
 import { RequestQuotaRule } from './quota-rules.ts';
 import { CONVERTED_COPIES, MEMORY } from './request-memory.ts';
 import type { RedisState } from './state.ts';
@@ -133,6 +140,8 @@ export class Database {
   readonly slots: Slot[] = [];
   /** Changes to the rows of `RedisState`, where undefined removes one. */
   changedRows: Map<string, string | undefined> | null = null;
+  /** The function libraries, if the request has changed them. */
+  changedCatalog: Catalog | null = null;
   /** What the scripts of a local read need from the log (`KeepCommand`). */
   scripts: (readonly [string, string, ...string[]])[] | null = null;
   /** Null until the request uses SCAN. */
@@ -517,6 +526,17 @@ export class Database {
     // Release 3 charges for each count of the stored keys.
     if (this.context.state.isOn) (this.#sizes ??= new Map()).set(this.index, size);
     return size;
+  }
+
+  get catalog(): Catalog {
+    return this.changedCatalog ?? this.context.state.libraries.catalog;
+  }
+
+  /** Refuses a request that declares that it adds data, if the keys already exceed `maxmemory` and none can be evicted. */
+  requireMemory(): void {
+    const quota = this.context.redisQuota();
+    if (quota === null || quota.limits.evict !== undefined || this.isImport) return;
+    if (quota.used.bytes > (quota.limits.bytes ?? Infinity)) throw new RedisError(OVER_MAXMEMORY);
   }
 
   /** Replicated state that is not a key, such as the text of a script. */

@@ -16,7 +16,8 @@ export interface Denial {
   readonly object: string;
 }
 
-const PORT_CONTAINERS = containersOf(portRows);
+/** Before `functions`, the port also ran FUNCTION. */
+const PORT_CONTAINERS = new Set([...containersOf(portRows), 'function']);
 
 const unknownRow = (name: string): CommandRow => ({
   name,
@@ -91,5 +92,6 @@ function meetsRequirement(
   if (flags.has('all_databases'))
     return permissions.mayAll(right) || databasePrefixes(databases).every(mayAllOf);
   if (flags.has('database')) return mayAllOf(databasePrefix(index));
+  if (flags.has('any_writable_key')) return permissions.mayAny('write');
   return !flags.has('any_key') || permissions.hasRules || permissions.mayAny('read');
 }

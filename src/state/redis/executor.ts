@@ -43,6 +43,7 @@ import { KEEP_CURSORS, type StoredCursorsView } from './cursors/stored.ts';
 import { Database, type Context, type Slot } from './database.ts';
 import { Malformed, Writer } from '../../api/redis/encoding.ts';
 import { isImportCommand } from '../../api/redis/import.ts';
+import type { Libraries } from './libraries.ts';
 import type { LiveImport } from './live-import.ts';
 import { scriptCount, storedScript } from './lua/script-store.ts';
 import {
@@ -314,6 +315,10 @@ export class RedisExecutor {
     },
   };
 
+  get libraries(): Readonly<Pick<Libraries, 'catalog' | 'changeCount'>> {
+    return this.#parts.state.libraries;
+  }
+
   get scriptCount(): number {
     return scriptCount(this.#parts.state);
   }
@@ -484,6 +489,7 @@ export class RedisExecutor {
     cache.commit(changed, flushed.length > 0);
     if (state.pages.discardedCount > discardedCount) this.#parts.keys.hasNewDeadlines = true;
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
+    if (db.changedCatalog !== null) state.libraries.replace(db.changedCatalog);
     if (db.cursors !== null) state.cursors.keep(db.cursors.fields);
     for (const action of db.afterCommit) action();
     return result;

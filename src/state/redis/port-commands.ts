@@ -95,8 +95,6 @@ export const portRowGroups = {
     row('readonly', 1, 'fast loading @connection', NO_KEYS),
     row('readwrite', 1, 'fast loading @connection', NO_KEYS),
     row('module|list', 2, 'slow admin noscript random_order', NO_KEYS),
-    row('function|list', -2, 'slow noscript random_order @scripting', NO_KEYS),
-    row('function|flush', -2, 'slow noscript @scripting', NO_KEYS),
     row('wait', 3, 'slow @connection', NO_KEYS),
     row('waitaof', 4, 'slow noscript @connection', NO_KEYS),
     row('save', 1, 'slow admin noscript no_async_loading no_multi manage', NO_KEYS),

@@ -50,14 +50,20 @@ export function versionToWrite(needed: number, { rdbVersion, originVersion }: Rd
 }
 
 /** Describes what a file lacks because its version is older than the needed one, or which servers cannot load it. Null if neither applies. */
-export function warningForVersion(version: number, needed: number, format: RdbFormat): string | null {
+export function warningForVersion(
+  version: number,
+  needed: number,
+  format: RdbFormat,
+  libraryCount = 0,
+): string | null {
   if (needed >= VERSION.fieldTtls && format.rdbVersion === undefined && isValkey(version))
     return 'hash fields have expiry times, so only Valkey 9 and later can load the file; for Redis 7.4 and later, choose RDB version 12';
   if (version >= needed) return null;
+  const libraries = libraryCount > 0 && version < VERSION.functions ? 'the function libraries, ' : '';
   const lost = version < VERSION.streamCounters ? 'the counters of streams and groups, and ' : '';
-  const ofStreams = `${lost}the time at which each consumer was last active`;
-  if (needed < VERSION.fieldTtls) return `RDB version ${version} lacks ${ofStreams}`;
-  const others = version < VERSION.activeTimes ? `, as well as ${ofStreams}` : '';
+  const older = `${libraries}${lost}the time at which each consumer was last active`;
+  if (needed < VERSION.fieldTtls) return `RDB version ${version} lacks ${older}`;
+  const others = version < VERSION.activeTimes ? `, as well as ${older}` : '';
   return `RDB version ${version} lacks the expiry times of hash fields, which become permanent${others}`;
 }
 
@@ -96,6 +102,14 @@ export class RdbEncoder {
       value.dropUnchanged();
       value.reopen();
       yield writer.take();
+    }
+  }
+
+  /** Yields a chunk for each library, unless the version has no functions. Call this before the first value. */
+  *addLibraries(libraries: readonly { readonly code: string }[]): Generator<Buffer, void> {
+    for (const { code } of this.#version < VERSION.functions ? [] : libraries) {
+      this.#writer.addLibrary(code);
+      yield this.#writer.take();
     }
   }
 

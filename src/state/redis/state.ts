@@ -16,6 +16,7 @@ import { encodeNumber, encodeText, hashText, Reader } from '../../api/redis/enco
 import { PageStore, type PageOptions, type PageStorage } from '../pages/pages.ts';
 import { StoredCursors } from './cursors/stored.ts';
 import { ExpiryTotals } from './expiry-totals.ts';
+import { Libraries } from './libraries.ts';
 import { PubSub } from './pubsub.ts';
 import {
   databaseNumbers,
@@ -78,6 +79,7 @@ export class RedisState implements DatabaseObserver {
   readonly movedIds = new Set<number>();
   /** Caches the decoded rows of stored scripts by their SHA-1. The pools of `lua/script-store.ts` limit their number. */
   readonly scripts = new Map<string, StoredScript>();
+  readonly libraries: Libraries;
   readonly pubsub: PubSub;
   readonly cursors: StoredCursors;
   /** True if this server has an audit log, and needs to know the keys that each request used. */
@@ -92,6 +94,7 @@ export class RedisState implements DatabaseObserver {
     this.#hash = hash;
     this.#reserved = new MetadataEntry(storage, hash, 'reservedDatabases');
     this.pages = new PageStore(storage, hash, options);
+    this.libraries = new Libraries(storage, hash);
     this.pubsub = new PubSub(storage, hash);
     this.cursors = new StoredCursors(storage, hash);
   }
@@ -250,6 +253,7 @@ export class RedisState implements DatabaseObserver {
   load(): void {
     this.scripts.clear();
     this.#reserved.load();
+    this.libraries.load();
     this.pubsub.load();
     this.cursors.load();
     this.pages.dropCache();

@@ -10,9 +10,21 @@ import { oneKey } from './key-spec.ts';
 import { portRows } from './port-commands.ts';
 import { commands, findCommand } from './table.ts';
 
+const SCRIPTING = /^(fcall|function\||script\|show)/;
+
+test('at cluster version 5, functions and SCRIPT SHOW are unknown in the log, and refused in scripts', () => {
+  const redis = new Redis({}, 5);
+  for (const { name, arity } of commands.filter((row) => SCRIPTING.test(row.name))) {
+    const words = name.toUpperCase().split('|');
+    const args = Array.from({ length: Math.abs(arity) }, (_, at) => words[at] ?? '1');
+    assertError(redis.call(...args), /^ERR unknown (sub)?command/);
+    assertError(redis.call('eval', 'return redis.call(unpack(ARGV))', 0, ...args), /not allowed from script/);
+  }
+});
+
 test('at cluster version 3, a later command is unknown in the log and in scripts, and a read names the upgrade', () => {
   const released = new Set(readRecord(3).commands);
-  const later = commands.filter(({ name }) => !released.has(name));
+  const later = commands.filter(({ name }) => !released.has(name) && !SCRIPTING.test(name));
   assert(later.length > 0);
   const redis = new Redis({}, 3);
   for (const { name, arity } of later) {

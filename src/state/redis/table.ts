@@ -6,6 +6,7 @@ import { arityError, NO_SUCH_DATABASE, option } from './arguments.ts';
 import { channelsOf, containerOf, containersOf, hasArity, keysOf, rightOf, type Command } from './command.ts';
 import { bitCommands } from './commands/bits.ts';
 import { dumpCommands } from './commands/dump.ts';
+import { functionCommands } from './commands/functions.ts';
 import { geoCommands } from './commands/geo.ts';
 import { hashExpiryCommands } from './commands/hash-expiry.ts';
 import { hashCommands } from './commands/hashes.ts';
@@ -49,7 +50,7 @@ export const commandGroups: Readonly<Record<string, readonly Command[]>> = {
   hyperloglog: hyperLogLogCommands,
   geo: geoCommands,
   pubsub: pubsubCommands,
-  scripting: scriptCommands({ find: findCommandAt, rowOf }),
+  scripting: [scriptCommands, functionCommands].flatMap((rowsFor) => rowsFor({ find: findCommandAt, rowOf })),
 };
 
 export const commands: readonly Command[] = Object.values(commandGroups).flat();
@@ -84,18 +85,25 @@ export function findCommand(args: readonly string[]): Command | RedisError | nul
 
 /** The features of the commands and containers that were added after the first release with Redis commands. */
 const laterFeatures = new Map(
-  commands.filter(({ feature }) => feature !== 'redis').map((row) => [containerOf(row.name), row.feature]),
+  commands.flatMap(({ name, feature }) => {
+    if (feature === 'redis') return [];
+    const first = commands.find((row) => containerOf(row.name) === containerOf(name));
+    return [[first?.feature === feature ? containerOf(name) : name, feature] as const];
+  }),
 );
 
 /** The release that a command needs, or null if the cluster version has it or no release does. */
-function missingRelease([name]: readonly string[], release: number): number | null {
-  const feature = laterFeatures.get(option(name));
+function missingRelease([name, subcommand]: readonly string[], release: number): number | null {
+  const feature =
+    laterFeatures.get(option(name)) ?? laterFeatures.get(`${option(name)}|${option(subcommand)}`);
   return feature === undefined || supports(release, feature) ? null : releaseOf(feature);
 }
 
 /** Like `findCommand`, for the state machine: a command of a later release is unknown, as it is to the servers that run this one. */
 export function findCommandAt(release: number, args: readonly string[]): Command | RedisError | null {
-  return release === RELEASE || missingRelease(args, release) === null ? findCommand(args) : null;
+  if (release === RELEASE || missingRelease(args, release) === null) return findCommand(args);
+  const name = option(args[0]);
+  return laterFeatures.has(name) ? null : unknownSubcommand(name, args[1]);
 }
 
 /** Returns the error for a request with a command or a database that the cluster version does not have yet, or null. */

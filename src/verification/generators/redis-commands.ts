@@ -1,6 +1,6 @@
 /** Draws random Redis commands from the command table. They share a few keys and members, so most of them find data. */
 import { VERSION } from '../../api/redis/rdb/format.ts';
-import { encodePayload } from '../../api/redis/rdb/payload.ts';
+import { encodeLibraries, encodePayload } from '../../api/redis/rdb/payload.ts';
 import { collectionTypes } from '../../api/collections/commands.ts';
 import type { Prng } from '../../base/prng.ts';
 import { commandGroups } from '../../state/redis/table.ts';
@@ -39,6 +39,13 @@ const KEY_SCRIPTS = [
   "return cjson.encode({redis.call('type', KEYS[1]).ok, tonumber(ARGV[1]) == 1, #ARGV})",
 ];
 
+/** Two libraries have a function of the same name. */
+const LIBRARIES = Object.entries({
+  m1: "redis.register_function('call', function(_, args) return redis.call(unpack(args)) end)",
+  s0: "redis.register_function{function_name = 'read', flags = {'no-writes'}, description = 'x', callback = function(_, args) return redis.pcall(unpack(args)) end}",
+  m2: "redis.register_function('read', function(keys, args) return {#keys, #args} end)",
+}).map(([name, source]) => `#!lua name=${name}\n${source}`);
+
 /** The commands that fill the keys of a group. */
 const GROWING: Readonly<Record<string, readonly string[]>> = {
   string: ['set'],
@@ -52,7 +59,7 @@ const GROWING: Readonly<Record<string, readonly string[]>> = {
   geo: ['geoadd'],
 };
 /** These undo the work of many other commands. */
-const RARE = new Set(['flushdb', 'flushall', 'select', 'script|flush']);
+const RARE = new Set(['flushdb', 'flushall', 'select', 'script|flush', 'function|flush']);
 
 const KEY_LETTERS = {
   string: 's',
@@ -254,6 +261,10 @@ export class RedisCommands {
     group: () => this.#pick(['g', 'g', 'g', 'g2']),
     consumer: () => this.#pick(['c', 'c', 'c2', '']),
     script: () => this.#pick(SCRIPTS),
+    library: () => this.#pick(LIBRARIES),
+    libraries: () => encodeLibraries(LIBRARIES.filter(() => this.#prng.chance(0.5))),
+    libraryname: () => this.#pick(['m1', 's0', 'm2']),
+    function: () => this.#anyCase(this.#pick(['call', 'read'])),
     keyscript: () => this.#pick(KEY_SCRIPTS),
     sha: () => this.#anyCase(this.#pick(SHAS)),
   };

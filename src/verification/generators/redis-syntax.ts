@@ -48,7 +48,7 @@ const patterns: Readonly<Record<string, string>> = {
   keys: 'pattern',
   scan: `0 ${SCAN} (TYPE type)?`,
   'randomkey dbsize time': '',
-  'flushdb flushall script|flush': '(SYNC | ASYNC)?',
+  'flushdb flushall script|flush function|flush': '(SYNC | ASYNC)?',
   select: 'database',
   ping: 'value?',
   echo: 'value',
@@ -173,7 +173,12 @@ const patterns: Readonly<Record<string, string>> = {
   'evalsha evalsha_ro': 'sha 0 command',
   'script|load': 'script',
   'script|exists': 'sha+',
-  'script|kill script|help': '',
+  'script|kill script|help function|kill function|stats function|dump': '',
+  'fcall fcall_ro': 'function 0 command',
+  'function|load': 'REPLACE? library',
+  'function|restore': 'libraries (FLUSH | APPEND | REPLACE)?',
+  'function|delete': 'libraryname',
+  'function|list': '(WITHCODE | LIBRARYNAME pattern)*',
 };
 
 const POLICY = '(KEEPREF | DELREF | ACKED | ACKED)';
@@ -186,6 +191,7 @@ const additions = {
   valkey: {
     set: `string value IFEQ operand (GET | KEEPTTL | ${EXPIRY})*`,
     delifeq: 'string operand',
+    'script|show': 'sha',
     msetex: `numkeys (string value)# (NX | XX | KEEPTTL | ${EXPIRY})*`,
     bitcount: 'string index',
     bitpos: 'string (0 | 1) index',

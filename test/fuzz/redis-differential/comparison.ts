@@ -28,7 +28,7 @@ function expectSame(kind: string, expected: string, actual: string): void {
 
 /** A key must not expire during a sequence, because Redis counts an expired key until it finds it. */
 const TTL_MS_MIN = 600_000;
-const UNORDERED = /^(keys|smembers|sinter|sunion|sdiff|hkeys|hvals|hgetall)$/;
+const UNORDERED = /^(keys|smembers|sinter|sunion|sdiff|hkeys|hvals|hgetall|function\|list)$/;
 /** The replies of these commands contain times. */
 const TIMED = /^(time|h?p?ttl|xpending|xinfo\|(stream|consumers))$/;
 
@@ -57,6 +57,7 @@ const POPULATIONS: Readonly<Record<string, (key: string, withValues: boolean) =>
 };
 
 const nameOf = (args: Args): string => rowOf(args)?.name ?? '';
+const isScript = (name: string): boolean => /^(eval|fcall)/.test(name);
 /** The generator's scripts run these as a command. */
 const scriptArgumentsOf = (args: Args): Args => args.slice(3 + Math.max(0, Number(args[2]) || 0));
 const has = (args: Args, name: string): boolean => args.some((arg) => option(arg) === name);
@@ -139,7 +140,7 @@ export class Comparison {
   #canSend(args: Args): boolean {
     const name = nameOf(args);
     if (Object.values(differences).some(({ avoids }) => avoids?.(name, args, this.#dialect))) return false;
-    if (name.startsWith('eval')) return this.#canSendInScript(scriptArgumentsOf(args));
+    if (isScript(name)) return this.#canSendInScript(scriptArgumentsOf(args));
     if (this.#sharesClock) return !relativeTtls(name, args).some((ms) => ms > 0 && ms < TTL_MS_MIN);
     const isShortIdle = (arg: string, at: number): boolean =>
       (option(args[at - 1]) === 'idle' || (at === 4 && name.endsWith('claim'))) && Number(arg) > 0;
@@ -162,6 +163,7 @@ export class Comparison {
     const name = nameOf(args);
     if (name in POPULATIONS) return () => this.#compareSample(name, args);
     if (name === 'dump') return () => this.#compareDump(args);
+    if (name === 'function|dump') return () => this.#compareLibraryDump(args);
     if (name === 'spop') return () => this.#compareRandomPop(args);
     if (name.endsWith('scan')) return () => this.#compareScan(name, args);
     if (name.startsWith('sort') && has(args, 'by')) return () => this.#compareSort(args);
@@ -222,7 +224,7 @@ export class Comparison {
   }
 
   #masked(args: Args, given: Frame): Frame {
-    let reply = nameOf(args).startsWith('eval') ? this.#masked(scriptArgumentsOf(args), given) : given;
+    let reply = isScript(nameOf(args)) ? this.#masked(scriptArgumentsOf(args), given) : given;
     for (const { masks } of Object.values(differences))
       reply = (masks?.(nameOf(args), args, this.#dialect) || ((same) => same))(reply);
     return reply;
@@ -270,6 +272,13 @@ export class Comparison {
     }
     await this.#compare([readsOf('restored')], 'dump: ');
     if (this.#dialect === 'valkey') await this.#compareFieldTimes('restored');
+  }
+
+  async #compareLibraryDump(args: Args): Promise<void> {
+    const [expected, actual] = await this.#compareBy(args, shapeOf);
+    await this.#redis.run([[['function', 'restore', actual.text, 'flush']]]);
+    await this.#kvraft.run([[['function', 'restore', expected.text, 'flush']]]);
+    await this.#compare([[['function', 'list', 'withcode']]], 'dump: ');
   }
 
   /** Afterwards, Redis puts its members back and removes those that kvraft chose. */

@@ -144,7 +144,7 @@ export const differences: Readonly<Record<string, Difference>> = {
     avoids: (name, args, dialect) =>
       (/^bit(count|pos)$/.test(name) && dialect !== 'valkey' && !isValidRange(name, args)) ||
       (name === 'xread' && args.includes('+')) ||
-      (/^eval.*_ro$/.test(name) && hasOption(args, 'pfcount')) ||
+      (/^(eval.*_ro|fcall.*)$/.test(name) && hasOption(args, 'pfcount')) ||
       hasOption(args, 'novalues', 'noscores'),
   },
   'Later changes': {
@@ -171,7 +171,16 @@ export const differences: Readonly<Record<string, Difference>> = {
     text: 'A blocked client is served shortly after the write that wakes it, and not before the next command. Within one server, blocked clients are served in order of arrival, before a later blocking command on their keys. A client of another server, or a command such as LPOP that is pipelined with the write, can take the element first.',
   },
   'Server commands in scripts': {
-    text: 'A script can call only the data commands, PUBLISH, PUBSUB, PING, ECHO, SELECT, TIME and INFO. There, INFO has only a few fields that all servers share, such as `role` and `maxmemory`, and no `run_id` or statistics. Its `redis_version` is always 7.2.0, whatever `redisVersion` says.',
+    text: 'A script can call only the data commands, PUBLISH, PUBSUB, PING, ECHO, SELECT, TIME, WAIT, WAITAOF and INFO. There, WAIT and WAITAOF report no replicas, and INFO has only a few fields that all servers share, such as `role` and `maxmemory`, and no `run_id` or statistics. Its `redis_version` is always 7.2.0, whatever `redisVersion` says.',
+  },
+  Functions: {
+    text: 'Each call finds the local variables of its library as they were after FUNCTION LOAD. FUNCTION STATS never shows a running function, and FUNCTION KILL has nothing to do. If several libraries of FUNCTION RESTORE collide, the error can name another one.',
+    masks: (name) =>
+      name === 'function|restore' &&
+      ((reply) => ({ ...reply, text: reply.text.replace(/^ERR Library \w+/, '') })),
+  },
+  'Nested MULTI': {
+    text: 'As in Valkey, MULTI or WATCH inside a block makes its EXEC fail. Redis runs the block.',
   },
   'Waiting consumers': {
     text: 'While XREADGROUP finds nothing and blocks, the idle time of its consumer can be up to 5 seconds too high.',

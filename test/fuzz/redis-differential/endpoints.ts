@@ -133,6 +133,7 @@ export class ServerEndpoint implements Endpoint {
       ['hello', String(resp)],
       ['flushall'],
       ['script', 'flush'],
+      ['function', 'flush'],
       ['select', '0'],
     ]);
     assert.deepEqual(replies.filter(isError), []);

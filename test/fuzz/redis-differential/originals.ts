@@ -17,7 +17,15 @@ export const originals: Readonly<Record<Dialect, Original>> = {
   valkey: {
     program: 'valkey-server',
     version: /valkey_version:9\./,
-    names: [...addedBy('valkey'), ...HASH_COMMANDS.split(' '), 'del', 'copy', 'rename', 'dump'],
+    names: [
+      ...addedBy('valkey'),
+      ...HASH_COMMANDS.split(' '),
+      'del',
+      'copy',
+      'rename',
+      'dump',
+      'script|load',
+    ],
   },
   'redis-8': {
     program: 'redis-server-8',

@@ -62,16 +62,16 @@ export const differences: Readonly<Record<string, Difference>> = {
     },
   },
   'Data commands': {
-    text: 'Functions, modules and SWAPDB are missing. The database is part of the name of each key, so SWAPDB would have to rewrite them all.',
+    text: 'Modules and SWAPDB are missing. The database is part of the name of each key, so SWAPDB would have to rewrite them all.',
     cases: {
-      'missing command': 'fcall* function|* module|* swapdb',
+      'missing command': 'module|* swapdb',
     },
   },
   'Diagnostic commands': {
     text: 'DEBUG, COMMANDLOG, CLIENT PAUSE, the reports of MEMORY and a few other tools for the internals of Redis are missing. COMMAND DOCS needs the names of commands.',
     cases: {
       'missing command':
-        'debug commandlog|* client|*pause memory|* latency|graph lolwut pfdebug pfselftest script|debug script|show',
+        'debug commandlog|* client|*pause memory|* latency|graph lolwut pfdebug pfselftest script|debug',
       reply: 'command|docs',
       'missing parameter': 'commandlog-*',
       'refused CONFIG SET': 'commandlog-*',

@@ -19,6 +19,7 @@ import type { RdbItem } from './items.ts';
 
 function shown(item: RdbItem): string {
   if (item.kind === 'aux') return `${item.name}=${item.value}`;
+  if (item.kind === 'library') return `library ${item.name}`;
   if (item.kind === 'loss')
     return `${item.what} ${item.detail ?? item.name.slice(0, 9)}${item.isSkipped ? ' skipped' : ''}`;
   return `${item.database}/${item.name}@${item.expiresAtMs ?? ''} ${item.rows.join(' ')}`;
@@ -60,7 +61,7 @@ test('what kvraft cannot represent is reported, and the next key is read', () =>
   const cases: readonly (readonly [records: string, items: string[], version?: number])[] = [
     [`\x07\x01j${module}`, ['moduleValue of type ReJSON-RL skipped']],
     [`\xf7${module}`, ['moduleData ReJSON-RL']],
-    [`\xf5${string('#!lua name=lib\ncode')}`, ['functions lib']],
+    [`\xf5${string('#!lua name=lib\ncode')}`, ['library lib']],
     [`\xfe${length(10_000)}${KEY}\xfe\0`, ['database above 9999 skipped']],
     [recordOf('\0\0', 'n'.repeat(9_000)), ['longKey nnnnnnnnn skipped']],
     [recordOf(`\x01\x03\x01a${compressedRun(64_000)}\x01b`), ['largeValue k skipped']],

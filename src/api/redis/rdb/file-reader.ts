@@ -21,6 +21,7 @@ import {
 } from './format.ts';
 import { Input, type Reading } from './input.ts';
 import {
+  libraryItem,
   limitedBytes,
   missingDatabase,
   type LossKind,
@@ -94,8 +95,7 @@ export class RdbReader {
     else if (code === OPCODE.slotInfo) yield* input.skipLengths(3);
     else if (code === OPCODE.aux)
       this.#items.push({ kind: 'aux', name: yield* input.string(), value: yield* input.string() });
-    else if (code === OPCODE.functions)
-      this.#lose('functions', /name=(\S+)/.exec(yield* input.string())?.[1] ?? '');
+    else if (code === OPCODE.functions) this.#items.push(libraryItem(yield* input.string()));
     else if (code === OPCODE.moduleAux) {
       this.#lose('moduleData', yield* readModuleName(input));
       yield* skipModuleData(input);

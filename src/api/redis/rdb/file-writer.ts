@@ -23,6 +23,10 @@ export class RdbWriter {
       .string(String(Math.floor(createdAtMs / 1_000)));
   }
 
+  addLibrary(code: string): void {
+    this.output.byte(OPCODE.functions).string(code);
+  }
+
   beginKey({ database, name }: RedisKey, expiresAtMs: number | null, outline: Outline): void {
     const { output } = this;
     if (database !== this.#database) output.byte(OPCODE.select).length((this.#database = database));

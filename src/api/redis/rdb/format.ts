@@ -11,11 +11,12 @@
  */
 import { KvraftError } from '../../../common/errors.ts';
 
-/** The versions that introduced streams, their counters, the active time of their consumers and Redis's expiry of hash fields, and the limits of each project. */
+/** The versions that introduced streams, their counters, functions, the active time of their consumers and Redis's expiry of hash fields, and the limits of each project. */
 export const VERSION = {
   checksums: 5,
   streams: 9,
   streamCounters: 10,
+  functions: 10,
   activeTimes: 11,
   fieldTtls: 12,
   redisMax: 17,

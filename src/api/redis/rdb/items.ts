@@ -80,7 +80,26 @@ export interface Loss {
   readonly isSkipped: boolean;
 }
 
-export type RdbItem = KeyPart | AuxField | Loss;
+export interface LibraryItem {
+  readonly kind: 'library';
+  readonly name: string;
+  readonly code: string;
+}
+
+/** The name is only for messages. */
+export const libraryItem = (code: string): LibraryItem => ({
+  kind: 'library',
+  name: /name=(\S{1,255})/.exec(code)?.[1] ?? '',
+  code,
+});
+
+/** `reason` is why kvraft does not have the library. */
+export const lostLibrary = (name: string, reason: string): Loss => ({
+  ...{ kind: 'loss', what: 'functions', name, database: null, isSkipped: false },
+  detail: `(${reason.slice(0, 200).replaceAll(/[^ -~]/g, '?')})`,
+});
+
+export type RdbItem = KeyPart | AuxField | LibraryItem | Loss;
 
 /** Receives one value from a reader. */
 export interface ValueSink {

@@ -139,6 +139,7 @@ export class ExportFollower {
     if (changes.hasWrites) status.writtenMs = performance.now();
     if (
       changes.keys.size > 0 ||
+      changes.hasWrites ||
       changes.hasOverflowed ||
       performance.now() - this.#appliedMs >= HEARTBEAT_MS
     ) {

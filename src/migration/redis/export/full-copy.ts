@@ -12,6 +12,7 @@ import { databasePrefix, NO_ORIGIN } from '../../../api/redis/request.ts';
 import { counted } from '../../../base/counted.ts';
 import type { Reporter } from '../../../common/reporter.ts';
 import type { KvStateMachine } from '../../../state/machine/machine.ts';
+import { listLibraries, loadLibraries } from '../../libraries.ts';
 import { scanKeys, sideOf, type Side } from '../key-reader.ts';
 import { inDatabases, RedisCopy, type OnKeys } from '../redis-copy.ts';
 import { readInfo, usedDatabases } from '../redis-info.ts';
@@ -122,6 +123,18 @@ async function deleteOutdated(mirror: Source, target: Target, signal: AbortSigna
   }
 }
 
+/** A library that only Redis has stays, because it belongs to no database. */
+async function copyLibraries(kvraft: Send, target: Target, reporter: Reporter): Promise<void> {
+  const libraries = (await listLibraries(kvraft)) ?? [];
+  if (libraries.length === 0) return;
+  if (target.isRedis6)
+    return reporter.warn('the function libraries are not copied, because Redis 6 has no functions');
+  const existing = await listLibraries(target.send);
+  const refused = await loadLibraries(target.write, libraries, { existing });
+  const lines = refused.map(({ name, detail }) => `the function library ${name} ${detail}`);
+  if (lines.length > 0) throw new ComparisonNeeded(`could not copy ${lines.join('; ')}`);
+}
+
 async function copyAndVerify(
   mirror: Source,
   target: Target,
@@ -151,6 +164,7 @@ async function copyAndVerify(
   );
   for (const [reason, { count, text }] of copy.refused)
     throw new ComparisonNeeded(`could not copy ${counted(count, 'key')} (${reason}): ${text}`);
+  await copyLibraries(from.send, target, reporter);
   const check = new RedisCopy(
     { ...from, send: withCappedReads(from.send) },
     { ...to, send: withCappedReads(to.send) },

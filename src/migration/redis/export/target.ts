@@ -166,7 +166,12 @@ export class Target {
   /** Moves Redis to a position. After a `TargetFailure`, call it again with the same changes. */
   async apply(position: ClusterPosition, changes?: ChangeTracker): Promise<void> {
     const replies = await this.#commit({ ...position, state: 'consistent' }, async (attempt) =>
-      changes === undefined ? [] : effectsOf(changes, await this.#confirm(basesOf(changes), attempt)),
+      changes === undefined
+        ? []
+        : [
+            ...(this.isRedis6 ? [] : changes.libraryCommands),
+            ...effectsOf(changes, await this.#confirm(basesOf(changes), attempt)),
+          ],
     );
     const error = replies.find((reply) => reply instanceof ReplyError);
     if (error !== undefined) await this.#invalidate(`Redis could not apply a change: ${error.message}`);

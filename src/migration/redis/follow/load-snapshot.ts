@@ -2,15 +2,18 @@ import { RdbReader } from '../../../api/redis/rdb/file-reader.ts';
 import type { RdbItem } from '../../../api/redis/rdb/items.ts';
 import { counted } from '../../../base/counted.ts';
 import { KvraftError } from '../../../common/errors.ts';
+import { loadLibraries } from '../../libraries.ts';
 import { KeyLoader } from '../../rdb/key-loader.ts';
 import { Losses } from '../../rdb/losses.ts';
 import type { Spool } from '../../spool.ts';
 import type { LiveEnds } from './ends.ts';
 import type { ReplicationLink } from './replication-link.ts';
 
-/** Functions and the global data of modules belong to no database. The survey reports their use. */
+/** The global data of modules belongs to no database. The survey reports its use. */
 const isWanted = (item: RdbItem, { selection }: LiveEnds): boolean =>
-  item.kind === 'aux' || (item.database !== null && selection.wants(item.database));
+  item.kind === 'library'
+    ? selection.includesLibraries
+    : item.kind === 'aux' || (item.database !== null && selection.wants(item.database));
 
 /** Moves an RDB file from `received` to `checked`, and throws unless kvraft can hold all of its keys. */
 export async function checkSnapshot(received: Spool, checked: Spool, ends: LiveEnds): Promise<void> {
@@ -47,6 +50,9 @@ export async function loadSnapshot(
       const items = reader.push(chunk).filter((item) => isWanted(item, ends));
       for (const item of items)
         if (item.kind === 'aux' && item.name === 'repl-stream-db') database = Math.max(0, Number(item.value));
+      const libraries = items.filter((item) => item.kind === 'library');
+      const lines = Losses.linesOf(await loadLibraries(target.write, libraries));
+      if (lines.length > 0) throw new KvraftError('ABORTED', `cannot copy ${lines.join('; ')}`);
       await loader.add(items);
       progress.update(bytes - file.unreadBytes, bytes);
       if (link.fault !== null && link.fault !== reported)

@@ -76,7 +76,7 @@ async function pass(
   copy.onDifference = (database, name) => {
     if (!ignored.hasKey(name)) changed.add(copy.storeKey(database, name));
   };
-  const losses = await copyPass(source.send, copy, selection, true, reporter);
+  const losses = await copyPass(source.send, target, copy, selection, true, reporter);
   await findOthers(source.send, copy, selection, true);
   if (losses.length > 0) throw new KvraftError('ABORTED', `cannot copy ${losses.join('; ')}`);
   const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);

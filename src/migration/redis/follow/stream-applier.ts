@@ -101,7 +101,7 @@ export class StreamApplier {
     const name = wordOf(args[0]);
     if (name === 'select') this.#database = Number(args[1]);
     else if (name === 'multi' || name === 'exec') this.#isInBlock = name === 'multi';
-    else this.#warnOnce(warningFor(name, args));
+    else this.#warnOnce(warningFor(name, args, this.#selection));
     for (const write of translate(args, this.#database, this.#selection)) this.#writes.push(write);
     if (this.#isInBlock && this.#reader.position - this.#unitEnd < BLOCK_BYTES_MAX) return;
     this.#unitEnd = this.#reader.position;

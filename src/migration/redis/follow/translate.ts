@@ -4,7 +4,7 @@
  */
 import type { Commands } from '../../../api/collections/commands.ts';
 import { pairsOf } from '../../../api/collections/read.ts';
-import { databaseArgument, type Selection } from '../selection.ts';
+import { databaseArgument, LIBRARIES_NOT_COPIED, type Selection } from '../selection.ts';
 import { Diverged, SnapshotNeeded } from './checkpoint.ts';
 
 type Args = readonly string[];
@@ -32,8 +32,28 @@ export const wordOf = (arg = ''): string => arg.toLowerCase();
 export const indexOfWord = (args: Args, word: string, from: number): number =>
   args.findIndex((arg, at) => at >= from && wordOf(arg) === word);
 
+/** An import of some databases must not remove the libraries of the applications that use the others. */
+function functionCommands(args: Args, { includesAll }: Selection): Commands {
+  const subcommand = wordOf(args[1]);
+  if (subcommand === 'load') return [['FUNCTION', 'LOAD', 'REPLACE', args.at(-1) as string]];
+  if (subcommand !== 'restore') return subcommand === 'flush' && !includesAll ? [] : [args];
+  return [
+    [
+      'FUNCTION',
+      'RESTORE',
+      args[2] as string,
+      includesAll && wordOf(args[3]) === 'flush' ? 'FLUSH' : 'REPLACE',
+    ],
+  ];
+}
+
 export function translate(args: Args, database: number, selection: Selection): Write[] {
   const name = wordOf(args[0]);
+  if (name === 'function' && selection.includesLibraries)
+    return functionCommands(args, selection).map((each) => ({
+      database: selection.databases[0] ?? 0,
+      args: each,
+    }));
   if (IGNORED.has(name)) return [];
   if (name === 'eval' || name === 'evalsha')
     throw new Diverged('Redis replicates scripts instead of their writes: set lua-replicate-commands to yes');
@@ -59,9 +79,8 @@ export const rewrite = (name: string, args: Args): Commands =>
   IGNORED.has(name) ? [] : (REWRITES.get(name)?.(args) ?? [args]);
 
 /** Returns what the operator should know about a command that the import survives, or null. `name` is in lower case. */
-export function warningFor(name: string, args: Args): string | null {
-  if (name === 'function' && /^(load|restore)$/i.test(args[1] ?? ''))
-    return 'Redis has loaded functions, which kvraft does not support';
+export function warningFor(name: string, args: Args, selection: Selection): string | null {
+  if (name === 'function' && !selection.includesLibraries) return LIBRARIES_NOT_COPIED;
   if (name === 'zremrangebylex')
     return 'ZREMRANGEBYLEX can select other members than in Redis unless their scores are equal';
   if ((name === 'xadd' || name === 'xtrim') && trimsAcknowledged(args))

@@ -1,4 +1,4 @@
-import { NULL_ARRAY } from '../../../api/redis/reply.ts';
+import { NULL_ARRAY, OVER_MAXMEMORY } from '../../../api/redis/reply.ts';
 import type { Blocked } from '../../../api/redis/request.ts';
 import { asText } from '../../../base/byte-strings.ts';
 import { KvraftError } from '../../../common/errors.ts';
@@ -25,8 +25,6 @@ const UNBLOCKED = error('UNBLOCKED client unblocked via CLIENT UNBLOCK');
 const REPLY_DROPPED = error(
   "ERR the command was executed, but its reply was dropped: unread replies fill this server's memory",
 );
-/** Programs and alerts search for this text of Redis. */
-const OVER_MAXMEMORY = error("OOM command not allowed when used memory > 'maxmemory'.");
 const OVER_QUOTA = error("OOM command not allowed: it would exceed a storage quota, or 'maxmemory'");
 
 /**
@@ -242,7 +240,9 @@ export class DataCommands implements Submitter {
   }
 
   #failOverQuota({ request }: DataRequest): void {
-    this.#fail(this.#client.setup.service.redis.hasOnlyMaxmemory(request) ? OVER_MAXMEMORY : OVER_QUOTA);
+    this.#fail(
+      this.#client.setup.service.redis.hasOnlyMaxmemory(request) ? error(OVER_MAXMEMORY) : OVER_QUOTA,
+    );
   }
 
   #fail(failure: Result): void {

@@ -1,5 +1,6 @@
 /** Turns each command of a connection into a step, and implements MULTI. */
 import { limits } from '../../../common/limits.ts';
+import { supports } from '../../../common/releases.ts';
 import { arityError, option } from '../../../state/redis/arguments.ts';
 import { containersOf, hasArity, oversizedValue, type Command } from '../../../state/redis/command.ts';
 import { encodeReply, OK, RedisError, type Reply } from '../../../api/redis/reply.ts';
@@ -201,7 +202,15 @@ function reject(client: RedisClient, args: Args, refusal: RedisError): string {
   return encodeReply(error(`EXECABORT Transaction discarded because of: ${reason}`), client.resp);
 }
 
+/** The replies of the cluster versions that have no functions. */
+const WITHOUT_FUNCTIONS: Readonly<Record<string, Reply>> = { 'function|list': [], 'function|flush': OK };
+
 function planData(client: RedisClient, command: Command, args: Args): Step {
+  if (command.feature === 'functions' && !supports(client.setup.service.store.release, 'functions')) {
+    const reply = WITHOUT_FUNCTIONS[command.name];
+    if (reply !== undefined && !client.isGuest)
+      return encodeReply(refuseIfDenied(client, command.name, args) ?? reply, client.resp);
+  }
   const request = { database: client.db, resp: client.resp, commands: [args] };
   const bytes = commandBytes(args);
   const isRead = !client.setup.service.redis.scripts.needsLog(command, args);
@@ -217,8 +226,14 @@ function planData(client: RedisClient, command: Command, args: Args): Step {
   return step;
 }
 
+/** As in Valkey, the block then fails at EXEC, because it is not the one that the client meant to run. */
+function aborting(transaction: MultiBlock, message: string): RedisError {
+  transaction.isAborted = true;
+  return error(message);
+}
+
 function multi(client: RedisClient): Reply {
-  if (client.transaction !== null) return error('ERR MULTI calls can not be nested');
+  if (client.transaction !== null) return aborting(client.transaction, 'ERR MULTI calls can not be nested');
   client.transaction = { commands: [], bytes: 0, portCommands: 0, isAborted: false };
   return OK;
 }
@@ -251,7 +266,8 @@ function logExcess(client: RedisClient, request: RedisRequest, bytes: number): s
 }
 
 function watch(client: RedisClient, [, ...names]: Args): ResultOrTask {
-  if (client.transaction !== null) return error('ERR WATCH inside MULTI is not allowed');
+  if (client.transaction !== null)
+    return aborting(client.transaction, 'ERR WATCH inside MULTI is not allowed');
   const all = [...new Set(names)].map((name) => databasePrefix(client.db) + name);
   const keys = all.filter((key) => !client.watched?.has(key));
   const tooLong = keys.find(({ length }) => length > limits.keyBytesCeiling);

@@ -159,7 +159,8 @@ test('connection and server commands reply as in Redis', async (t) => {
     ['XINFO HELP', /^\*\d+ \+XINFO <subcommand>.* \+GROUPS/],
     [`COMMAND LIST FILTERBY PATTERN *[${'a'.repeat(2_000)}]`, /^-ERR the pattern is too/],
     ['WAITAOF 1 0 0', '*2 :1 :0'],
-    ['FCALL a 0', /^-ERR unknown command 'fcall' in kvraft: functions/],
+    ['FCALL a 0', '-ERR Function not found'],
+    ['SWAPDB 0 1', /^-ERR unknown command 'swapdb' in kvraft/],
     ['CLUSTER INFO', '-ERR This instance has cluster support disabled'],
     ['pubsub|counts 0 1', /^-ERR unknown command/],
   );

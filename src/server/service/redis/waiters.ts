@@ -7,6 +7,8 @@ import type { WriteOp } from '../requests.ts';
 import type { WatchHub, Watcher } from '../watch/hub.ts';
 import { backlogOf, type ConsumerGroup } from './stream-backlog.ts';
 
+const NO_KEYS: readonly string[] = [];
+
 /** A blocking command that waits for one of its keys. */
 export interface Waiter {
   readonly principal: Principal;
@@ -37,6 +39,8 @@ export class Waiters {
   readonly #triedAt = new Map<Waiter, number | null>();
   /** The waiters with a destination whose attempt is in flight. */
   readonly #moving = new Set<Waiter>();
+  /** For each destination, the number of waiters on each key that would move an element to it. */
+  readonly #sources = new Map<string, Map<string, number>>();
 
   constructor(hub: WatchHub) {
     this.#hub = hub;
@@ -74,6 +78,7 @@ export class Waiters {
       ? null
       : this.#hub.reserve(waiter.principal, waiter.keys.length);
     if (refusal !== null) return refusal;
+    if (!this.#triedAt.has(waiter)) this.#countSource(waiter, 1);
     this.#triedAt.set(waiter, triedAt);
     this.#moving.delete(waiter);
     for (const key of waiter.keys) {
@@ -93,6 +98,7 @@ export class Waiters {
   remove(waiter: Waiter): void {
     const triedAt = this.#triedAt.get(waiter);
     if (!this.#triedAt.delete(waiter)) return;
+    this.#countSource(waiter, -1);
     this.#moving.delete(waiter);
     for (const key of waiter.keys) {
       const queue = this.#queues.get(key);
@@ -106,12 +112,16 @@ export class Waiters {
   }
 
   /**
-   * Wakes the waiters on the keys of a request within this call, so that their commands enter the log before it. Returns `taking` if
+   * Wakes the waiters that take from the keys of a request, or move to them, within this call, so that their commands enter the log before it. Returns `taking` if
    * one of them may be about to take an element, `waiting` if there are only others, and null if there are none.
    */
   wakeBefore(request: RedisRequest): 'taking' | 'waiting' | null {
     let found: 'taking' | 'waiting' | null = null;
     for (const { key } of namedKeys(request, this.#hub.machine.settings.redisDatabases)) {
+      for (const source of this.#sources.get(key)?.keys() ?? NO_KEYS) {
+        const movers = this.#queues.get(source)?.waiters;
+        if (movers !== undefined && this.#serve(source, movers)) found = 'taking';
+      }
       const waiters = this.#queues.get(key)?.waiters;
       if (waiters === undefined) continue;
       if (this.#serve(key, waiters)) found = 'taking';
@@ -142,6 +152,16 @@ export class Waiters {
       }
     }
     return hasWoken;
+  }
+
+  #countSource({ destination, keys: [source = ''] }: Waiter, change: 1 | -1): void {
+    if (destination === undefined) return;
+    const sources = this.#sources.get(destination) ?? new Map<string, number>();
+    const count = (sources.get(source) ?? 0) + change;
+    if (count > 0) sources.set(source, count);
+    else sources.delete(source);
+    if (sources.size > 0) this.#sources.set(destination, sources);
+    else this.#sources.delete(destination);
   }
 
   #retry(waiter: Waiter, isEarly: boolean): void {

@@ -2,28 +2,27 @@
 import { DEFAULT_DATABASES } from '../../../api/redis/request.ts';
 import { supports } from '../../../common/releases.ts';
 import { type Args, fail, integer, option } from '../arguments.ts';
-import { keysOf, logged, read, rightOf, runCommand, type Command } from '../command.ts';
+import { limits } from '../../../common/limits.ts';
+import { keysOf, logged, read, rightOf, runCommand, since, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { countedKeys, NO_KEYS } from '../key-spec.ts';
 import { denialOf } from '../dry-run.ts';
-import type { LuaEngine } from '../lua/engine.ts';
+import type { LuaEngine, Script } from '../lua/engine.ts';
 import { luaEngine } from '../lua/load.ts';
 import type { ScriptHost } from '../lua/redis-library.ts';
 import * as store from '../lua/script-store.ts';
 import { OK, RedisError, type Reply, status } from '../../../api/redis/reply.ts';
 import type { StoredScript } from '../state.ts';
 import { findServerCommand } from './server-in-scripts.ts';
-import { COST, costOfBytes } from '../work.ts';
+import { COST, costOfBytes, UNITS_PER_MS } from '../work.ts';
 
 /** The lookups of the command table, which cannot be imported because it contains these commands. */
-interface Table {
+export interface Table {
   readonly find: (release: number, args: readonly string[]) => Command | RedisError | null;
   readonly rowOf: (args: readonly string[]) => Command | undefined;
 }
 
-const { MODE } = store;
-/** Only the first two have an effect. The others concern stale replicas and Redis Cluster. */
-const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
+const { FLAGS, MODE } = store;
 
 // Scripts see which names these two lists have, so they are replicated behavior and do not follow the table of the port.
 
@@ -66,7 +65,8 @@ export function isReadOnlyScript(
   scriptOf: (sha: string) => StoredScript | null,
 ): boolean {
   if (script === undefined) return false;
-  if (script.isReadOnly) return true;
+  // Another server may have replaced a function, so its flags cannot decide this.
+  if (script.isReadOnly || script.isFunction) return script.isReadOnly;
   return script.hasText ? hasNoWritesFlag(given) : scriptOf(given.toLowerCase())?.mode === MODE.noWrites;
 }
 
@@ -90,10 +90,13 @@ function parseShebang(db: Database, text: string): { mode: string; source: strin
   return { mode, source: text.slice(end) };
 }
 
+export function checkLength({ length }: string): void {
+  const bytesMax = limits.redisScriptTextBytesMax;
+  if (length > bytesMax) fail(`a script of ${length} bytes exceeds the limit of ${bytesMax}`);
+}
+
 function shaOf(db: Database, text: string): string {
-  if (text.length > store.SCRIPT_BYTES_MAX) {
-    fail(`a script of ${text.length} bytes exceeds the limit of ${store.SCRIPT_BYTES_MAX}`);
-  }
+  checkLength(text);
   db.work.charge(COST.hash + costOfBytes(text.length));
   return store.sha1Of(text);
 }
@@ -101,23 +104,29 @@ function shaOf(db: Database, text: string): string {
 /** The share of a request's memory limit that compiled scripts can keep between requests. */
 const RETAINED_SHARE = 1 / 4;
 
-function engineOf({ work: { pulse, settings } }: Database): LuaEngine {
-  const engine = luaEngine(pulse, settings.redisScriptBytesMax);
+function engineOf({ work: { pulse, settings }, context }: Database): LuaEngine {
+  const engine = luaEngine(pulse, settings.redisScriptBytesMax, supports(context.release, 'functions'));
   engine.retainedBytesMax = RETAINED_SHARE * settings.redisRequestMemoryBytesMax;
   return engine;
 }
+
+/** See `LuaEngine.check`. */
+export const compile = (db: Database, script: Script): ReturnType<LuaEngine['check']> =>
+  engineOf(db).check(script, {
+    charge: (work) => db.work.charge(work),
+    setMemory: (bytes) => db.work.memory.setScript(bytes),
+    charged: db.work.scripts,
+  });
 
 /** Compiles a script that is not stored yet, and stores it. */
 function add(db: Database, sha: string, text: string, pool: store.Pool): StoredScript {
   db.work.charge(COST.hash + text.length);
   const { mode, source } = parseShebang(db, text);
   const script = { mode, pool, isUsed: false, digest: store.digestOf(source) };
-  engineOf(db).check(
-    { sha, digest: script.digest, source: () => source },
-    (work) => db.work.charge(work),
-    db.work.scripts,
-  );
+  compile(db, { sha, digest: script.digest, source: () => source });
   store.addScript(db, sha, source, script);
+  if (mode !== MODE.plain && supports(db.context.release, 'newerScripting'))
+    store.setShebang(db, sha, text.slice(0, -source.length));
   return script;
 }
 
@@ -129,18 +138,18 @@ function refuse(args: readonly string[], found: ReturnType<Table['find']>): neve
 }
 
 /** See `ScriptHost.isAllowed`. */
-function isAllowed(db: Database, command: Command | undefined, args: readonly string[]): boolean | null {
+function isAllowed(db: Database, row: Command | undefined, args: readonly string[]): boolean | null {
   const { permissions, release } = db.context;
+  const command = row !== undefined && supports(release, row.feature) ? row : undefined;
   const name = option(args[0]);
   if (db.databases > DEFAULT_DATABASES && command?.flags.has('all_databases') === true)
     db.work.charge(COST.element * db.databases);
   const isKnown =
-    command === undefined
-      ? NOT_IN_SCRIPTS.has(name) ||
-        OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
-        (name === 'bgsave' && supports(release, 'serverCommandsInScripts')) ||
-        (/^(sync|replconf|bgrewriteaof)$/.test(name) && supports(release, 'exactAclChecks'))
-      : supports(release, command.feature);
+    command !== undefined ||
+    NOT_IN_SCRIPTS.has(name) ||
+    OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
+    (name === 'bgsave' && supports(release, 'serverCommandsInScripts')) ||
+    (/^(sync|replconf|bgrewriteaof)$/.test(name) && supports(release, 'exactAclChecks'));
   return isKnown ? permissions === null || denialOf(permissions, db, command, args, release) === null : null;
 }
 
@@ -185,15 +194,19 @@ function hostOf(db: Database, { find, rowOf }: Table): ScriptHost {
     charged: db.work.scripts,
     usesCache: db.context.usesScriptCache !== false,
     seed: () => db.random.uint32(),
+    workSeconds: () => db.work.used / (1_000 * UNITS_PER_MS),
   };
+}
+
+export function keyCountOf(args: Args, message?: string): number {
+  const keyCount = integer(args[2], message);
+  if (keyCount > args.length - 3) fail(`Number of keys can't be greater than number of args`);
+  return keyCount < 0 ? fail(`Number of keys can't be negative`) : keyCount;
 }
 
 function evaluate(db: Database, args: Args, table: Table, hasText: boolean, isReadOnly: boolean): Reply {
   if (!hasText && args[1].length !== 40) throw noScript();
-  const keyCount = integer(args[2]);
-  if (keyCount > args.length - 3) fail(`Number of keys can't be greater than number of args`);
-  if (keyCount < 0) fail(`Number of keys can't be negative`);
-
+  const keyCount = keyCountOf(args);
   const sha = hasText ? shaOf(db, args[1]) : args[1].toLowerCase();
   let script = store.findScript(db, sha);
   const isLocal = db.context.isLocal === true;
@@ -204,28 +217,38 @@ function evaluate(db: Database, args: Args, table: Table, hasText: boolean, isRe
     if (isLocal) (db.scripts ??= []).push([KEEP, sha, args[1]]);
   } else if (!isLocal) store.markUsed(db, sha, script);
   else if (store.needsMark(db, script)) (db.scripts ??= []).push([KEEP, sha]);
-  if (isReadOnly && (script.mode === MODE.writes || script.mode === MODE.allowOom))
+  const code = { sha, digest: script.digest, source: () => store.sourceOf(db, sha) };
+  return runScript(db, table, code, script.mode, args, keyCount, isReadOnly);
+}
+
+/** Runs a script or a function in its `MODE`, with the arguments of EVAL or FCALL. */
+export function runScript(
+  db: Database,
+  table: Table,
+  script: Script,
+  mode: string,
+  args: Args,
+  keyCount: number,
+  isReadOnly: boolean,
+): Reply {
+  if (isReadOnly && (mode === MODE.writes || mode === MODE.allowOom))
     fail('Can not execute a script with write flag using *_ro command.');
+  if (mode === MODE.writes && supports(db.context.release, 'newerScripting')) db.requireMemory();
 
   const { index, resp, blocked } = db;
   db.isInScript = true;
-  db.isInReadOnlyScript = isReadOnly || isLocal || script.mode === MODE.noWrites;
-  db.quota.beginScript(
-    script.mode === MODE.plain ? null : script.mode === MODE.writes ? 'enforced' : 'waived',
-  );
-  const reply = engineOf(db).run(
-    { sha, digest: script.digest, source: () => store.sourceOf(db, sha) },
-    args.slice(3, 3 + keyCount),
-    args.slice(3 + keyCount),
-    hostOf(db, table),
-  );
-  db.isInScript = db.isInReadOnlyScript = false;
-  db.quota.endScript();
-  // SELECT lasts until the end of the script, and a blocking command returns at once.
-  db.index = index;
-  db.resp = resp;
-  db.blocked = blocked;
-  return reply;
+  db.isInReadOnlyScript = isReadOnly || db.context.isLocal === true || mode === MODE.noWrites;
+  db.quota.beginScript(mode === MODE.plain ? null : mode === MODE.writes ? 'enforced' : 'waived');
+  try {
+    return engineOf(db).run(script, args.slice(3, 3 + keyCount), args.slice(3 + keyCount), hostOf(db, table));
+  } finally {
+    db.isInScript = db.isInReadOnlyScript = false;
+    db.quota.endScript();
+    // SELECT lasts until the end of the script, and a blocking command returns at once.
+    db.index = index;
+    db.resp = resp;
+    db.blocked = blocked;
+  }
 }
 
 const noScript = (): RedisError => new RedisError('NOSCRIPT No matching script. Please use EVAL.');
@@ -236,6 +259,14 @@ function load(db: Database, [, , text]: Args): Reply {
   if (script === null) add(db, sha, text, store.LOADED);
   else if (script.pool === store.EVALUATED) store.moveToLoaded(db, sha, script);
   return sha;
+}
+
+function show(db: Database, [, , given]: Args): Reply {
+  const sha = given.toLowerCase();
+  const script = store.findScript(db, sha);
+  const text = script && store.textOfScript(db, sha, script);
+  if (text === null) throw noScript();
+  return text;
 }
 
 function flush(db: Database, args: Args): Reply {
@@ -257,6 +288,8 @@ const HELP = [
   '    Always fails: a script stops by itself at its work limit, and its writes are discarded.',
   'LOAD <script>',
   '    Store a script without running it, and return its SHA-1.',
+  'SHOW <sha1>',
+  '    Return the text of a stored script.',
   'HELP',
   '    Print this help.',
 ];
@@ -264,15 +297,24 @@ const HELP = [
 const EVAL_FLAGS = 'slow noscript stale any_key @scripting';
 
 /** See `isReadOnlyScript` for those that need no log. */
-function evalCommand(name: string, table: Table, script: NonNullable<Command['script']>): Command {
-  const { hasText, isReadOnly } = script;
+export function scriptCommand(
+  name: string,
+  script: NonNullable<Command['script']>,
+  run: Command['run'],
+): Command {
+  const { isReadOnly } = script;
   const flags = isReadOnly ? EVAL_FLAGS : (`${EVAL_FLAGS} fills_queue` as const);
   const keys = countedKeys(2, isReadOnly ? 'RO access' : 'RW access update');
-  return {
-    ...logged(name, -3, flags, keys, (db, args) => evaluate(db, args, table, hasText, isReadOnly)),
-    script,
-  };
+  return { ...logged(name, -3, flags, keys, run), script };
 }
+
+const evalCommand = (name: string, table: Table, script: NonNullable<Command['script']>): Command =>
+  scriptCommand(name, script, (db, args) => evaluate(db, args, table, script.hasText, script.isReadOnly));
+
+export const killCommand = (name: string): Command =>
+  read(name, 2, 'slow noscript allow_busy @scripting', NO_KEYS, () => {
+    throw new RedisError('NOTBUSY No scripts in execution right now.');
+  });
 
 export const scriptCommands = (table: Table): readonly Command[] => [
   evalCommand('eval', table, { hasText: true, isReadOnly: false }),
@@ -284,8 +326,9 @@ export const scriptCommands = (table: Table): readonly Command[] => [
   read('script|exists', -3, 'slow noscript @scripting', NO_KEYS, (db, args) =>
     args.slice(2).map((sha) => Number(store.findScript(db, sha.toLowerCase()) !== null)),
   ),
-  read('script|kill', 2, 'slow noscript allow_busy @scripting', NO_KEYS, () => {
-    throw new RedisError('NOTBUSY No scripts in execution right now.');
-  }),
-  read('script|help', 2, 'slow loading @scripting', NO_KEYS, () => HELP.map(status)),
+  killCommand('script|kill'),
+  read('script|help', 2, 'slow loading @scripting', NO_KEYS, (db) =>
+    (supports(db.context.release, 'newerScripting') ? HELP : HELP.toSpliced(-4, 2)).map(status),
+  ),
+  ...since('newerScripting', [read('script|show', 3, 'slow noscript stale @scripting', NO_KEYS, show)]),
 ];

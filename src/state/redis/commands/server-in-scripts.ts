@@ -2,7 +2,7 @@
 import { supports } from '../../../common/releases.ts';
 import type { RedisError, Reply } from '../../../api/redis/reply.ts';
 import { REDIS_PREFIX } from '../../../api/redis/request.ts';
-import { arityError, fail, option, type Args } from '../arguments.ts';
+import { arityError, fail, integer, option, type Args } from '../arguments.ts';
 import { hasArity, read, type Command } from '../command.ts';
 import type { Database } from '../database.ts';
 import { portRows, type PortCommandName } from '../port-commands.ts';
@@ -72,8 +72,20 @@ function info(db: Database, args: Args): Reply {
   return { type: 'verbatim', format: 'txt', text };
 }
 
+/** No replica has the writes of a running script yet, and a script cannot wait. */
+const wait =
+  (reply: Reply): Command['run'] =>
+  (_db, args) => {
+    for (const count of args.slice(1, -1)) integer(count);
+    return integer(args.at(-1), 'timeout is not an integer or out of range') < 0
+      ? fail('timeout is negative')
+      : reply;
+  };
+
 const implementations: Partial<Record<PortCommandName, Command['run']>> = {
   info,
+  wait: wait(0),
+  waitaof: wait([1, 0]),
   'pubsub|channels': channels(CHANNEL),
   'pubsub|shardchannels': channels(SHARD_CHANNEL),
   'pubsub|numsub': counts(CHANNEL),
@@ -92,6 +104,10 @@ const byName = new Map<string, Command>(
 export function findServerCommand(release: number, args: readonly string[]): Command | RedisError | null {
   const name = option(args[0]);
   const row = name.includes('|') ? undefined : (byName.get(name) ?? byName.get(`${name}|${option(args[1])}`));
-  if (row === undefined || !supports(release, 'serverCommandsInScripts')) return null;
+  if (
+    row === undefined ||
+    !supports(release, name.startsWith('wait') ? 'newerScripting' : 'serverCommandsInScripts')
+  )
+    return null;
   return hasArity(row, args) ? row : arityError(row.name);
 }

@@ -5,6 +5,7 @@
  */
 import { assert } from '../../../base/assert.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
+import type { FunctionInfo } from '../libraries.ts';
 import type { ChargedScripts } from '../work.ts';
 import { bitLibrary } from './bit.ts';
 import { defaultJsonSettings, type JsonSettings, pushCjson } from './cjson.ts';
@@ -12,6 +13,7 @@ import { cmsgpackLibrary } from './cmsgpack.ts';
 import { errorReply, popReply } from './conversions.ts';
 import { beforeNul, GLOBALS, type Library, Lua, NIL, TABLE } from './lua.ts';
 import { redisLibrary, type RedisState, type ScriptHost } from './redis-library.ts';
+import { runLibrary, setUpRegistration, type Loading } from './registration.ts';
 import { api, type Image, memoryFault } from './sandbox.ts';
 import { baseLibrary, mathLibrary, type RandomState, stringLibrary } from './standard-library.ts';
 import { structLibrary } from './struct.ts';
@@ -22,12 +24,13 @@ const INSTANCE_SHARE = 1 / 2;
 const REMOVED_GLOBALS = ['dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy'];
 const GC_COLLECT = 2;
 
-/** The stack of an image holds the error handler and the compiled script. */
+/** The stack of an image holds the error handler, and the compiled script or the callbacks of a library. */
 const HANDLER_INDEX = 1;
 
 export interface Script {
-  /** Names the script in errors. */
+  /** Names the script in errors. For a library, it is the function to call. */
   readonly sha: string;
+  readonly isLibrary?: true;
   /** Identifies the source in the cache. */
   readonly digest: string;
   /** Returns the Lua source. It is only called if the script is not cached. */
@@ -37,6 +40,8 @@ export interface Script {
 interface Compiled {
   readonly image: Image;
   readonly work: number;
+  /** What a library has registered. */
+  readonly functions: readonly FunctionInfo[];
 }
 
 interface Run extends RedisState, RandomState {
@@ -58,9 +63,12 @@ export class LuaEngine {
   #cacheBytes = 0;
   #newest: Compiled | null = null;
   #run: Run | null = null;
+  #loading: Loading | null = null;
+  readonly #hasFunctions: boolean;
 
-  /** `cacheBytesMax` affects the charged work, so it must be the same on all servers. */
-  constructor(wasm: Uint8Array, cacheBytesMax = CACHE_BYTES_MAX) {
+  /** `cacheBytesMax` affects the charged work, so it must be the same on all servers. Without `hasFunctions`, the memory is that of release 5. */
+  constructor(wasm: Uint8Array, cacheBytesMax = CACHE_BYTES_MAX, hasFunctions = true) {
+    this.#hasFunctions = hasFunctions;
     this.#cacheBytesMax = cacheBytesMax;
     this.#wasm = wasm;
     this.#instance = this.#instantiate();
@@ -75,10 +83,15 @@ export class LuaEngine {
     return new Lua(this.#wasm, (lua) => this.#setUp(lua));
   }
 
-  /** Compiles a new script, and charges all of the work. Throws a `RedisError` if the script is invalid. */
-  check(script: Script, charge: (work: number) => void, charged: ChargedScripts): void {
+  /** Compiles a new script, and charges all of the work. Returns the functions of a library. Throws a `RedisError` if it is invalid. */
+  check(
+    script: Script,
+    { charge, charged, setMemory }: Pick<ScriptHost, 'charge' | 'charged' | 'setMemory'>,
+  ): readonly FunctionInfo[] {
     // Even if it is cached, so that the work limit is reached at the same point on every server.
-    this.#keep(script, this.#compile(script, charge), charged);
+    const compiled = this.#compile(script, charge, setMemory);
+    this.#keep(script, compiled, charged);
+    return compiled.functions;
   }
 
   /**
@@ -93,8 +106,13 @@ export class LuaEngine {
     try {
       return lua.run(compiled.image, host.charge, () => {
         lua.reportMemoryTo(host.setMemory);
-        this.#setArguments(keys, args);
-        if (lua.do(api.lua_pcall, 0, 1, HANDLER_INDEX) === 0) return popReply(lua, run.resp);
+        if (script.isLibrary) {
+          lua.pushField(script.sha);
+          lua.pushStrings(keys);
+          lua.pushStrings(args);
+        } else this.#setArguments(keys, args);
+        if (lua.do(api.lua_pcall, script.isLibrary ? 2 : 0, 1, HANDLER_INDEX) === 0)
+          return popReply(lua, run.resp);
         if (run.failure === null) {
           const message = beforeNul(lua.stringOrNull(-1) ?? 'execution failure').slice(0, 100);
           return errorReply(`ERR Error running script ${script.sha}, ${message}`);
@@ -124,7 +142,8 @@ export class LuaEngine {
     return compiled;
   }
 
-  #compile(script: Script, charge: (work: number) => void): Compiled {
+  /** The image of a library is taken after its code has run, so each call finds its local variables as they were then. */
+  #compile(script: Script, charge: (work: number) => void, setMemory?: ScriptHost['setMemory']): Compiled {
     const lua = this.#lua();
     const source = script.source();
     let work = 0;
@@ -132,13 +151,29 @@ export class LuaEngine {
       work += spent;
       charge(spent);
     };
+    const functions: FunctionInfo[] = [];
     const image = lua.run(lua.baseImage, count, () => {
-      if (!lua.compile(source, '@user_script')) return beforeNul(lua.stringOrNull(-1) ?? '');
+      if (!lua.compile(source, script.isLibrary ? '@user_function' : '@user_script'))
+        return `compiling ${script.isLibrary ? 'function' : 'script (new function)'}: ${beforeNul(lua.stringOrNull(-1) ?? '')}`;
+      if (script.isLibrary) {
+        if (setMemory !== undefined) lua.reportMemoryTo(setMemory);
+        const failure = this.#register(lua, functions);
+        if (failure !== null) return `registering functions: ${failure}`;
+      }
       lua.do(api.lua_gc, GC_COLLECT, 0);
       return lua.capture();
     });
-    if (typeof image === 'string') throw errorReply(`ERR Error compiling script (new function): ${image}`);
-    return { image, work };
+    if (typeof image === 'string') throw errorReply(`ERR Error ${image}`);
+    return { image, work, functions };
+  }
+
+  #register(lua: Lua, functions: FunctionInfo[]): string | null {
+    this.#loading = { functions, bytes: 0 };
+    try {
+      return runLibrary(lua);
+    } finally {
+      this.#loading = null;
+    }
   }
 
   /** Caches a script that was just charged. The charged scripts are the newest ones and fit, so none is evicted. */
@@ -204,6 +239,7 @@ export class LuaEngine {
       struct: structLibrary,
       cmsgpack: cmsgpackLibrary,
       redis: redisLibrary(current),
+      ...(this.#hasFunctions && { os: { clock: () => (lua.pushNumber(current().host.workSeconds()), 1) } }),
     };
     for (const [name, library] of Object.entries(libraries)) {
       if (lua.pushField(name) === NIL) {
@@ -220,14 +256,17 @@ export class LuaEngine {
     lua.freeze();
     lua.setField('cjson');
 
-    lua.pushTable();
-    lua.setFields({ __index: refuseGlobal });
-    lua.freeze();
-    lua.do(api.lua_setmetatable, -2);
+    refuseMissingFields(lua);
     lua.pushString('');
     lua.do(api.lua_getmetatable, -1);
     lua.freeze();
     lua.do(api.lua_settop, HANDLER_INDEX);
+    if (!this.#hasFunctions) return;
+    const protect = (): void => {
+      refuseMissingFields(lua);
+      lua.freeze();
+    };
+    setUpRegistration(lua, redisLibrary(current), () => this.#loading, protect);
   }
 
   /** The handler of uncaught errors. It runs before the stack unwinds, and so can find the position. */
@@ -250,6 +289,14 @@ export class LuaEngine {
     this.#current().failure = { message: beforeNul(message), position };
     return 1;
   }
+}
+
+/** Applies to the table on top of the stack. */
+function refuseMissingFields(lua: Lua): void {
+  lua.pushTable();
+  lua.setFields({ __index: refuseGlobal });
+  lua.freeze();
+  lua.do(api.lua_setmetatable, -2);
 }
 
 function refuseGlobal(lua: Lua): number {

@@ -26,6 +26,8 @@ const TYPE_NAMES = [
 
 /** The pseudo-index of the table of globals. Only functions that call into Lua accept it. */
 export const GLOBALS = -10_002;
+/** The same for the registry, a table that Lua code cannot reach. */
+export const REGISTRY = -10_000;
 const HOST_FUNCTION_WORK = 10;
 
 /** Offsets in Lua's structures, in bytes. */

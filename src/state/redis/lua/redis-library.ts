@@ -24,6 +24,8 @@ export interface ScriptHost {
   readonly usesCache: boolean;
   /** Returns the seed of `math.random`, which must be the same on every server. */
   seed(): number;
+  /** Returns the work of the request so far in seconds, which stands in for processor time. */
+  workSeconds(): number;
 }
 
 export interface RedisState {
@@ -32,7 +34,7 @@ export interface RedisState {
   resp: RespVersion;
 }
 
-function fail(lua: Lua, message: string): never {
+export function fail(lua: Lua, message: string): never {
   pushError(lua, `ERR ${message}`);
   lua.raise();
 }

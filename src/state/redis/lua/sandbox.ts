@@ -42,7 +42,7 @@ const EXPORTED = [
   'lua_createtable', 'lua_error', 'lua_gc', 'lua_getinfo', 'lua_getmetatable', 'lua_getstack', 'lua_gettable',
   'lua_insert', 'lua_isnumber', 'lua_next', 'lua_pcall', 'lua_pushboolean', 'lua_pushcclosure',
   'lua_pushlightuserdata', 'lua_pushlstring', 'lua_pushnil', 'lua_pushnumber', 'lua_pushvalue', 'lua_rawget',
-  'lua_rawgeti', 'lua_rawset', 'lua_rawseti', 'lua_setmetatable', 'lua_settop', 'lua_tolstring', 'lua_tonumber',
+  'lua_rawgeti', 'lua_rawset', 'lua_rawseti', 'lua_setfenv', 'lua_setmetatable', 'lua_settop', 'lua_tolstring', 'lua_tonumber',
 ] as const;
 
 /** The first argument of `Sandbox.call`. */

@@ -3,6 +3,7 @@
  *
  * - `script/<sha>`: a letter for the mode, one for the pool, `+` or `-` for recent use, and the SHA-256 of the text.
  * - `script-source/<sha>`: the Lua source.
+ * - `script-shebang/<sha>`: the text before that, if there is any. From release 6.
  * - `script-pool/<pool>`: `<sha>:<bytes>` for each script of the pool, oldest first, separated by spaces.
  *
  * A full pool evicts by the second-chance algorithm. That approximates LRU, and a script that runs again and
@@ -26,10 +27,11 @@ export type Pool = keyof typeof POOLS;
 export const EVALUATED: Pool = 'e';
 export const LOADED: Pool = 'l';
 
-export const SCRIPT_BYTES_MAX = 2 * MIB;
-
 /** Whether a script has no shebang line, or one that allows writes, or one with the flag `no-writes` or `allow-oom`. */
 export const MODE = { plain: 'p', writes: 'w', noWrites: 'r', allowOom: 'o' } as const;
+
+/** Only the first two have an effect. The others concern stale replicas and Redis Cluster. */
+export const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'];
 
 export const sha1Of = (text: string): string => createHash('sha1').update(bytesOf(text)).digest('hex');
 
@@ -63,6 +65,16 @@ function decodeScript(rows: Pick<Database, 'row'>, sha: string): StoredScript | 
 
 /** Charges nothing, because a server reads the source only if it has not cached the compiled script. */
 export const sourceOf = (db: Database, sha: string): string => db.row(`script-source/${sha}`) ?? '';
+
+export function setShebang(db: Database, sha: string, shebang: string): void {
+  setRow(db, `script-shebang/${sha}`, shebang);
+}
+
+/** The whole text of a stored script. Null if an earlier release has stored it without its shebang line. */
+export function textOfScript(db: Database, sha: string, { mode }: StoredScript): string | null {
+  const shebang = mode === MODE.plain ? '' : db.row(`script-shebang/${sha}`);
+  return shebang === undefined ? null : shebang + sourceOf(db, sha);
+}
 
 function putScript(db: Database, sha: string, { mode, pool, isUsed, digest }: StoredScript): void {
   setRow(db, `script/${sha}`, `${mode}${pool}${isUsed ? '+' : '-'}${digest}`);
@@ -109,6 +121,8 @@ function remove(db: Database, entry: string): void {
   db.work.charge(costOfBytes(sizeOf(entry) || 0));
   setRow(db, `script/${shaOf(entry)}`, undefined);
   setRow(db, `script-source/${shaOf(entry)}`, undefined);
+  const shebang = `script-shebang/${shaOf(entry)}`;
+  if (db.row(shebang) !== undefined) setRow(db, shebang, undefined);
 }
 
 /** Stores a script that is not stored yet, and evicts others of its pool to make space. */

@@ -92,7 +92,7 @@ export class GeneratedRedisClients {
     const commands = drawn.filter(
       (args) =>
         args.join().length <= COMMAND_BYTES_MAX &&
-        (this.#setting.world.redisScripts || !/^(eval|script)/i.test(args[0] ?? '')),
+        (this.#setting.world.redisScripts || !/^(eval|script|fcall|function)/i.test(args[0] ?? '')),
     );
     return prng.chance(0.3) ? [['multi'], ...commands, ['exec']] : commands;
   }

@@ -1,6 +1,7 @@
 /** The data of the size test, and the commands that run on it, grouped by the complexity that Redis documents. */
 import { createHash } from 'node:crypto';
 import type { CollectionType } from '#dist/api/collections/commands.js';
+import { encodeLibraries } from '#dist/api/redis/rdb/payload.js';
 import { payloadOfRows } from '../../../support/rdb.ts';
 import type { Args } from '../endpoints.ts';
 
@@ -19,6 +20,8 @@ export interface Fixture {
 
 const MIB = 1024 * 1024;
 const SCRIPT = "return redis.call('llen',KEYS[1])";
+const LIBRARY = `#!lua name=lists
+redis.register_function{function_name = 'length', flags = {'no-writes'}, callback = function(KEYS) ${SCRIPT} end}`;
 const READER =
   "local n = 0 for _, key in ipairs(redis.call('keys', '*')) do n = n + #redis.call('get', key) end return n";
 
@@ -43,6 +46,8 @@ export function argsOf(line: string, size: number): Args {
     script: SCRIPT,
     sha,
     reader: READER,
+    library: LIBRARY,
+    libraries: encodeLibraries([LIBRARY]),
   };
   return line
     .split(' ')
@@ -83,7 +88,9 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
       LPUSH k x; LPUSHX k x; RPUSH k x; RPUSHX k x; LPOP k; RPOP k 10; BLPOP k 1; BRPOP k 1; LMPOP 1 k LEFT; BLMPOP 1 1 k RIGHT
       LMOVE k k LEFT RIGHT; RPOPLPUSH k k; BLMOVE k k LEFT RIGHT 1; BRPOPLPUSH k k 1; LLEN k; LINDEX k $h; LSET k 1 x; LRANGE k 0 99
       SORT_RO k BY nothing LIMIT $h 10; TYPE k; MEMORY USAGE k; EXPIRE k 100000; PERSIST k
-      SCRIPT LOAD $script; SCRIPT EXISTS $sha; EVAL $script 1 k; EVAL_RO $script 1 k; EVALSHA $sha 1 k; EVALSHA_RO $sha 1 k
+      FUNCTION LOAD $library; FCALL length 1 k; FCALL_RO length 1 k; FUNCTION LIST; FUNCTION STATS; FUNCTION DUMP; FUNCTION KILL
+      FUNCTION DELETE lists; FUNCTION RESTORE $libraries; FUNCTION FLUSH
+      SCRIPT LOAD $script; SCRIPT SHOW $sha; SCRIPT EXISTS $sha; EVAL $script 1 k; EVAL_RO $script 1 k; EVALSHA $sha 1 k; EVALSHA_RO $sha 1 k
       SCRIPT FLUSH; SCRIPT HELP; SCRIPT KILL; LTRIM k 100 199; RENAME k out; UNLINK k`),
     linear: lines(`
       DUMP k; RESTORE out 0 $list; LRANGE k 0 -1; LPOS k missing; LINSERT k AFTER $e x; LREM k 0 x; LREM k -1 $e; COPY k out; SORT k ALPHA DESC STORE out
@@ -236,4 +243,5 @@ export const fixtures: Readonly<Record<string, Fixture>> = {
 export const UNORDERED = /^(HGETALL|HKEYS|HVALS|SMEMBERS|SINTER|SUNION|SDIFF|KEYS) /;
 
 /** Commands whose replies depend on chance, the time or the implementation. Only their types are compared. */
-export const UNCOMPARED = /^(.?SCAN|.?RAND\w+|SPOP|DUMP|P?TTL|TIME|MEMORY|XINFO|SCRIPT (HELP|KILL))\b/;
+export const UNCOMPARED =
+  /^(.?SCAN|.?RAND\w+|SPOP|DUMP|P?TTL|TIME|MEMORY|XINFO|SCRIPT (HELP|KILL)|FUNCTION (DUMP|KILL))\b/;

@@ -1,7 +1,7 @@
 /** Collects the Redis keys that a state machine changes, whatever the cause, with the old versions of their records and pages. */
 import { REDIS_PREFIX } from '../../../../api/redis/request.ts';
 import type { KeyRange } from '../../../../api/transaction.ts';
-import { redisKeyOf, type RedisKey } from '../../../../api/collections/commands.ts';
+import { redisKeyOf, type Commands, type RedisKey } from '../../../../api/collections/commands.ts';
 import type { StateKey } from '../../../../replication/store/store.ts';
 import type { ChangeFeed } from '../../../../state/machine/change-feed.ts';
 import {
@@ -16,6 +16,7 @@ import {
 } from '../../../../state/format/records.ts';
 import type { KvStateMachine } from '../../../../state/machine/machine.ts';
 import { prefixRange } from '../../../../state/format/namespaces.ts';
+import type { Catalog } from '../../../../state/redis/libraries.ts';
 import { wholeOf } from '../../../../state/format/stand-in.ts';
 
 /** The size above which changes cannot be one transaction. By default, Redis closes a connection that has queued 1 GB. */
@@ -54,12 +55,15 @@ export class ChangeTracker {
   hasWrites = false;
   readonly #isExported: (key: RedisKey) => boolean;
   #bytes = 0;
+  /** The function libraries before the batch. */
+  #catalog: Catalog;
   /** The keys from this one on still have expiry times from before the clock moved. */
   #retimeFrom: string | null = null;
 
   constructor(machine: KvStateMachine, isExported: (key: RedisKey) => boolean) {
     this.machine = machine;
     this.#isExported = isExported;
+    this.#catalog = machine.redis.libraries.catalog;
     this.feed = machine.openChangeFeed(REDIS_PREFIX, {
       beforeRecordWrite: (key, record) => this.#beforeRecordWrite(key, record),
       beforePageWrite: (key, page) => this.#beforePageWrite(key, page),
@@ -80,11 +84,21 @@ export class ChangeTracker {
     return this.#retimeFrom !== null;
   }
 
+  /** Changed libraries are deleted first, because a function may have moved between them. */
+  get libraryCommands(): Commands {
+    const { catalog } = this.machine.redis.libraries;
+    return [
+      ...this.#catalog.notIn(catalog).map(({ name }) => ['FUNCTION', 'DELETE', name]),
+      ...catalog.notIn(this.#catalog).map(({ code }) => ['FUNCTION', 'LOAD', 'REPLACE', code]),
+    ];
+  }
+
   /** Completes a batch with the keys that have changed without a write to their records. Call this between log entries. */
   finish(): void {
     const { deletedRanges, leasedKeys, hasClockMoved } = this.feed.takeIndirectChanges();
     for (const range of deletedRanges) this.#addRange(range);
     for (const key of leasedKeys) if (this.#add(key)) this.hasWrites = true;
+    if (this.libraryCommands.length > 0) this.hasWrites = true;
     if (hasClockMoved) this.#retimeFrom = REDIS_PREFIX;
     this.#retime();
   }
@@ -93,6 +107,7 @@ export class ChangeTracker {
   clear(): void {
     this.keys.clear();
     this.pages.clear();
+    this.#catalog = this.machine.redis.libraries.catalog;
     this.#bytes = 0;
     this.hasWrites = false;
   }

@@ -15,6 +15,15 @@ export const lastSave = ({ setup }: RedisClient): number =>
   setup.cluster.snapshots?.lastSaveS ?? Math.floor(setup.clock.wallMs() / 1_000);
 
 /** `view` is null while a restore is incomplete. */
+function scriptInfo({ redisScriptCounts: counts }: ReadView): Fields {
+  const { scripts, functions, libraries } = counts;
+  return {
+    number_of_cached_scripts: scripts,
+    number_of_functions: functions,
+    number_of_libraries: libraries,
+  };
+}
+
 const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | null) => Fields>> = {
   Server({ setup: { cluster, clock }, isGuest }) {
     const mode = cluster.mode === 'sentinel' ? 'sentinel' : 'standalone';
@@ -26,8 +35,8 @@ const sections: Readonly<Record<string, (client: RedisClient, view: ReadView | n
   },
   Clients: clientsInfo,
   Memory: (client, view) => ({
-    ...(view !== null && { number_of_cached_scripts: view.redisScriptCount }),
-    ...{ number_of_functions: 0, number_of_libraries: 0, active_defrag_running: 0 },
+    ...(view !== null && scriptInfo(view)),
+    ...{ active_defrag_running: 0 },
     ...maxmemoryInfo(client, view),
   }),
   Persistence: (client, view) => ({

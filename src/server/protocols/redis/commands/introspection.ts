@@ -11,7 +11,6 @@ import { keyFlags, keySpecs } from './key-specs.ts';
 const reasons = new Map(
   Object.entries({
     'modules are not supported': 'module',
-    'functions are not supported: use EVAL': 'function fcall fcall_ro',
     'kvraft manages replication itself': 'replicaof slaveof psync',
     'it tests the internals of Redis': 'pfdebug pfselftest',
     'use DUMP and RESTORE, or kvraft export redis': 'restore-asking migrate',

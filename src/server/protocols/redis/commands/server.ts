@@ -109,10 +109,8 @@ export const serverHandlers = {
   // Every server accepts reads and writes.
   readonly: () => OK,
   readwrite: () => OK,
-  // There are never any modules or functions.
+  // There are never any modules.
   'module|list': () => [],
-  'function|list': () => [],
-  'function|flush': () => OK,
   // The garbage collector returns free memory to the system by itself.
   'memory|purge': () => OK,
   wait: (client, args) => invalidWait(args) ?? replicas(client),

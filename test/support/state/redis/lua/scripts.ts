@@ -32,6 +32,7 @@ export function outcomeOf(
     charged,
     usesCache: true,
     seed: () => 1,
+    workSeconds: () => 0,
   };
   const script = { sha: sha1Of(source), digest: digestOf(source), source: () => source };
   try {
