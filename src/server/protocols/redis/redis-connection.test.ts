@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FailureLog } from '../../../common/failure-log.ts';
 import { Redis } from 'ioredis';
 import { limits } from '../../../common/limits.ts';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
@@ -301,11 +302,10 @@ test("a write at maxmemory fails with Redis's text, unless another quota can be 
   );
 });
 
-test('CONFIG SET keeps a tuning parameter for CONFIG GET, and the status names one whose lack of effect is visible', async (t) => {
-  const { open, cluster } = await redisStage(t);
-  const [redis, client] = [await open(), await cluster.client()];
-  const ignored = async (): Promise<unknown> =>
-    ((await client.status()) as { ignoredSettings?: string[] }).ignoredSettings;
+test('CONFIG SET keeps a tuning parameter for CONFIG GET, and reports one whose lack of effect is visible', async (t) => {
+  const ignoring = t.mock.method(FailureLog.prototype, 'ignoring');
+  const redis = await (await redisStage(t)).open();
+  const ignored = (): unknown => (ignoring.mock.calls[0]?.this as FailureLog).ignored;
   await redis.expect(
     ['CONFIG SET hz 50 nosuch 1', /^-ERR/],
     ['CONFIG GET hz', '*0'],
@@ -313,9 +313,9 @@ test('CONFIG SET keeps a tuning parameter for CONFIG GET, and the status names o
     ['CONFIG GET hz appendfsync lua-time-limit', '*4 $2 hz $2 20 $11 appendfsync $6 always'],
   );
   const script = 'ignoring CONFIG SET lua-time-limit: kvraft has no such setting';
-  assert.deepEqual(await ignored(), ["ignoring CONFIG SET appendfsync: its value stays 'always'", script]);
+  assert.deepEqual(ignored(), ["ignoring CONFIG SET appendfsync: its value stays 'always'", script]);
   await redis.expect(['CONFIG SET appendfsync always', '+OK']);
-  assert.deepEqual(await ignored(), [script]);
+  assert.deepEqual(ignored(), [script]);
 });
 
 test('the commands that only tune Redis succeed', async (t) => {
