@@ -3,7 +3,6 @@
  * hashes of their digests, with one salt.
  */
 import { randomBytes } from 'node:crypto';
-import { isDeepStrictEqual } from 'node:util';
 import {
   excessOf,
   isAccessName,
@@ -167,10 +166,8 @@ export function changeOf(
   const keepsPassword = password === null || identityOf(password) === identityOf(old?.password ?? null);
   const isCurrent =
     keepsPassword &&
-    isDeepStrictEqual(
-      [old?.roles, old?.isOff !== true, onlyRulesOf(access, ruleRoleOf(name))],
-      [roles, isOn, rules],
-    );
+    JSON.stringify([old?.roles, old?.isOff !== true, onlyRulesOf(access, ruleRoleOf(name))]) ===
+      JSON.stringify([roles, isOn, rules]);
   if (isCurrent) return null;
   return { action: 'set-user', user: name, roles, isOff: !isOn, rules, ...(!keepsPassword && { password }) };
 }
