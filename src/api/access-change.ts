@@ -25,8 +25,9 @@ export interface Grants {
   /** Administrative Redis commands that the role's users can run as an administrator would, unless a role denies them. From release 6. */
   readonly allow?: readonly string[];
   /**
-   * The role's users must call these Redis commands by other names, on a Redis port and in scripts. The names are lower-case byte strings.
-   * They serve as secrets, so no listing has them, and a change that omits them keeps them. From release 6.
+   * The role's users must call these Redis commands by other names, on a Redis port and in scripts. The names are lower-case byte strings,
+   * and an empty one leaves the command without a name. They serve as secrets, so no listing has them, and a change that omits them
+   * keeps them. From release 6.
    */
   readonly rename?: readonly (readonly [command: string, name: string])[];
   /** Redis's ACL rules for keys, channels and commands, as byte strings. See `isRule`. From release 6. */

@@ -35,6 +35,12 @@ export class CommandRules {
     return this.#verdictOf(command) !== false;
   }
 
+  /** The only first arguments with which a command is allowed, or null if it is allowed with any. */
+  firstArgumentsOf(command: string): readonly string[] | null {
+    const verdict = this.#verdictOf(command);
+    return verdict === true ? null : verdict === false ? [] : [...verdict];
+  }
+
   #verdictOf(command: string): Verdict {
     const known = this.#verdicts.get(command);
     if (known !== undefined) return known;

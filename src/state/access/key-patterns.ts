@@ -68,8 +68,14 @@ export class KeyPatterns {
   readonly isOneWay: boolean;
   readonly #sets: Readonly<Record<KeyNeed, PatternSet>>;
   readonly #databases: () => number;
+  readonly #only: ReadonlySet<number> | null;
 
-  constructor(patterns: ReadonlyMap<string, PatternRight>, databases: () => number) {
+  /** With `only`, the patterns apply in no other databases than these. */
+  constructor(
+    patterns: ReadonlyMap<string, PatternRight>,
+    databases: () => number,
+    only: ReadonlySet<number> | null = null,
+  ) {
     const setOf = (need: KeyNeed): PatternSet =>
       new PatternSet(
         [...patterns].flatMap(([pattern, right]) =>
@@ -80,6 +86,7 @@ export class KeyPatterns {
     this.isOneWay = [...patterns.values()].some((right) => right !== 'both');
     this.#sets = { any: setOf('any'), read: setOf('read'), write: setOf('write'), both: setOf('both') };
     this.#databases = databases;
+    this.#only = only;
   }
 
   hasAny(need: KeyNeed): boolean {
@@ -88,7 +95,7 @@ export class KeyPatterns {
 
   /** `key` is a key of the store. */
   has(need: KeyNeed, key: string): boolean {
-    const database = databaseOf(key, this.#databases());
+    const database = this.#databaseOf(key);
     return database !== null && this.#sets[need].has(key.slice(databasePrefix(database).length));
   }
 
@@ -109,7 +116,10 @@ export class KeyPatterns {
     const prefixes =
       only === null
         ? databasePrefixes(this.#databases())
-            .filter((prefix) => intersectionOf(rangeOf(prefix), range) !== null)
+            .filter(
+              (prefix, database) =>
+                this.#only?.has(database) !== false && intersectionOf(rangeOf(prefix), range) !== null,
+            )
             .sort()
         : [only];
     const parts =
@@ -124,9 +134,15 @@ export class KeyPatterns {
     return partsWithin(parts, range);
   }
 
+  /** Null for a key outside the databases in which the patterns apply. */
+  #databaseOf(key: string): number | null {
+    const database = databaseOf(key, this.#databases());
+    return database === null || this.#only?.has(database) === false ? null : database;
+  }
+
   /** The prefix of the database that contains the whole range, or null. */
   #prefixAround(range: KeyRange): string | null {
-    const database = databaseOf(range.start, this.#databases());
+    const database = this.#databaseOf(range.start);
     const prefix = database === null ? null : databasePrefix(database);
     return prefix !== null && includesRange(rangeOf(prefix), range) ? prefix : null;
   }

@@ -14,8 +14,8 @@ export interface RedisFacts {
   readonly describe: DescribeCommand;
 }
 
-/** Outside Redis commands, a key pattern applies only if the rules allow the commands that could do the same. */
-const EQUIVALENTS = { read: ['get', 'scan'], write: ['set', 'del'] } as const;
+/** Outside Redis commands, a key pattern applies only if the rules allow the commands that could do the same. Deleting a range lists its keys. */
+const EQUIVALENTS = { read: ['get', 'scan'], write: ['set', 'del', 'scan'] } as const;
 
 /**
  * A user's permissions: key ranges, and Redis's ACL rules. A permission on all keys also covers resources that are not keys. Redis
@@ -43,6 +43,8 @@ export class Permissions {
   readonly #ranges: Readonly<Record<PermissionLevel, readonly KeyRange[]>>;
   /** One for each role that has such rules. */
   readonly #commandRules: readonly CommandRules[];
+  /** The databases that the rules let a Redis client reach, or null for all. */
+  readonly #selectable: ReadonlySet<number> | null;
   readonly #keys: KeyPatterns | null;
   /** The key patterns, as far as they apply outside Redis commands. */
   readonly #plainKeys: Readonly<Record<PermissionLevel, KeyPatterns | null>>;
@@ -68,11 +70,16 @@ export class Permissions {
     this.deniesAny = denied.length > 0 || this.#commandRules.some(({ allowsAll }) => !allowsAll);
     this.patternRules = rules.filter((rule) => !isCommandRule(rule));
     const patterns = keyPatternsIn(this.mayAll('read') && this.mayAll('write') ? [] : rules);
-    const keys =
-      facts === undefined || patterns.size === 0 ? null : new KeyPatterns(patterns, facts.databases);
+    const keysIn = (databases: ReadonlySet<number> | null): KeyPatterns | null =>
+      facts === undefined || patterns.size === 0
+        ? null
+        : new KeyPatterns(patterns, facts.databases, databases);
+    this.#selectable = selectableBy(this.#commandRules);
+    const keys = keysIn(null);
+    const selectableKeys = this.#selectable === null ? keys : keysIn(this.#selectable);
     const plain = (right: 'read' | 'write'): KeyPatterns | null =>
       this.#commandRules.every((own) => EQUIVALENTS[right].every((command) => own.allows(command)))
-        ? keys
+        ? selectableKeys
         : null;
     this.#keys = keys;
     this.#plainKeys = { read: plain('read'), write: plain('write'), manage: null };
@@ -124,7 +131,17 @@ export class Permissions {
     const parts = JSON.stringify(ranges.flatMap((range) => this.rangesIn('read', range)));
     if (!this.hasKeyPatterns) return parts;
     const rules = this.patternRules.filter((rule) => !rule.startsWith('&'));
-    return JSON.stringify([parts, rules, this.#plainKeys.read !== null]);
+    return JSON.stringify([
+      parts,
+      rules,
+      this.#plainKeys.read !== null,
+      this.#selectable && [...this.#selectable],
+    ]);
+  }
+
+  /** Whether the rules let a request name this database. On other protocols than Redis's, it does so without SELECT. */
+  maySelect(database: number): boolean {
+    return this.#selectable?.has(database) !== false;
   }
 
   /** Whether a Redis command can use a key of the store, or the key of a channel. A range must grant `right`, and a pattern `need`. */
@@ -207,12 +224,20 @@ function rangesOf(all: readonly Grants[]): Record<PermissionLevel, readonly KeyR
   };
 }
 
+/** A connection starts in database 0. */
+function selectableBy(all: readonly CommandRules[]): Set<number> | null {
+  const indexes = all.map((rules) => rules.firstArgumentsOf('select')).find((each) => each !== null);
+  if (indexes === undefined) return null;
+  const isAllowed = (index: number): boolean => all.every((rules) => rules.allows('select', String(index)));
+  return new Set([0, ...indexes.map(Number).filter(isAllowed)]);
+}
+
 function namesOf(all: readonly Grants[]): Map<string, string | null> | null {
   const renamed = all.flatMap(({ rename = [] }) => rename);
   if (renamed.length === 0) return null;
   return new Map<string, string | null>([
     ...renamed.map(([command]) => [command, null] as const),
-    ...renamed.map(([command, name]) => [name, command] as const),
+    ...renamed.flatMap(([command, name]) => (name === '' ? [] : [[name, command] as const])),
   ]);
 }
 

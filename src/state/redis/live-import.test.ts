@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { AccessChange } from '../../api/access-change.ts';
 import { heldAt } from '#test/support/state/backup/backup.js';
 import { checkSaved, run, setClock } from '#test/support/state/kv.js';
 import { assertError, EPOCH_MS, Redis, type Parsed } from '#test/support/state/redis/redis.js';
@@ -121,6 +122,20 @@ test('an import requires permissions on its databases, and cluster version 4', (
   for (const line of ['import|begin b 0', 'import|apply a x', 'import|end a'])
     assertError(redis.block([line]), /^NOPERM/);
   assertError((new Redis({}, 3).block(['import|begin a 0']) as Parsed[])[0], /unknown command/);
+});
+
+test('key patterns allow an import only together with FLUSHDB', () => {
+  const redis = following();
+  const change = (change: AccessChange): unknown => redis.client.do(1, { op: 'access', change });
+  change({ action: 'set-user', user: 'root', roles: ['admin'] });
+  change({ action: 'set-user', user: 'u', roles: ['redis-acl/u'], rules: ['~*', '+@all', '-@dangerous'] });
+  change({ action: 'set-user', user: 'v', roles: ['redis-acl/v'], rules: ['~*', '+@all'] });
+  change({ action: 'switch', on: true });
+  redis.user = 'u';
+  for (const line of ['import|begin b 0', 'import|apply a x', 'import|end a'])
+    assertError(redis.block([line]), /^NOPERM/);
+  redis.user = 'v';
+  assert.deepEqual(redis.block(['import|end a']), ['OK']);
 });
 
 test('PFCOUNT works during an import, and only the importer stores the count', () => {

@@ -213,7 +213,11 @@ export class LiveImport {
 const distinct = (databases: readonly number[]): number[] => [...new Set(databases)].sort((a, b) => a - b);
 
 function requireAccess(db: Database, databases: readonly number[]): void {
-  if (db.context.permissions === null && db.accesses === null) return;
+  const { permissions } = db.context;
+  if (permissions === null && db.accesses === null) return;
+  // Redis has no imports. One takes whole databases away from their clients, as a flush does.
+  if (permissions?.hasKeyPatterns === true && permissions.denies('flushdb'))
+    throw db.deniedCommand('flushdb', 'write');
   for (const database of databases)
     for (const right of ['read', 'write'] as const) db.within(database, () => db.requireAll(right));
 }

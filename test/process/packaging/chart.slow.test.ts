@@ -102,6 +102,15 @@ describe('the Helm chart', { skip: whyWithout('helm') }, () => {
     }
   });
 
+  test('a role keeps its Redis commands and rules', async () => {
+    const shop = { deny: ['keys'], allow: ['latency'], rules: ['%R~*:totals', '&news', '+@read', '-scan'] };
+    const values = valueArguments({ auth: { ...auth, roles: { shop } } });
+    const text = await helm(['template', 'db', chart, '--show-only=templates/users.yaml', ...values]);
+    const { data } = parse(text) as { data: { 'users.json': string } };
+    const { roles } = JSON.parse(data['users.json']) as { roles: object[] };
+    assert.deepEqual(roles, [{ name: 'shop', read: [], write: [], ...shop }]);
+  });
+
   test('is the source of the plain manifests', () => {
     const script = join(root, 'scripts', 'manifests.mjs');
     execFileSync(process.execPath, [script, '--check', '--helm', programFile('helm')]);

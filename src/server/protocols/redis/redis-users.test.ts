@@ -101,6 +101,7 @@ test('a renamed command has only its new name, also in blocks and scripts, and n
     ['get', 'strlen'],
     ['strlen', 'get'],
     ['keys', 'k'],
+    ['flushdb', ''],
   ] as const;
   const { access, app } = await withUser(t, 'own', { rename, deny: ['keys'] });
   const script = (name: string, ...args: string[]): string[] => [
@@ -118,6 +119,8 @@ test('a renamed command has only its new name, also in blocks and scripts, and n
     [script('acl_check_cmd', 'flushall'), /Invalid command/],
     ['ACL DRYRUN app flushall', /^-ERR Command 'flushall' not found/],
     ['k *', /^-NOPERM/],
+    ['FLUSHDB', /^-ERR unknown command 'FLUSHDB'/],
+    [[''], /^-ERR unknown command ''/],
     ['CFG get timeout', /timeout/],
     ['GET a', ':3'],
     ['MULTI', '+OK'],

@@ -146,7 +146,7 @@ export class Policy {
     }
     if (request.type === 'write')
       return this.#writeDenial(principal, permissions, request) ?? invalidChange(request.ops, machine.access);
-    const command = request.type === 'redis' ? firstDenied(request.request, permissions) : null;
+    const command = request.type === 'redis' ? deniedIn(request.request, principal, permissions) : null;
     if (command !== null) return new DeniedCommand(principal.user, command);
     const missing = missingFor(request, permissions, this.#databases);
     return missing === null ? null : refusalOf(principal.user, missing);
@@ -186,7 +186,7 @@ export class Policy {
   ): KvraftError | null {
     let leases: Set<number> | undefined;
     for (const [index, op] of ops.entries()) {
-      const command = op.op === 'redis' ? op.request && firstDenied(op.request, permissions) : null;
+      const command = op.op === 'redis' ? op.request && deniedIn(op.request, principal, permissions) : null;
       if (command !== null) return new DeniedCommand(principal.user, command, index);
       const missing = this.#missingFor(op, principal, permissions);
       if (missing !== null) return refusalOf(principal.user, missing, index);
@@ -238,10 +238,10 @@ export class Policy {
         return op.op !== 'lease-revoke' || this.#mayWriteKeysOf(op.lease, permissions);
       }
       case 'access': {
-        // Users are allowed to change their own password.
+        // Users are allowed to change their own password, but not to add others, which would survive its rotation, or to accept any.
         const { change } = op;
         if (change?.action !== 'set-user' || change.user !== principal.user) return false;
-        return (change.roles ?? change.rules ?? change.isOff) === undefined;
+        return (change.roles ?? change.rules ?? change.isOff ?? change.password?.input) === undefined;
       }
     }
   }
@@ -262,6 +262,12 @@ class DeniedCommand extends KvraftError {
     this.command = command;
   }
 }
+
+/** The command that the user's roles deny, or null. As in Redis, a Redis client keeps the database that it has selected. */
+const deniedIn = (request: RedisRequest, { protocol }: Principal, permissions: Permissions): string | null =>
+  protocol === 'redis' || permissions.maySelect(request.database)
+    ? firstDenied(request, permissions)
+    : 'select';
 
 function refusalOf(user: string, missing: Missing, index?: number): KvraftError {
   if (typeof missing === 'string') return denied(user, missing, index);

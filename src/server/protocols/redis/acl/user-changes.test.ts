@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { useCheapPasswords } from '#test/support/common/cheap-passwords.js';
 import { CLOSED, redisStage } from '#test/support/server/protocols/redis/redis.js';
+import { AccessManager } from '../../../../client/access-manager.ts';
+import { hashPassword, passwordSetOf } from '../../../../common/password-hash.ts';
 
 const DENIED = /^-NOPERM/;
 
@@ -97,4 +99,49 @@ test('the connections of a deleted user close, and so does a subscriber that los
   await app.expect(['PING', '+PONG']);
   await ada.expect(['ACL DELUSER app absent', ':1']);
   assert.equal(await app.next(), CLOSED);
+});
+
+test('a watch shows only the keys that a pattern lets the user read, and ends when those change', async (t) => {
+  const { stage, ada } = await withRules(t, '~*:own %W~w* +@all');
+  const app = await stage.cluster.client({ user: 'app', password: 'pw' });
+  const { version } = await app.put('redis/0/first:own', '');
+  const changes = app.watch({ prefix: 'redis/', fromVersion: version + 1 })[Symbol.asyncIterator]();
+  await ada.expect(['MSET other 1 w 2', '+OK'], ['SET z:own 3', '+OK']);
+  assert.match(JSON.stringify(await changes.next()), /^(?!.*redis\/0\/(other|w)).*redis\/0\/z:own/);
+  await ada.expect(['ACL SETUSER app -select', '+OK'], ['SET z:own 4', '+OK']);
+  await assert.rejects(changes.next(), { code: 'COMPACTED' });
+});
+
+test('broadcast tracking follows the key patterns, and keyspace events the channel patterns', async (t) => {
+  const { stage, ada, app } = await withRules(t, '~*:own &__keyspace@0__:a* +@all');
+  const subscriber = await stage.open();
+  await app.expect(['HELLO 3', /proto/], ['CLIENT TRACKING on BCAST', '+OK']);
+  await subscriber.expect(
+    ['AUTH app pw', '+OK'],
+    ['PSUBSCRIBE __keyspace@0__:*', DENIED],
+    ['SUBSCRIBE __keyevent@0__:set', DENIED],
+    ['SUBSCRIBE __keyspace@0__:b:own', DENIED],
+    ['PSUBSCRIBE __keyspace@0__:a*', /psubscribe/],
+  );
+  await ada.expect(
+    ['CONFIG SET notify-keyspace-events KEA', '+OK'],
+    ['SET other 1', '+OK'],
+    ['SET b:own 1', '+OK'],
+    ['SET another 1', '+OK'],
+  );
+  assert.match(await app.next(), /invalidate \*1 \$5 b:own$/);
+  assert.match(await subscriber.next(), /__keyspace@0__:another \$3 set$/);
+});
+
+test('a user cannot give itself further passwords, or accept any', async (t) => {
+  const { stage } = await withRules(t, '+get');
+  const { access } = await stage.cluster.client({ user: 'app', password: 'pw' });
+  assert.ok(access instanceof AccessManager);
+  const { salt, hash } = await hashPassword('other');
+  for (const hashes of ['any', [hash, hash]] as const)
+    await assert.rejects(
+      access.change({ action: 'set-user', user: 'app', password: passwordSetOf(salt, hashes) }),
+      { code: 'PERMISSION_DENIED' },
+    );
+  await access.setUser('app', { password: 'other' });
 });
