@@ -106,10 +106,12 @@ async function setRuleUsers(
   { server, translation, configured }: UserParts,
   access: AccessManager,
 ): Promise<string[]> {
-  const [rename, deny] = [renamingsOf(translation), disabledIn(translation)];
+  // The other protocols call commands by their original names.
+  const deny = disabledIn(translation);
+  const rename = [...renamingsOf(translation), ...deny.map((command) => [command, ''] as const)];
   const grants = { read: [], write: [], manage: [], rename, ...(deny.length > 0 && { deny }) };
   const stored = server.access.roles.get(RENAMING_ROLE);
-  const isNeeded = rename.length + deny.length > 0;
+  const isNeeded = rename.length > 0;
   if (isNeeded && !isDeepStrictEqual(stored, grants))
     await access.change({ action: 'set-role', role: RENAMING_ROLE, grants });
   if (!isNeeded && stored !== undefined) await access.removeRole(RENAMING_ROLE);
