@@ -40,7 +40,8 @@ const changing = (
 ) =>
   write(name, arity, 'slow noscript any_writable_key @scripting', rule, NO_KEYS, (db, args) => {
     // Other users run the code with their own permissions.
-    if (db.context.permissions?.mayAny('write') === false) throw db.deniedCommand(name, 'write');
+    if (db.context.permissions?.mayAny('write') === false && !db.isGranted)
+      throw db.deniedCommand(name, 'write');
     if (rule === 'enforced') db.requireMemory();
     return change(db, args);
   });

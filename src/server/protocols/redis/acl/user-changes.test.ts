@@ -145,3 +145,16 @@ test('a user cannot give itself further passwords, or accept any', async (t) => 
     );
   await access.setUser('app', { password: 'other' });
 });
+
+test('a rule alone allows loading a function, whose commands and keys are checked for each caller', async (t) => {
+  const { app } = await withRules(t, '~*:own +function|load +fcall +get');
+  const code =
+    "#!lua name=l\nredis.register_function('f', function(_, args) return redis.call(unpack(args)) end)";
+  await app.expect(
+    [['FUNCTION', 'LOAD', code], '$1 l'],
+    ['FUNCTION FLUSH', DENIED],
+    ['FCALL f 0 get a:own', '$-1'],
+    ['FCALL f 0 get other', /^-.*permissions to access/],
+    ['FCALL f 0 del a:own', /^-.*permissions to run/],
+  );
+});
