@@ -206,6 +206,17 @@ export class Work {
     }
   }
 
+  /** Applies the budget to a part of a removal whose work is not bounded by the data, because arguments can repeat it. */
+  limited<T>(run: () => T): T {
+    const wasRemoving = this.#isRemoving;
+    this.#isRemoving = false;
+    try {
+      return run();
+    } finally {
+      this.#isRemoving = wasRemoving;
+    }
+  }
+
   /** Counts stored bytes that go into the reply as this many items, so that one above a limit is refused before it fills the memory. */
   collect(bytes: number, items = 1): void {
     if ((this.collected += bytes) > this.settings.redisReplyBytesMax)

@@ -144,12 +144,13 @@ function isAllowed(db: Database, row: Command | undefined, args: readonly string
   const name = option(args[0]);
   if (db.databases > DEFAULT_DATABASES && command?.flags.has('all_databases') === true)
     db.work.charge(COST.element * db.databases);
+  const full = `${name}|${option(args[1])}`;
   const isKnown =
     command !== undefined ||
     NOT_IN_SCRIPTS.has(name) ||
-    OF_THE_PORT.test(`${name}|${option(args[1])}`) ||
+    OF_THE_PORT.test(full) ||
     (name === 'bgsave' && supports(release, 'serverCommandsInScripts')) ||
-    (/^(sync|replconf|bgrewriteaof)$/.test(name) && supports(release, 'exactAclChecks'));
+    (/^(sync|replconf|bgrewriteaof)\||^memory\|purge$/.test(full) && supports(release, 'exactAclChecks'));
   return isKnown ? permissions === null || denialOf(permissions, db, command, args, release) === null : null;
 }
 

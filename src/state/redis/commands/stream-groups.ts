@@ -216,7 +216,7 @@ function claimDelayMs(db: Database, keys: readonly string[], groupName: string, 
   let sinceMs = db.nowMs;
   for (const key of keys) {
     const [stream, group] = groupAt(db, key, groupName);
-    sinceMs = Math.min(sinceMs, stream.idlest(group, 1)[0]?.atMs ?? Infinity);
+    sinceMs = Math.min(sinceMs, db.work.limited(() => stream.idlest(group, 1))[0]?.atMs ?? Infinity);
   }
   return Math.max(CLAIM_DELAY_MS.min, Math.min(sinceMs + claimMs - db.nowMs, CLAIM_DELAY_MS.max));
 }
@@ -253,7 +253,7 @@ function claimAndDeliver(
   consumer: Consumer,
   options: ReadOptions,
 ): Entry[] {
-  const idle = stream.idlest(group, options.count, db.nowMs - (options.claimMs ?? 0));
+  const idle = db.work.limited(() => stream.idlest(group, options.count, db.nowMs - (options.claimMs ?? 0)));
   const claimed = idle.map(({ id, atMs, count }): Entry => {
     stream.deliver(group, consumer, id, db.nowMs, count + 1);
     return { id, fields: stream.entry(id).fields, history: [db.nowMs - atMs, count] };

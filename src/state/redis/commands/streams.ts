@@ -222,8 +222,11 @@ export function deleteEntry(
 ): number {
   const stream = streamAt(db, key);
   const needs = (group: Group): boolean => group.lastId < id || stream.delivery(group, id) !== undefined;
-  if (policy === 'acked' && groups.some(needs)) return OUTCOME.spared;
-  if (policy === 'delref') for (const group of groups) if (stream.acknowledge(group, id)) db.touch(key);
+  if (policy === 'acked' && db.work.limited(() => groups.some(needs))) return OUTCOME.spared;
+  if (policy === 'delref')
+    db.work.limited(() => {
+      for (const group of groups) if (stream.acknowledge(group, id)) db.touch(key);
+    });
   return stream.delete(id) ? OUTCOME.deleted : OUTCOME.missing;
 }
 
