@@ -18,6 +18,7 @@ const INDEXES = [
   namespaces.elapsedExpiry,
   namespaces.wallExpiry,
   namespaces.importedExpiry,
+  namespaces.fieldExpiry,
   namespaces.leaseKey,
   namespaces.leaseExpiry,
 ];
