@@ -43,7 +43,7 @@ import { releaseOfChanges } from '../../api/settings.ts';
 import { REPLICATED_SETTINGS_KEY, savedSettings, type Settings } from '../cluster/settings.ts';
 import { collectionOfPage, isWholePage, PAGE_KEY_BYTES } from '../pages/pages.ts';
 import type { DatabaseCount } from '../redis/database-count.ts';
-import { decodeLibrary, LIBRARY_ROWS, type Library } from '../redis/libraries.ts';
+import { Catalog, decodeLibrary, LIBRARY_ROWS, type Library } from '../redis/libraries.ts';
 import type { LiveImport } from '../redis/live-import.ts';
 import type { RedisState } from '../redis/state.ts';
 import type { Removal } from '../keys/removal.ts';
@@ -85,6 +85,8 @@ interface RestoreState {
   readonly staged?: readonly (readonly [StateKey, string])[] | undefined;
   /** Whether quotas are restored. A cluster that has its own keeps them. */
   readonly takesQuotas: boolean;
+  /** Set if the store had no function libraries, so that an abort removes them all. From release 6. */
+  readonly takesLibraries?: true;
   /** The access settings to apply when the restore completes, or null until their block arrives. */
   readonly access: AccessSettings | null;
   readonly isOver: boolean;
@@ -272,6 +274,8 @@ export class Restore {
     this.#metadata.value = {
       ...{ backup, attempt, next: 0, shiftMs: stampMs - logTimeMs, isOver: false },
       ...{ takesAccess: access.isEmpty, takesQuotas: quotas.isEmpty, access: null },
+      ...(supports(this.#parts.release(), 'functions') &&
+        redis.libraries.catalog.libraries.length === 0 && { takesLibraries: true }),
       ...(stages && { staged: [] }),
       ...(takenAtMs !== undefined && { ageMs: Math.max(0, nowMs - takenAtMs) }),
     };
@@ -290,12 +294,12 @@ export class Restore {
     if (entries === null || !entries.every((entry) => this.#isSound(entry))) return { status: 'malformed' };
     let { access, collection } = state;
     const staged = state.staged && [...state.staged];
+    const libraries: Library[] = [];
     for (const [key, value] of entries) {
       collection = key.startsWith(namespaces.page) ? collectionOfPage(key) : undefined;
       if (collection !== undefined) this.#pages(collection).replace(key, value);
       else if (key.startsWith(namespaces.record)) this.#restoreRecord(key.slice(1), value, state, stampMs);
-      else if (key.startsWith(LIBRARY_ROWS))
-        this.#parts.redis.libraries.restore(decodeLibrary(key, value) as Library);
+      else if (key.startsWith(LIBRARY_ROWS)) libraries.push(decodeLibrary(key, value) as Library);
       else if (key === SETTINGS_KEY)
         access = JSON.parse(Buffer.from(value).toString('utf8')) as AccessSettings;
       else if (key.startsWith(namespaces.quota)) this.#restoreQuota(key, value, state, stampMs);
@@ -305,6 +309,7 @@ export class Restore {
       else if (state.takesAccess) this.#parts.access.restore(key, value, state.shiftMs);
       else staged?.push([key, Buffer.from(value).toString('latin1')]);
     }
+    if (libraries.length > 0) this.#parts.redis.libraries.restore(libraries);
     this.#metadata.value = { ...state, next: number + 1, access, collection, staged };
     return this.#reply();
   }
@@ -346,6 +351,7 @@ export class Restore {
     this.#parts.databaseCount.afterRestore();
     if (state.takesAccess) this.#parts.access.clear();
     if (state.takesQuotas) this.#parts.quotas.clear();
+    if (state.takesLibraries) this.#parts.redis.libraries.replace(new Catalog());
     if (this.origin !== null) this.#origin.value = null;
     // Reset `next`, so that a client that is still sending blocks does not mistake this for completion.
     this.#metadata.value = { ...state, next: 0, isOver: true, staged: undefined };

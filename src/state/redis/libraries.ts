@@ -148,13 +148,14 @@ export class Libraries {
     this.catalog = next;
   }
 
-  /** Adds a library of a backup. It replaces those that have its name or one of its functions. */
-  restore(library: Library): void {
+  /** Adds libraries of a backup. They replace those that have one of their names or functions. */
+  restore(libraries: readonly Library[]): void {
     const { catalog } = this;
-    const rivals = new Set([
-      catalog.get(library.name),
-      ...library.functions.map(({ name }) => catalog.find(name)?.[0]),
-    ]);
-    this.replace(new Catalog([...catalog.libraries.filter((each) => !rivals.has(each)), library]));
+    const added = new Map(libraries.map((library) => [library.name, library]));
+    const rivals = new Set(
+      libraries.flatMap(({ functions }) => functions.map(({ name }) => catalog.find(name)?.[0])),
+    );
+    const kept = catalog.libraries.filter((each) => !added.has(each.name) && !rivals.has(each));
+    this.replace(new Catalog([...kept, ...added.values()]));
   }
 }

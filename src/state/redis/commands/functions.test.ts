@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import fc from 'fast-check';
 import { checkSaved } from '#test/support/state/kv.js';
 import { assertError, Redis } from '#test/support/state/redis/redis.js';
 
@@ -71,4 +72,16 @@ test('os.clock is the same on each server, and WAIT in a script does not wait', 
   assert.ok(Number(first) > 0);
   assert.equal(new Redis().call('eval', `return redis.call('wait', 1, 0)`, 0), 0);
   assertError(new Redis({}, 5).call('eval', source, 0), /nonexistent global variable 'os'/);
+});
+
+test('any first line of a library gets an answer', () => {
+  const redis = new Redis();
+  const body = `\nredis.register_function('f', function() end)`;
+  for (const line of ['name="x', "name=it's", 'name="a"b'])
+    assertError(redis.call('function', 'load', `#!lua ${line}${body}`), /Invalid library metadata/);
+  const line = fc.string({ unit: fc.constantFrom(' ', '\t', '"', "'", '\\', 'name=', 'a') });
+  fc.assert(
+    fc.property(line, (text) => redis.call('function', 'load', 'replace', `#!lua${text}${body}`) !== null),
+    { seed: 1, numRuns: 300 },
+  );
 });

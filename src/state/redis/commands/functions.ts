@@ -98,7 +98,7 @@ function scriptOf(library: Pick<Library, 'code'>, functionName: string): Script 
 
 /** Splits a shebang line into words, whose ends can be quoted. */
 function wordsOf(line: string): string[] {
-  const word = /[ \t-\r]*(?:$|([^ \t-\r"']*)(?:"([^"\\]*)"|'([^'\\]*)')?(?=[ \t-\r]|$))/y;
+  const word = /[ \t-\r]*(?![ \t-\r])(?:$|([^ \t-\r"']*)(?:"([^"\\]*)"|'([^'\\]*)')?(?=[ \t-\r]|$))/y;
   const words: string[] = [];
   while (word.lastIndex < line.length) {
     const [, start, double = '', single = ''] = word.exec(line) ?? fail('Invalid library metadata');
@@ -197,10 +197,9 @@ function restore(db: Database, args: Args): Reply {
 function remove(db: Database, [, , name]: Args): Reply {
   const { catalog } = db;
   if (catalog.get(name) === undefined && !db.isImport) fail('Library not found');
-  db.changedCatalog = catalogOf(
-    db,
-    catalog.libraries.filter((library) => library.name !== name),
-  );
+  // A restore can have taken the libraries above their limit, which must not prevent this.
+  db.work.charge(COST.element * (catalog.libraries.length + catalog.functionCount));
+  db.changedCatalog = new Catalog(catalog.libraries.filter((library) => library.name !== name));
   return OK;
 }
 

@@ -150,15 +150,19 @@ test('every computed NaN has the same bits', () => {
   assert.equal(replyOf(source, '0'), encodeReply('-nan -nan -nan -nan -nan -nan', 2));
 });
 
-test('a script reaches no file, clock or bytecode', () => {
+test('a script reaches no file, real clock or bytecode', () => {
   const names = replyOf(
     `local t = {} for k in pairs(_G) do t[#t + 1] = k end table.sort(t) return table.concat(t, ' ')`,
   );
   const expected =
     'ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine error gcinfo getmetatable ipairs load ' +
-    'loadstring math next pairs pcall rawequal rawget rawset redis select server setmetatable string struct table ' +
+    'loadstring math next os pairs pcall rawequal rawget rawset redis select server setmetatable string struct table ' +
     'tonumber tostring type unpack xpcall';
   assert.equal(names, encodeReply(expected, 2));
+  assert.equal(
+    replyOf(`local t = {} for k in pairs(os) do t[#t + 1] = k end return table.concat(t)`),
+    encodeReply('clock', 2),
+  );
   assert.equal(replyOf('return loadstring(string.dump(function() end)) == nil'), ':1\r\n');
   assert.match(replyOf('\x1bLuaQ\0'), /^-ERR Error compiling script/);
 });

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../../base/assert.ts';
 import type { Reply } from '../../../api/redis/reply.ts';
-import type { FunctionInfo } from '../libraries.ts';
+import { sizeOfFunction, type FunctionInfo } from '../libraries.ts';
 import type { ChargedScripts } from '../work.ts';
 import { bitLibrary } from './bit.ts';
 import { defaultJsonSettings, type JsonSettings, pushCjson } from './cjson.ts';
@@ -50,7 +50,8 @@ interface Run extends RedisState, RandomState {
   failure: { readonly message: string; readonly position: string | null } | null;
 }
 
-const sizeOf = ({ image }: Compiled): number => image.statics.length + image.heap.length;
+const sizeOf = ({ image, functions }: Compiled): number =>
+  functions.reduce((sum, info) => sum + sizeOfFunction(info), image.statics.length + image.heap.length);
 
 export class LuaEngine {
   /** Lowers the size of the cache between requests. It affects no result. */
