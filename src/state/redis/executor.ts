@@ -394,16 +394,20 @@ export class RedisExecutor {
     this.#parts.leases.get(lease)?.owner === SHARED_OWNER ? this.#parts.leases.membersOf(lease) : [];
   /** The storage may overwrite the record in place, because a slot drops it when the key is written. */
   readonly #current: Context['record'] = (key) => {
-    const { txn, fieldRemoval } = this.#parts;
-    const record = txn.removeIfExpired(key, true);
-    // A field that this request does not see must stay hidden from later reads.
-    if (record !== undefined && fieldRemoval.isDue(record, txn.stampMs)) txn.hideExpired();
+    const record = this.#parts.txn.removeIfExpired(key, true);
+    this.#hideExpiredFields(record);
     return record;
   };
   readonly #scanCurrent: Context['scan'] = (range, onHidden) => {
     this.#parts.txn.hideExpired();
     return this.#scanVisible(range, onHidden);
   };
+
+  /** A field that this request does not see must stay hidden from later reads. This changes the state, so every path must do it. */
+  #hideExpiredFields(record: Uint8Array | undefined): void {
+    const { txn, fieldRemoval } = this.#parts;
+    if (record !== undefined && fieldRemoval.isDue(record, txn.stampMs)) txn.hideExpired();
+  }
 
   /**
    * The fast path: runs a plain SET as the store's own put, which saves a fifth of its cost.
@@ -431,6 +435,7 @@ export class RedisExecutor {
       txn.beginUnbudgetedPut(key);
       const old = txn.get(key);
       if (old !== undefined) work.earnKey();
+      this.#hideExpiredFields(old);
       // Every budget covers this charge.
       work.charge(costOfPlainSet(args));
       work.end();
