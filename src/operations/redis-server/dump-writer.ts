@@ -78,6 +78,8 @@ export async function writeDump(
         for (const file of files) await file.datasync();
         unsyncedBytes = 0;
       }
+      // Before the size is known, an error could not say how much space to free.
+      if (writtenBytes > 0) pace.recheckSpace();
       await pace.rest();
     }
     for (const file of files) await file.sync();
@@ -109,8 +111,11 @@ class Pace {
     this.#traffic = traffic;
   }
 
-  async rest(): Promise<void> {
+  recheckSpace(): void {
     if (performance.now() - this.#measuredMs >= MEASURE_EVERY_MS) this.requireSpace(0);
+  }
+
+  async rest(): Promise<void> {
     if (this.#owedMs < 1) return;
     await pause(this.#owedMs);
     this.#owedMs = 0;

@@ -1,4 +1,6 @@
 /** Decides at each start whether to load Redis's files, and loads them. */
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Client } from '../../client/index.ts';
@@ -60,6 +62,10 @@ export async function planLoad(
   logger: Logger,
 ): Promise<LoadPlan | null> {
   const { files: names, choices, directory } = translation;
+  if (volume.has('loading')) {
+    logger.warn({}, 'the last load did not complete');
+    volume.discardLoad();
+  }
   if (volume.hasLostData)
     throw invalid(
       `the data directory is missing from ${volume.volume}, and Redis's files can be older: put it back, or move ${volume.volume} away to load those files`,
@@ -70,14 +76,12 @@ export async function planLoad(
   if (hiding.length > 0) logger.warn({}, `moved ${hiding.join(', ')} to ${archiveFiles(volume, hiding)}`);
   const files = await fingerprintsOf(directory, names, comparison?.files);
   const file = await fileToLoad(directory, names, choices, logger);
-  if (comparison !== null)
+  if (comparison === null) volume.mark('loading');
+  else
     logger.warn(
       {},
       `loading Redis's files again, because they have changed; kvraft's earlier data is now in ${volume.archiveData()}`,
     );
-  else if (volume.has('loading')) logger.warn({}, 'the last load did not complete: starting it again');
-  volume.discardLoad();
-  volume.mark('loading');
   return { file, files };
 }
 
@@ -135,6 +139,9 @@ export async function load(
   logger: Logger,
 ): Promise<void> {
   if (file !== null) {
+    // An empty append-only file is valid, and the loader cannot tell the two apart.
+    if (file === join(volume.directory, names.snapshot) && statSync(file).size === 0)
+      throw invalid(`${file} is empty, which no snapshot is: replace or delete it`);
     logger.info({}, `loading ${file}; the Redis port opens afterwards`);
     const { loadRedisData } = await import('../../migration/load/load-redis-data.ts');
     const { keys, expired } = await volume.withTemporaryFiles(() =>

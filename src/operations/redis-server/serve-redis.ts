@@ -217,9 +217,12 @@ export async function prepareRedis(translation: Translation) {
         if (volume.isLoaded) throw error;
         volume.discardLoad();
         if (!(error instanceof KvraftError)) throw error;
+        const earlier = volume.isLoaded
+          ? " kvraft's earlier data is back in place: to keep it, move those files away."
+          : '';
         throw new KvraftError(
           error.code,
-          `${error.message}\nRedis's files are unchanged, and the next start loads them from the beginning.`,
+          `${error.message}\nRedis's files are unchanged, and the next start loads them from the beginning.${earlier}`,
         );
       });
     return {

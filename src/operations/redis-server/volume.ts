@@ -5,7 +5,7 @@
  *     single-server/    the generated configuration, the secret, the token, and:
  *       redis.json      the `SyncRecord`
  *       users.json      fingerprints of the users at the last start, ACL LOAD or ACL SAVE
- *       loading         exists until the first load is complete
+ *       loading         exists until a load is complete, and has the `EarlierData` that the load replaces, if any
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
  *       nosave          exists while the server is stopped by SHUTDOWN NOSAVE, which gives up the writes since the last sync
  *       plain-acl       exists once the server has started with users that do not depend on release 5's quoting in an ACL file
@@ -16,7 +16,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
@@ -48,6 +48,13 @@ export interface SyncRecord {
 const STAGING = 'write-back';
 
 type Mark = 'loading' | 'unchanged' | 'nosave' | 'plain-acl';
+
+/** What comes back if a load does not complete. */
+interface EarlierData {
+  /** Relative to the volume. */
+  readonly path: string;
+  readonly marks: readonly Mark[];
+}
 
 export interface Comparison {
   readonly files: readonly Fingerprint[];
@@ -132,8 +139,8 @@ export class Volume {
     return existsSync(this.#path(mark));
   }
 
-  mark(mark: Mark): void {
-    replaceFile(this.#path(mark), '', PRIVATE_FILE);
+  mark(mark: Mark, text = ''): void {
+    replaceFile(this.#path(mark), text, PRIVATE_FILE);
   }
 
   unmark(mark: Mark): void {
@@ -187,19 +194,28 @@ export class Volume {
     return archive;
   }
 
-  /** Returns the new path of the server's data. */
+  /** Prepares another load. Returns the new path of the server's data. */
   archiveData(): string {
     const path = join(this.newArchive(), `server-${ALONE}`);
     renameSync(this.#data, path);
     // The mark of the next load must never apply to this data.
     for (const directory of [dirname(path), this.volume]) nodeVfs.syncDirectory(directory);
+    const marks = (['unchanged', 'nosave'] as const).filter((mark) => this.has(mark));
+    this.mark('loading', JSON.stringify({ path: relative(this.volume, path), marks } satisfies EarlierData));
     return path;
   }
 
-  /** Deletes what an incomplete load has left. */
+  /** Deletes what an incomplete load has left, and puts back the data that it was to replace. */
   discardLoad(): void {
     if (this.isLoaded) return;
     for (const path of [this.#data, join(this.volume, 'tmp')]) rmSync(path, { recursive: true, force: true });
+    const text = this.has('loading') ? readFileSync(this.#path('loading'), 'utf8') : '';
+    const earlier = text === '' ? null : (JSON.parse(text) as EarlierData);
+    if (earlier === null || !existsSync(join(this.volume, earlier.path))) return;
+    this.unmark('loading');
+    renameSync(join(this.volume, earlier.path), this.#data);
+    nodeVfs.syncDirectory(this.volume);
+    for (const mark of earlier.marks) this.mark(mark);
   }
 
   /** Runs a load with its temporary files in the volume, unless TMPDIR is set. A container may have no other space. */
