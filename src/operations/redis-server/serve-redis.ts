@@ -14,6 +14,7 @@ import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
+import { LOADING } from '../../server/status/subsystems/access.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import { ConfiguredUsers } from './configured-users.ts';
 import { applyDatabases, prepareDatabases } from './databases.ts';
@@ -173,7 +174,7 @@ export async function prepareRedis(translation: Translation) {
     const server = await startOwn({
       ...incarnation,
       logger,
-      whyClosed: () => (phase === 'starting' ? 'the server is loading its data' : ''),
+      whyClosed: () => (phase === 'starting' ? LOADING : ''),
     });
     let saves: Saves | null = null;
     let isNoSave = false;

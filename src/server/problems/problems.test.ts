@@ -14,6 +14,7 @@ import type { IntegrityStatus } from '../status/parts.ts';
 import { describeCurrentTolerance } from '../status/resilience.ts';
 import { visibleStatus, type Observation, type ServerStatus } from '../status/status.ts';
 import { OLD_COPIES_TAKE_SPACE } from '../status/subsystems/space.ts';
+import { LOADING } from '../status/subsystems/access.ts';
 import { findProblems, RULES, type ProblemCode } from './problems.ts';
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -209,6 +210,7 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'server-closed': [
     [cluster({ closed: 'no users' }), /^critical \[0\] server 0 refuses all clients: no users/],
     [cluster({}, { closed: 'no users' }), /^warning \[1\]/],
+    [cluster({ closed: LOADING }), /loading its data => wait .* if its disk is full/],
   ],
   'server-down': [
     [cluster('down', { connectedServers: [0] }, {}), /still follow it/],

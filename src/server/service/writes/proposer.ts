@@ -12,7 +12,7 @@ import { usesScripts } from '../../../state/redis/table.ts';
 import type { Gate } from '../access/gate.ts';
 import type { Policy } from '../access/policy.ts';
 import type { Principal } from '../access/principal.ts';
-import { onlyRemovalsError, onlyRemoves } from './removals.ts';
+import { mayUseReserve, onlyRemovalsError } from './removals.ts';
 
 export interface ProposerParts {
   readonly replica: Pick<Replicator<Reply>, 'propose'> & {
@@ -35,7 +35,7 @@ export class Proposer {
 
   /** While no checkpoint fits, the log cannot be compacted, so even a refused write would take the space that removals need. */
   spaceRefusal(ops: readonly Op[]): KvraftError | null {
-    const isRefused = this.#parts.replica.reserve.acceptsOnlyRemovals && !ops.every(onlyRemoves);
+    const isRefused = this.#parts.replica.reserve.acceptsOnlyRemovals && !ops.every(mayUseReserve);
     return isRefused ? onlyRemovalsError(ops) : null;
   }
 

@@ -3,12 +3,13 @@ import { test } from 'node:test';
 import type { Op } from '../../../api/ops.ts';
 import { table } from '../../../api/operations.ts';
 import { RELEASE } from '../../../common/releases.ts';
+import { eventsCommand } from '../../../state/redis/commands/pubsub.ts';
 import { commands } from '../../../state/redis/table.ts';
 import { ManualClock } from '#test/support/server/protocols/text/connection.js';
 import { TestService } from '#test/support/server/service/service.js';
 import { open, remove, set } from '#test/support/state/kv.js';
 import type { WriteOutcome } from '../requests.ts';
-import { onlyRemovalsError, onlyRemoves } from './removals.ts';
+import { mayUseReserve, onlyRemovalsError } from './removals.ts';
 
 const redis = (...commands: string[]): Op => ({
   op: 'redis',
@@ -17,9 +18,9 @@ const redis = (...commands: string[]): Op => ({
 
 test('only operations that cannot add data count as removals', () => {
   for (const op of [remove('key'), redis('DEL a'), redis('ltrim list 0 1', 'XACK s g 1')])
-    assert.ok(onlyRemoves(op));
+    assert.ok(mayUseReserve(op));
   for (const op of [set('key', ''), redis('DEL a', 'SET a b'), redis('EVAL script 0')])
-    assert.ok(!onlyRemoves(op));
+    assert.ok(!mayUseReserve(op));
 });
 
 test('a refused batch is retried whole only if no removal would wait with it', () => {
@@ -31,12 +32,12 @@ test('every Redis command that a quota lets through counts as a removal, also be
   const lineOf = ({ name }: { name: string }): string => name.replace('|', ' ').toUpperCase();
   const reads = commands.filter(({ access, mayWrite }) => access === 'read' && mayWrite === undefined);
   for (const row of commands.filter(({ access, mayWrite }) => access === 'write' && mayWrite === undefined)) {
-    assert.equal(onlyRemoves(redis(lineOf(row))), row.quotaRule === 'waived', row.name);
+    assert.equal(mayUseReserve(redis(lineOf(row))), row.quotaRule === 'waived', row.name);
     // A command that deletes from its key and has no destination must be among them.
     if (row.keys.firstUse.includes('delete')) assert.notEqual(row.quotaRule, 'enforced', row.name);
   }
-  assert.ok(onlyRemoves(redis(...reads.map(lineOf), 'DEL a')));
-  const logged = commands.filter((row) => row.access === 'logged' && onlyRemoves(redis(lineOf(row))));
+  assert.ok(mayUseReserve(redis(...reads.map(lineOf), 'DEL a')));
+  const logged = commands.filter((row) => row.access === 'logged' && mayUseReserve(redis(lineOf(row))));
   assert.deepEqual(logged.map(lineOf), ['SCRIPT FLUSH']);
 });
 
@@ -45,23 +46,28 @@ test('every operation counts as a removal, unless it can store a value, a counte
   for (const { name, fields } of table.filter((row) => !hasOwnTest.has(row.name))) {
     const op = { op: name, ...Object.fromEntries(fields.map((field) => [field.name, null])) } as Op;
     const stores = fields.some((field) => ['value', 'initial', 'owner'].includes(field.name));
-    assert.equal(onlyRemoves(op), !stores, name);
+    assert.equal(mayUseReserve(op), !stores, name);
   }
-  assert.ok(!onlyRemoves({ op: 'visit', key: 'key', ttlMs: null, vivifyTtlMs: 1_000, recacheMs: null }));
+  assert.ok(!mayUseReserve({ op: 'visit', key: 'key', ttlMs: null, vivifyTtlMs: 1_000, recacheMs: null }));
 });
 
-test('users can be removed and alarms cleared, and a login works, but nothing else is added', () => {
+test('users, roles, tokens, quotas and settings can be changed, and alarms only cleared', () => {
   const token = { action: 'add-token', user: 'ada', token: 'id', hash: '', ttlMs: 0 } as const;
   const alarm = { action: 'set-alarm', type: 'NOSPACE', member: 0 } as const;
-  for (const [change, isRemoval] of [
+  for (const [change, isAccepted] of [
     [{ action: 'remove-user', user: 'ada' }, true],
-    [{ action: 'set-user', user: 'ada' }, false],
+    [{ action: 'set-user', user: 'ada' }, true],
+    [{ action: 'set-role', role: 'app', grants: { read: [], write: [], manage: [] } }, true],
+    [{ action: 'switch', on: true }, true],
+    [{ action: 'set-quota', prefix: '', bytes: 1 }, true],
+    [{ action: 'set-settings', settings: { redisIdleMsMax: 0 } }, true],
     [{ ...alarm, on: false }, true],
     [{ ...alarm, on: true }, false],
     [{ ...token, isLogin: true }, true],
-    [token, false],
+    [token, true],
   ] as const)
-    assert.equal(onlyRemoves({ op: 'access', change }), isRemoval, JSON.stringify(change));
+    assert.equal(mayUseReserve({ op: 'access', change }), isAccepted, JSON.stringify(change));
+  assert.ok(mayUseReserve(redis(eventsCommand('KEA').join(' '))));
 });
 
 test('the removals of a pipeline are executed although its other writes are refused', () => {

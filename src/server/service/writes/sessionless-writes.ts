@@ -11,7 +11,7 @@ import type { WriteOutcome, WriteResult, WriteTerms } from '../requests.ts';
 import { callOf, fail, withSpaceErrors, type Call } from './calls.ts';
 import { PendingRenewals } from './pending-renewals.ts';
 import { isRedis, noteFullDisk, type Proposer } from './proposer.ts';
-import { onlyRemoves } from './removals.ts';
+import { mayUseReserve } from './removals.ts';
 import { ServerSession } from './server-session.ts';
 import type { MemoryAccount } from '../../../common/memory-account.ts';
 
@@ -78,7 +78,7 @@ export class SessionlessWrites {
   ): void {
     const { machine, clock, gate, policy, authorizer, proposer } = this.#parts;
     const refusal = proposer.spaceRefusal(ops);
-    if (refusal !== null && isDivisible({ ops, terms }) && ops.some(onlyRemoves))
+    if (refusal !== null && isDivisible({ ops, terms }) && ops.some(mayUseReserve))
       return this.#writeRemovals(ops, refusal, deadlineMs, done, principal);
     // Fast path: most writes only change keys.
     const reportsAccesses = gate.auditor !== null || !machine.quotas.isEmpty;
@@ -109,7 +109,7 @@ export class SessionlessWrites {
   ): void {
     const refusals = new Map<number, KvraftError>();
     const removals = ops.filter((op, at) => {
-      if (onlyRemoves(op)) return true;
+      if (mayUseReserve(op)) return true;
       refusals.set(at, refusal);
       noteFullDisk(refusal, [op], principal);
       return false;

@@ -47,6 +47,9 @@ const ROTATIONS = {
   ca: ['CA', 'once all clients trust the new one', 'cert rotate-ca --finish'],
 } as const;
 
+/** Why `kvraft redis-server` is closed until it has loaded its data and applied its configuration. */
+export const LOADING = 'the server is loading its data';
+
 export const problems = {
   'server-closed': {
     severity: 'critical',
@@ -59,7 +62,10 @@ export const problems = {
       return {
         severity: id === leader.id ? 'critical' : 'warning',
         summary: `refuses all clients: ${closed}`,
-        nextStep: "the leader's log says why it cannot create the users: correct their file or secret",
+        nextStep:
+          closed === LOADING
+            ? 'wait until it logs "Ready to accept connections"; if its disk is full, add some space'
+            : "the leader's log says why it cannot create the users: correct their file or secret",
       };
     }),
   },

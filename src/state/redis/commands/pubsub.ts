@@ -71,6 +71,8 @@ export const countsCommand = (
 
 export const eventsCommand = (events: string): string[] => [EVENTS, events];
 
+export const isEventsCommand = ([name]: readonly string[]): boolean => name === EVENTS;
+
 /** Requires the feature `sharedCursors`. */
 export const cursorsCommand = (fields: readonly string[]): string[] => [CURSORS, ...fields];
 
