@@ -31,6 +31,9 @@ const SILENCE_MS_MIN = 60_000;
 /** Sentinel ignores a replica with this port. It would keep any other in its configuration, and wait for it during a failover. */
 const INVALID_PORT = '-1';
 
+/** Valkey writes a snapshot for the version of the replica. For an older or unknown one, it fails at a hash field with a TTL. */
+const VALKEY_VERSION = '9.0.0';
+
 function freeTemporaryBytes(): number {
   const { bavail, bsize } = statfsSync(temporaryDirectory());
   return bavail * bsize;
@@ -135,6 +138,7 @@ export class ReplicationLink implements AsyncDisposable {
       throw new SourceChanged('Redis has restarted or failed over');
     // Without Sentinel, the port stays 0, which clients that look for replicas in INFO can parse.
     if (this.#master.mayHaveSentinels) await socket.ask([['REPLCONF', 'listening-port', INVALID_PORT]]);
+    if (info.fields.has('valkey_version')) await socket.ask([['REPLCONF', 'version', VALKEY_VERSION]]);
     const [accepted] = await socket.ask([['REPLCONF', 'capa', 'eof', 'capa', 'psync2']]);
     if (accepted instanceof ReplyError) throw refusalOf(accepted);
     const from = resumes && known !== null ? [known.replicationId, String(known.offset + 1)] : ['?', '-1'];
