@@ -7,9 +7,8 @@ import { needFor, releaseDraftOf, releaseOf, supports } from '../../common/relea
 import { StateExport, type EntryId, type LogPage } from '../../replication/replica/log/log-export.ts';
 import type { HoldOutcome, ReadOutcome, StateHolder } from '../../replication/replica/replicator.ts';
 import { StateBackup } from '../../state/backup/backup.ts';
-import { StateDump } from '../../state/backup/dump.ts';
+import { StateDump, type DumpOptions } from '../../state/backup/dump.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
-import type { RdbFormat } from '../../state/redis/rdb-encoder.ts';
 import type { Authorizer } from './access/authorizer.ts';
 import type { Principal } from './access/principal.ts';
 import type { AccessRequest } from './requests.ts';
@@ -60,14 +59,14 @@ export class BackupSource {
   }
 
   /** Like `open`, for an RDB file of the Redis keys. It allows time for the state in memory to be written to disk first. */
-  openDump(principal: Principal, format: RdbFormat, done: (dump: StateDump | KvraftError) => void): void {
+  openDump(principal: Principal, options: DumpOptions, done: (dump: StateDump | KvraftError) => void): void {
     const { clock, memory } = this.#parts;
     this.#hold(
       principal,
       DUMP,
       false,
       clock.monotonicMs() + limits.pinMsMax,
-      ({ state, stampMs }) => new StateDump(state, stampMs, clock.wallMs(), format, memory),
+      ({ state, stampMs }) => new StateDump(state, stampMs, clock.wallMs(), options, memory),
       done,
     );
   }

@@ -32,6 +32,11 @@ const OVERHEAD_BYTES = { key: 16, element: 8 } as const;
 
 const NOTHING = Buffer.alloc(0);
 
+export interface DumpOptions extends RdbFormat {
+  /** If true, the file has only the function libraries. */
+  readonly omitsKeys?: boolean;
+}
+
 export class StateDump {
   /** The version of the last change of a key in the state, plus the number of changes of its function libraries. */
   readonly version: number;
@@ -60,7 +65,7 @@ export class StateDump {
    * TTLs count from the log time `stampMs`, which is the wall-clock time `nowMs` if the state has no clock. Throws `RESTORING` if the
    * state is a partly restored backup.
    */
-  constructor(held: HeldState, stampMs: number, nowMs: number, format: RdbFormat, memory: MemoryAccount) {
+  constructor(held: HeldState, stampMs: number, nowMs: number, options: DumpOptions, memory: MemoryAccount) {
     const { version, wallTimeMs = nowMs } = new StateBackup(held, stampMs).facts;
     this.version = version + held.read(savedLibraryChanges);
     this.#held = held;
@@ -78,7 +83,7 @@ export class StateDump {
     this.#databases = (reserved && decodeReserved(reserved)) ?? DEFAULT_DATABASES;
     // Reading a collection only looks up pages.
     this.#pages = new PageStore(this.#values as PageStorage, new StateHash());
-    this.#chunks = this.#encode(format);
+    this.#chunks = this.#encode(options);
   }
 
   /** Returns the next chunk of the file, which can be empty, or null after the last. Throws `SNAPSHOT_EXPIRED`. */
@@ -91,21 +96,21 @@ export class StateDump {
     this.#held.close();
   }
 
-  *#encode(format: RdbFormat): Generator<Buffer, void> {
+  *#encode({ omitsKeys = false, ...format }: DumpOptions): Generator<Buffer, void> {
     const { totals } = this;
     const libraries = savedLibraries(this.#values);
     totals.libraries = libraries.length;
     for (const { code } of libraries) totals.estimatedBytes += code.length + OVERHEAD_BYTES.key;
     if (libraries.length > 0) totals.neededRdbVersion = VERSION.functions;
     // The version is at the start of the file, so finding the oldest one that loses nothing takes a pass of its own.
-    for (const live of this.#scan()) {
+    for (const live of omitsKeys ? [] : this.#scan()) {
       if (live === null) yield NOTHING;
       else this.#count(live);
     }
     totals.rdbVersion = versionToWrite(totals.neededRdbVersion, format);
     const encoder = new RdbEncoder(totals.rdbVersion, this.#wallTimeMs, format.rdbListpacks);
     yield* encoder.addLibraries(libraries.splice(0));
-    for (const live of this.#scan()) {
+    for (const live of omitsKeys ? [] : this.#scan()) {
       const saved = live && this.#read(live);
       if (live === null) yield NOTHING;
       else if (saved !== null) yield* encoder.add(saved);

@@ -106,6 +106,8 @@ export class RedisClient {
   isBlocked = false;
   /** Set by REPLCONF: the client can receive a dump of unknown length, and is not a replica. */
   takesDumps = false;
+  /** True if its dump must have only the function libraries. */
+  dumpsOnlyLibraries = false;
   transfer: Transfer | null = null;
   /** True while it is undecided whether a subscription is allowed. Later commands depend on that. */
   isAuthorizing = false;

@@ -57,6 +57,18 @@ test('a dump has the keys of all databases, and no other keys', async (t) => {
   assert.match(await exchange(await open(), ['REPLCONF capa eof', 'SYNC']), /\d\xfe.\0.inside.v\xff/);
 });
 
+test('a dump can be limited to the function libraries', async (t) => {
+  const { open } = await redisStage(t);
+  const redis = await open();
+  redis.send(['FUNCTION', 'LOAD', "#!lua name=lib\nredis.register_function('f', function() end)"]);
+  assert.equal(await redis.next(), '$3 lib');
+  await redis.expect(['SET key v', '+OK'], ['REPLCONF rdb-filter-only keys', /^-ERR Unrecognized/]);
+  const dump = async (...commands: string[]): Promise<string> =>
+    exchange(await open(), ['REPLCONF capa eof', ...commands, 'SYNC']);
+  assert.match(await dump(), /name=lib\n.*end\)\xfe\0\0.key.v\xff/);
+  assert.match(await dump('REPLCONF rdb-filter-only functions'), /name=lib\n.*end\)\xff/);
+});
+
 test('a replica gets no dump, because it would miss all later writes', async (t) => {
   const redis = await (await redisStage(t)).open();
   await redis.expect(

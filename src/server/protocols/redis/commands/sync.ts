@@ -1,6 +1,7 @@
 /**
- * REPLCONF and SYNC, as far as `redis-cli --rdb` uses them: the client gets a dump, and then the connection closes. A replica would
- * also need the later writes, so it is refused. It announces options that REPLCONF rejects, and SYNC needs an accepted one.
+ * REPLCONF and SYNC, as far as `redis-cli --rdb` and `--functions-rdb` use them: the client gets a dump, and then the connection
+ * closes. A replica would also need the later writes, so it is refused. It announces options that REPLCONF rejects, and SYNC needs an
+ * accepted one.
  */
 import { randomBytes } from 'node:crypto';
 import { OK, type Reply } from '../../../../api/redis/reply.ts';
@@ -14,23 +15,27 @@ import { asAdministrator } from './as-administrator.ts';
 const NO_REPLICAS =
   'kvraft manages replication itself, and sends dumps only to redis-cli --rdb, from version 6';
 
+const OPTIONS = { eof: 'capa eof', noStream: 'rdb-only 1', onlyLibraries: 'rdb-filter-only functions' };
+
 function configureReplication(client: RedisClient, [, ...words]: readonly string[]): Reply {
   if (words.length % 2 !== 0) return SYNTAX_ERROR;
   const options = words.flatMap((word, at) =>
     at % 2 === 0 ? `${option(word)} ${option(words[at + 1])}` : [],
   );
-  const unknown = options.find((each) => each !== 'capa eof' && each !== 'rdb-only 1');
+  const unknown = options.find((each) => !Object.values(OPTIONS).includes(each));
   if (unknown !== undefined)
     return error(`ERR Unrecognized REPLCONF option: ${unknown.slice(0, 128)}: ${NO_REPLICAS}`);
-  client.takesDumps ||= options.includes('capa eof');
+  client.takesDumps ||= options.includes(OPTIONS.eof);
+  client.dumpsOnlyLibraries ||= options.includes(OPTIONS.onlyLibraries);
   return OK;
 }
 
 function sync(client: RedisClient): ResultOrTask {
   if (!client.takesDumps) return asAdministrator(client, 'sync', (done) => done(error(`ERR ${NO_REPLICAS}`)));
   // As for DUMP, the form is that of the version of Redis that the server reports.
+  const options = { rdbListpacks: 'padded', omitsKeys: client.dumpsOnlyLibraries } as const;
   return (done) =>
-    client.setup.service.backups.openDump(client.principal, { rdbListpacks: 'padded' }, (dump) => {
+    client.setup.service.backups.openDump(client.principal, options, (dump) => {
       if (dump instanceof KvraftError) return done(dump);
       client.transfer = new DumpTransfer(client, dump, done);
       if (client.connection.isOpen) client.transfer.resume();
