@@ -42,7 +42,8 @@ export class AofReplay implements AsyncDisposable {
       await loader.add(items);
       for (const item of items) if (item.kind === 'loss') this.#addLoss(item);
       const libraries = items.filter((item) => item.kind === 'library');
-      for (const loss of await loadLibraries(this.#redis.write, libraries)) this.#lose(loss);
+      const { read: send, write } = this.#redis;
+      for (const loss of await loadLibraries({ send, write }, libraries)) this.#lose(loss);
       if (commands.length > 0) await loader.finish();
       await this.#applier.add(commands);
     }

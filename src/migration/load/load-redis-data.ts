@@ -59,8 +59,8 @@ export async function loadRedisData(
     for (const warning of keys.survey.check(skipUnsupported)) reporter.warn(warning);
     reporter.notice(await describeAge(files, given === path, nowMs));
     isWriting = true;
-    const { write } = redisOf(client, signal);
-    for (const line of Losses.linesOf(await loadLibraries(write, keys.survey.libraries))) {
+    const { send, write } = redisOf(client, signal);
+    for (const line of Losses.linesOf(await loadLibraries({ send, write }, keys.survey.libraries))) {
       if (!skipUnsupported) throw invalid(`cannot load ${line}; use --skip-unsupported to load the rest`);
       reporter.warn(`not supported: ${line}`);
     }

@@ -11,12 +11,12 @@ import { keyCount, readInfo, refuseIfStale, usedDatabases } from './redis-info.t
 import type { Selection } from './selection.ts';
 import { hasFunctions, lossesIn } from './survey.ts';
 
-/** Returns the libraries that were not copied. One that only kvraft has stays. */
+/** Returns the libraries that were not copied. One that only kvraft has stays, unless a copied one replaces its functions. */
 async function copyLibraries(source: Send, kvraft: RedisAccess, replaces: boolean): Promise<string[]> {
   const libraries = await listLibraries(source);
   if (libraries === null) return ['the function libraries, because the Redis user lacks +function|list'];
   const existing = await listLibraries(kvraft.send);
-  return Losses.linesOf(await loadLibraries(kvraft.write, libraries, { existing, replaces }));
+  return Losses.linesOf(await loadLibraries(kvraft, libraries, { existing, replaces }));
 }
 
 /** Writes the differences, and returns what kvraft cannot hold. */

@@ -123,14 +123,14 @@ async function deleteOutdated(mirror: Source, target: Target, signal: AbortSigna
   }
 }
 
-/** A library that only Redis has stays, because it belongs to no database. */
+/** A library that only Redis has belongs to no database, so it stays unless a copied one has one of its functions. */
 async function copyLibraries(kvraft: Send, target: Target, reporter: Reporter): Promise<void> {
   const libraries = (await listLibraries(kvraft)) ?? [];
   if (libraries.length === 0) return;
   if (target.isRedis6)
     return reporter.warn('the function libraries are not copied, because Redis 6 has no functions');
   const existing = await listLibraries(target.send);
-  const refused = await loadLibraries(target.write, libraries, { existing });
+  const refused = await loadLibraries(target, libraries, { existing });
   const lines = refused.map(({ name, detail }) => `the function library ${name} ${detail}`);
   if (lines.length > 0) throw new ComparisonNeeded(`could not copy ${lines.join('; ')}`);
 }

@@ -51,7 +51,7 @@ export async function loadSnapshot(
       for (const item of items)
         if (item.kind === 'aux' && item.name === 'repl-stream-db') database = Math.max(0, Number(item.value));
       const libraries = items.filter((item) => item.kind === 'library');
-      const lines = Losses.linesOf(await loadLibraries(target.write, libraries));
+      const lines = Losses.linesOf(await loadLibraries(target, libraries));
       if (lines.length > 0) throw new KvraftError('ABORTED', `cannot copy ${lines.join('; ')}`);
       await loader.add(items);
       progress.update(bytes - file.unreadBytes, bytes);
