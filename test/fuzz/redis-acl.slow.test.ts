@@ -71,14 +71,33 @@ test('random rules grant the same commands as in Valkey', { skip }, async (t) =>
   assert.deepEqual(differences.slice(0, 12), []);
 });
 
-test('ACL SETUSER accepts the name of every command of Valkey', { skip }, async (t) => {
+for (const program of ['valkey-server', 'redis-server-8'] as const)
+  test(
+    `ACL SETUSER accepts the name of every command and category of ${program}`,
+    { skip: whyWithout(program) },
+    async (t) => {
+      const service = await RedisService.create(t);
+      await service.start(program);
+      const { admin } = await start(t, 'kvraft');
+      const categories = ((await service.ask('ACL CAT')) as string[]).map((name) => `@${name}`);
+      const refused: string[] = [];
+      for (const name of [...((await service.ask('COMMAND LIST')) as string[]), ...categories])
+        if ((await admin.call(`ACL SETUSER u reset -${name}`)) !== '+OK') refused.push(name);
+      assert.deepEqual(refused.sort(), []);
+    },
+  );
+
+test('a start reports a misspelled grant until it is corrected, and ACL LOAD refuses it', async (t) => {
   const service = await RedisService.create(t);
-  await service.start('valkey-server');
-  const { admin } = await start(t, 'kvraft');
-  const refused: string[] = [];
-  for (const name of (await service.ask('COMMAND LIST')) as string[])
-    if ((await admin.call(`ACL SETUSER u reset -${name}`)) !== '+OK') refused.push(name);
-  assert.deepEqual(refused.sort(), []);
+  const file = join(service.directory, 'users.acl');
+  writeFileSync(file, 'user app on >pw ~* +gett +debug +json.get\n');
+  await service.start('kvraft', '--aclfile', file);
+  assert.match((await service.kvraft('status')).stdout, /remove \+gett \(\S*users\.acl:1\)$/m);
+  assert.match(String(await service.ask('ACL LOAD')), /^ERR .*users\.acl:1: .*\+gett: Unknown command/);
+  writeFileSync(file, 'user app on >pw ~* +get +debug +json.get\n');
+  assert.equal(await service.ask('ACL LOAD'), 'OK');
+  assert.equal(await service.ask('AUTH app pw; GET a'), null);
+  assert.doesNotMatch((await service.kvraft('status')).stdout, /gett/);
 });
 
 test("a restart applies the ACL file, here one of Valkey's Helm chart, and names discarded changes", async (t) => {

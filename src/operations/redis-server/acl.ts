@@ -18,6 +18,16 @@ export interface DeclaredUser extends AclUser {
   readonly texts: readonly string[];
 }
 
+/** Receives a rule with an unknown name that is skipped, and the location of its declaration. */
+type OnSkipped = (rule: string, origin: string) => void;
+
+/** Release 5 started with any grant without a `|`, and with anything after the `|` of these commands, which it lacked. */
+const UNCHECKED_IN_RELEASE_5 = new RegExp(
+  '^\\+[^|]*$|^[+-](asking|bgrewriteaof|cluster|debug|failover|fcall(_ro)?|function|h[gs]etex|hp?expire(at|time)?|hpersist|hp?ttl|' +
+    'lolwut|migrate|module|pfdebug|pfselftest|p?sync|replconf|replicaof|restore-asking|shutdown|slaveof|swapdb)\\|',
+  'i',
+);
+
 export type UserSettings = Pick<Settings, 'password' | 'grantsChannels' | 'aclFile'>;
 
 /** A Redis that has rewritten its configuration has both `requirepass` and a rule with the hash of that password. */
@@ -29,10 +39,19 @@ function checkDefault({ acceptsAnyPassword, passwords }: AclUser, { password, ac
     refuse('this password contradicts requirepass: remove one of them');
 }
 
-function userOf(name: string, rules: readonly string[], settings: UserSettings): DeclaredUser {
+function userOf(
+  name: string,
+  rules: readonly string[],
+  settings: UserSettings,
+  skipsUnknown: (rule: string) => boolean = () => false,
+): DeclaredUser {
   if (name === OPERATOR) refuse(`kvraft needs the name ${OPERATOR} itself: choose another one`);
   const texts = rules.flatMap((rule) => (rule.startsWith('>') ? password(rule.slice(1)) : []));
-  const user = applyRules(null, rules, { grantsChannels: settings.grantsChannels, isLenient: true });
+  const user = applyRules(null, rules, {
+    grantsChannels: settings.grantsChannels,
+    isLenient: true,
+    skipsUnknown,
+  });
   checkUser(name, user);
   if (user.isOn && user.passwords.includes(sha256Of(''))) refuse('the password is empty');
   if (user.isOn && name === DEFAULT_USER) checkDefault(user, settings);
@@ -51,10 +70,14 @@ function reasonOf(error: KvraftError): string {
   return `${shown}: ${error.message}`;
 }
 
-/** The users by name, which include `default`. Throws `INVALID_CONFIG` for a rule that is invalid, or that kvraft does not support. */
+/**
+ * The users by name, which include `default`. Throws `INVALID_CONFIG` for a rule that is invalid, or that kvraft does not support.
+ * With `onSkipped`, it skips the unknown commands and categories with which release 5 started.
+ */
 export function usersOf(
   settings: UserSettings,
   declarations: readonly Directive[],
+  onSkipped?: OnSkipped,
 ): Map<string, DeclaredUser> {
   const users = new Map<string, DeclaredUser>();
   for (const directive of declarations) {
@@ -69,8 +92,13 @@ export function usersOf(
       );
     const name = decodeUtf8(given);
     if (users.has(name)) throw refusal(directive, `Duplicate user '${name}' found: declare each user once`);
+    const skipsUnknown = (rule: string): boolean => {
+      if (onSkipped === undefined || !UNCHECKED_IN_RELEASE_5.test(rule)) return false;
+      onSkipped(decodeUtf8(rule), directive.origin);
+      return true;
+    };
     try {
-      users.set(name, userOf(name, rules, settings));
+      users.set(name, userOf(name, rules, settings, skipsUnknown));
     } catch (error) {
       throw error instanceof KvraftError ? refusal(directive, `${name}: ${reasonOf(error)}`) : error;
     }

@@ -28,6 +28,8 @@ export class ConfiguredUsers implements ConfiguredAcl {
   readonly initial: ReadonlyMap<string, DeclaredUser>;
   /** See `Declarations.quoted`. */
   readonly quoted: readonly string[];
+  /** The rules that this start has skipped for their unknown names, each with its location. */
+  readonly skipped: string[] = [];
   /** Set once the server runs. */
   noteSynced = (): void => undefined;
   readonly #translation: Translation;
@@ -42,7 +44,7 @@ export class ConfiguredUsers implements ConfiguredAcl {
     this.grantsChannels = translation.grantsChannels;
     const { lines, quoted } = readDeclarations(translation, translation.directory, this.#keepsQuoting);
     this.quoted = quoted;
-    this.initial = usersOf(translation, lines);
+    this.initial = usersOf(translation, lines, (rule, origin) => this.skipped.push(`${rule} (${origin})`));
     const own = this.initial.get(DEFAULT_USER);
     this.wasDefaultOpen = own?.isOn === true && own.acceptsAnyPassword;
   }

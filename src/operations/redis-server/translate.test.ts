@@ -169,6 +169,33 @@ test('a refusal names the place and the reason, but no password', () => {
     );
 });
 
+test('an unknown name in a rule is refused, or reported if release 5 started with it', () => {
+  const outcomesOf = (rule: string): string[] =>
+    [false, true].map((isStart) => {
+      const settings = ofFile(`user a on >secret ${rule}`);
+      let outcome = 'accepted';
+      try {
+        usersOf(
+          settings,
+          settings.users,
+          isStart ? (skipped) => (outcome = `skipped ${skipped}`) : undefined,
+        );
+      } catch (error) {
+        assert.match(String(error), /redis.conf:1: .*Unknown command or category/, rule);
+        return 'refused';
+      }
+      return outcome;
+    });
+  for (const rule of '+debug +debug|sleep +JSON.GET -json.set +@json +vadd -cluster|info +module|load'.split(
+    ' ',
+  ))
+    assert.deepEqual(outcomesOf(rule), ['accepted', 'accepted'], rule);
+  for (const rule of '+gett +@reed +json.gett +cluster|inf +module|lod +function|lod -debug|sleep'.split(' '))
+    assert.deepEqual(outcomesOf(rule), ['refused', `skipped ${rule}`], rule);
+  for (const rule of '-gett -@reed +config|gett +gett|a +@json|a +hotkeys|gett'.split(' '))
+    assert.deepEqual(outcomesOf(rule), ['refused', 'refused'], rule);
+});
+
 test('an aclfile without the user default keeps requirepass', () => {
   write('users.acl', 'user a on >one ~a:* +get\nuser b off >two\n');
   const users = usersIn('requirepass three\naclfile users.acl\nrename-command GET ""');

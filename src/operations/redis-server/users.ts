@@ -38,6 +38,7 @@ interface UserParts {
   readonly logger: FailureLog;
 }
 
+const UNKNOWN_RULES = 'unknown ACL rules';
 const UPGRADE = 'you run kvraft upgrade --finish and restart the server';
 
 function tokenIn(file: string): { readonly id: string; readonly hash: string } {
@@ -180,6 +181,7 @@ export async function setUsers(parts: UserParts, { access }: Client): Promise<vo
       `ignoring requirepass, because the rules of the user ${DEFAULT_USER} do not have that password`,
     );
   configured.noteSynced = () => {
+    logger.applied(UNKNOWN_RULES);
     try {
       volume.recordUsers(fingerprintsOf(server.access));
     } catch (error) {
@@ -191,4 +193,9 @@ export async function setUsers(parts: UserParts, { access }: Client): Promise<vo
     }
   };
   configured.noteSynced();
+  if (configured.skipped.length > 0)
+    logger.ignoring(
+      UNKNOWN_RULES,
+      `ignoring ACL rules with an unknown command or category: correct or remove ${configured.skipped.join(', ')}`,
+    );
 }

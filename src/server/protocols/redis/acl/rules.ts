@@ -8,14 +8,16 @@ import { parseToken } from '../../../../common/token.ts';
 import { keyPatternsIn, keyRuleOf } from '../../../../state/access/key-patterns.ts';
 import { isKnownRule } from '../../../../state/redis/command-names.ts';
 import { allDescriptions } from '../../../../state/redis/descriptions.ts';
-import { leftOut } from '../commands/introspection.ts';
 import type { AclUser } from './acl-user.ts';
+import { isForeignRule } from './foreign-names.ts';
 
 export interface RuleOptions {
   /** `acl-pubsub-default`: whether a new or reset user has all channels. */
   readonly grantsChannels: boolean;
   /** Accepts some mistakes that Redis refuses and that grant nothing, because servers have started with files that have them. */
   readonly isLenient?: boolean;
+  /** Called for a rule with an unknown command or category. If it returns true, the rule is skipped instead of refused. */
+  readonly skipsUnknown?: (rule: string) => boolean;
   readonly idOf?: (digest: string) => string;
 }
 
@@ -34,9 +36,6 @@ const UNKNOWN = 'Unknown command or category name in ACL';
 const afterAll = (noun: 'keys' | 'channels'): string =>
   `Adding a pattern after the * pattern (or the 'all${noun}' flag) is not valid and does not have any effect. ` +
   `Try 'reset${noun}' to start with an empty list of ${noun === 'keys' ? 'patterns' : noun}`;
-
-/** The categories of commands that kvraft lacks. */
-const OTHER_CATEGORIES = /^@(json|search|timeseries|bloom|cuckoo|cms|topk|tdigest|array)$/;
 
 const ALIASES = new Map<string, readonly string[]>([
   ['allkeys', ['~*']],
@@ -179,12 +178,8 @@ class Draft {
         throw new RuleError(given, 'Allowing first-arg of a subcommand is not supported');
       if (name.endsWith('|') && allDescriptions().has(parent)) throw new RuleError(given, SYNTAX);
     }
-    const isKnown =
-      isKnownRule(rule) || OTHER_CATEGORIES.test(name) || (parts.length <= 2 && leftOut(parts) !== null);
-    if (isKnown && isRule(rule)) this.#addCommand(rule);
-    // Allowing a command that kvraft lacks is harmless, but denying one can be a misspelling.
-    else if (rule.startsWith('+')) this.#mistake(given, UNKNOWN);
-    else throw new RuleError(given, UNKNOWN);
+    if ((isKnownRule(rule) || isForeignRule(rule)) && isRule(rule)) this.#addCommand(rule);
+    else if (this.#options.skipsUnknown?.(given) !== true) throw new RuleError(given, UNKNOWN);
   }
 
   /** A rule replaces the earlier ones with its name, and those for its subcommands. */

@@ -30,6 +30,8 @@ const reasons = new Map(
   }).flatMap(([reason, names]) => names.split(' ').map((name) => [name, reason] as const)),
 );
 
+export const isLeftOut = (name: string): boolean => reasons.has(name);
+
 /** Returns the error for a Redis command that kvraft leaves out, or null. Call it only if the tables have no such command. */
 export function leftOut([first, second]: readonly string[]): RedisError | null {
   // Clients recognize a server without Redis Cluster by this text.
