@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import fc from 'fast-check';
 import { sha256Of } from '#dist/common/password-hash.js';
+import { commandIn } from '../support/command.ts';
 import { whyWithout } from '../support/programs.ts';
-import { RedisService } from '../support/redis-service.ts';
+import { PATIENCE_MS, RedisService } from '../support/redis-service.ts';
 import { RawRedis } from '../support/server/protocols/redis/redis.ts';
 
 const skip = whyWithout('valkey-server');
@@ -100,6 +101,30 @@ test('a start reports a misspelled grant until it is corrected, and ACL LOAD ref
   assert.doesNotMatch((await service.kvraft('status')).stdout, /gett/);
 });
 
+test('a temporary administrator brings back the only one, whose deletion was saved', async (t) => {
+  const service = await RedisService.create(t);
+  const file = join(service.directory, 'users.acl');
+  const lines = 'user default off\nuser ada on >pw ~* &* +@all\n';
+  writeFileSync(file, lines);
+  await service.start('kvraft', '--aclfile', file);
+  assert.equal(await service.ask('AUTH ada pw; ACL DELUSER ada'), 1);
+  const adding = commandIn(
+    { cwd: service.directory, input: 'secret\n' },
+    'user',
+    'add',
+    'rescue',
+    '--role',
+    'admin',
+  );
+  await adding.ended(PATIENCE_MS);
+  assert.equal(await service.ask('AUTH rescue secret; ACL SAVE'), 'OK');
+  writeFileSync(file, lines);
+  assert.equal(await service.ask('AUTH rescue secret; ACL LOAD'), 'OK');
+  await service.kvraft('user', 'remove', 'rescue');
+  assert.match(String(await service.ask('AUTH rescue secret')), /^WRONGPASS/);
+  assert.equal(await service.ask('AUTH ada pw; ACL SETUSER app on'), 'OK');
+});
+
 test("a restart applies the ACL file, here one of Valkey's Helm chart, and names discarded changes", async (t) => {
   const service = await RedisService.create(t);
   const file = join(service.directory, 'users.acl');
@@ -129,7 +154,10 @@ test("a restart applies the ACL file, here one of Valkey's Helm chart, and names
   await login('pw', /^-WRONGPASS/);
   await restart();
   assert.match(server.log, /user replica was deleted at run time, and exists again/);
-  assert.match(server.log, /user unsaved was created or changed at run time/);
+  assert.match(
+    server.log,
+    /user unsaved was created or changed at run time.*repeat it, and then run ACL SAVE/,
+  );
   await login('unsaved u', /^-WRONGPASS/);
   await (await login('saved s')).expect(['GET b', /^-NOPERM/]);
   writeFileSync(file, `${lines}user bad +nothing=\nnonsense\n`);

@@ -143,7 +143,10 @@ function warnOfDiscarded(
   const { syncedUsers: synced } = volume;
   if (synced === null) return;
   const after = fingerprintsOf(server.access);
-  const advice = configured.file === '' ? 'put them into the configuration' : 'run ACL SAVE';
+  const advice =
+    configured.file === ''
+      ? 'put it into the configuration, and restart the server'
+      : 'repeat it, and then run ACL SAVE';
   for (const name of new Set([...before.keys(), ...after.keys()])) {
     if (before.get(name) === synced.get(name) || before.get(name) === after.get(name)) continue;
     const outcome = !before.has(name)
@@ -151,10 +154,7 @@ function warnOfDiscarded(
       : after.has(name)
         ? 'was changed at run time, and has its configured passwords and rules again'
         : 'was created or changed at run time, and has been removed';
-    logger.ignoring(
-      `user ${name}`,
-      `the user ${name} ${outcome}: to keep such changes across a restart, ${advice}`,
-    );
+    logger.ignoring(`user ${name}`, `the user ${name} ${outcome}: if you want that change, ${advice}`);
   }
 }
 
