@@ -34,13 +34,15 @@ test('a range that has changed is never quiet, and one beside thousands of chang
       quiet.load(version);
     }
     const [prefix, from] = [keyOf(), 1 + prng.below(to)];
-    if (!quiet.isQuiet([rangeOf(prefix)], from, to)) continue;
-    quietCount++;
-    assert.ok(!changed.slice(from, to).some((key) => key.startsWith(prefix)), `version ${version}`);
+    const next = quiet.nextChange([rangeOf(prefix)], from);
+    if (next >= to) quietCount++;
+    assert.ok(!changed.slice(from, next).some((key) => key.startsWith(prefix)), `version ${version}`);
   }
   assert.ok(quietCount > 500, String(quietCount));
-  assert.ok(quiet.isQuiet([rangeOf('config/')], 2, 4_800));
-  assert.ok(!quiet.isQuiet([rangeOf('config/')], 1, 4_800));
+  assert.deepEqual(
+    [1, 2].map((from) => quiet.nextChange([rangeOf('config/')], from)),
+    [1, Infinity],
+  );
   assert.ok([...entries.values()].every(({ length }) => length < 64 * 1_024));
 });
 
@@ -61,14 +63,14 @@ test('a watch resumes from an expired version unless it has missed a change', ()
   expire();
   const later = put('config/mode');
   assert.equal(machine.revisions.firstChangeAt(seen + 1, 'main'), 'compacted');
-  assert.ok(Number(resume(seen + 1)) <= later);
+  assert.equal(resume(seen + 1), later);
   assert.deepEqual(
     [resume(seen), resume(seen + 1, 'heart'), resume(seen + 1, '')],
     Array(3).fill('compacted'),
   );
   expire();
   assert.equal(resume(seen + 1), 'compacted');
-  assert.equal(typeof resume(later + 1), 'number');
+  assert.equal(resume(later + 1), machine.version + 1);
   store.client.do(store.nowMs, { op: 'delete', key: 'config/mode', version: later });
   expire();
   assert.equal(resume(later + 1), 'compacted');

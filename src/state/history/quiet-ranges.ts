@@ -63,16 +63,18 @@ export class QuietRanges {
     this.#isSaved = false;
   }
 
-  /** True if it is certain that no key in the ranges has a version from `from` up to, but excluding, `to`. */
-  isQuiet(ranges: readonly KeyRange[], from: number, to: number): boolean {
+  /** The lowest version from `from` on at which a key in the ranges may have changed, or Infinity. */
+  nextChange(ranges: readonly KeyRange[], from: number): number {
     const overlaps = ({ first, last }: Group): boolean =>
       ranges.some(
         ({ start, end }) =>
           namespaces.record + start <= last && (end === null || namespaces.record + end > first),
       );
-    const hasChanged = ({ before, burstStart, latest }: Group): boolean =>
-      (burstStart >= to ? before : latest) >= from;
-    return from >= this.#knownFrom && !this.#groups.some((group) => hasChanged(group) && overlaps(group));
+    if (from < this.#knownFrom) return from;
+    const changed = this.#groups.filter((group) => group.latest >= from && overlaps(group));
+    return Math.min(
+      ...changed.map(({ before, burstStart }) => (before >= from ? from : Math.max(from, burstStart))),
+    );
   }
 
   /** Starts with no knowledge of the changes up to this version. */

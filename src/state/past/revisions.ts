@@ -81,9 +81,9 @@ export class Revisions {
     const scope = scopeOf(ranges);
     const first = this.firstChangeAt(version, scope);
     if (first !== 'compacted' || scope !== 'main' || !this.#history.isOn) return first;
-    const oldest = this.oldestWatchable(scope);
-    if (!this.#history.quiet.isQuiet(ranges, version, oldest)) return 'compacted';
-    return oldest > this.#store.version ? oldest : this.firstChangeAt(oldest, scope);
+    // At the oldest version, the next compaction could overtake the watch.
+    const next = this.#history.quiet.nextChange(ranges, version);
+    return next === Infinity ? this.#store.version + 1 : this.firstChangeAt(next, scope);
   }
 
   /** The latest state without this key. Returns null if the key has existed throughout the history. */
