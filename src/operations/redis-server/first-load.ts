@@ -139,7 +139,7 @@ export async function load(
   logger: Logger,
 ): Promise<void> {
   if (file !== null) {
-    // An empty append-only file is valid, and the loader cannot tell the two apart.
+    // An empty append-only file is valid, and the loader cannot distinguish the two.
     if (file === join(volume.directory, names.snapshot) && statSync(file).size === 0)
       throw invalid(`${file} is empty, which no snapshot is: replace or delete it`);
     logger.info({}, `loading ${file}; the Redis port opens afterwards`);

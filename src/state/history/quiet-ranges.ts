@@ -32,7 +32,7 @@ const merge = (a: Group, b: Group): Group => {
 /**
  * Records in a fixed space when the keys of the main log last changed. etcd's clients resume a watch from its last event, however old
  * that is, and this shows that the watch has missed nothing in the compacted history. It can overestimate the time of a change, but never
- * underestimates it. The state hash leaves it out, because it starts anew in a state from before release 6.
+ * underestimates it. The state hash leaves it out, because it starts empty in a state from before release 6.
  */
 export class QuietRanges {
   readonly #storage: StateStorage;

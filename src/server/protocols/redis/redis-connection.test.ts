@@ -305,7 +305,7 @@ test("a write at maxmemory fails with Redis's text, unless another quota can be 
 test('CONFIG SET keeps a tuning parameter for CONFIG GET, and reports one whose lack of effect is visible', async (t) => {
   const ignoring = t.mock.method(FailureLog.prototype, 'ignoring');
   const redis = await (await redisStage(t)).open();
-  const ignored = (): unknown => (ignoring.mock.calls[0]?.this as FailureLog).ignored;
+  const ignored = (): unknown => (ignoring.mock.calls[0]?.this as FailureLog | undefined)?.ignored;
   await redis.expect(
     ['CONFIG SET hz 50 nosuch 1', /^-ERR/],
     ['CONFIG GET hz', '*0'],
