@@ -49,6 +49,7 @@ test('commands are translated, skipped or refused', () => {
       .join('; ');
   for (const [line, expected] of Object.entries({
     'set nx get IFDEQ keepttl get': '0 set nx get',
+    'msetex 1 k v ex 100 PXAT 5': '0 SET k v PXAT 5',
     'delex k ifeq v': '0 DEL k',
     'xadd s KEEPREF maxlen = 1 limit 9 1-1 limit 2': '0 xadd s maxlen 1 1-1 limit 2',
     'xdelex s keepref ids 2 1-1 1-2': '0 XDEL s 1-1 1-2',

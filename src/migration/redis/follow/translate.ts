@@ -108,12 +108,13 @@ export function destinationOf(name: string, args: Args): number | null {
   return at === null ? null : Number(args[at]);
 }
 
-/** Removes the conditions from the options of SET or MSETEX. */
+/** Removes the conditions from the options of SET or MSETEX. Of repeated expiry times, Valkey makes only the last absolute. */
 function expiryOptions(options: Args): string[] {
-  const kept: string[] = [];
+  let kept: string[] = [];
   for (let at = 0; at < options.length; at++) {
     const option = options[at] as string;
     if (/^ifd?(eq|ne)$/i.test(option)) at++;
+    else if (/^[ep]x(at)?$/i.test(option)) kept = options.slice(at++, at + 1);
     else if (!/^(nx|xx|get)$/i.test(option)) kept.push(option);
   }
   return kept;

@@ -266,7 +266,7 @@ function show(db: Database, [, , given]: Args): Reply {
   const sha = given.toLowerCase();
   const script = store.findScript(db, sha);
   const text = script && store.textOfScript(db, sha, script);
-  if (text === null) throw noScript();
+  if (text === null) throw new RedisError('NOSCRIPT No matching script.');
   return text;
 }
 
