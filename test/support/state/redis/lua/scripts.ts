@@ -144,7 +144,7 @@ KEYS = 1
 ARGV[1] = 'x' KEYS[1] = 'y' return {KEYS, ARGV}
 return loadfile
 return dofile
-return os.time()
+return io.read()
 return io
 return debug
 return require
