@@ -53,13 +53,15 @@ const isRewrite = ({ kind }: Run): boolean => kind === 'rewrite';
 /** What INFO reports about the saves of snapshots, or about the rewrites. */
 class Outcomes {
   count = 0;
-  status: 'ok' | 'err' = 'ok';
   consecutiveFailures = 0;
   /** The duration of the last one in the background. */
   seconds = -1;
 
+  get status(): 'ok' | 'err' {
+    return this.consecutiveFailures === 0 ? 'ok' : 'err';
+  }
+
   end(isSaved: boolean): void {
-    this.status = isSaved ? 'ok' : 'err';
     this.consecutiveFailures = isSaved ? 0 : this.consecutiveFailures + 1;
   }
 }
