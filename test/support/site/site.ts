@@ -79,7 +79,8 @@ export class Machine {
     write(join(this.files, 'etc/machine-id'), `${randomBytes(16).toString('hex')}\n`);
     write(join(this.#local, 'bin/sudo'), '#!/bin/sh\nexec "$@"\n', 0o755);
     write(join(this.#local, 'bin/node'), '');
-    const capabilities = SYSTEMD_CAPABILITIES;
+    // As on a real machine, root can inspect the processes of other users, and a unit can have PrivateUsers=.
+    const capabilities = [...SYSTEMD_CAPABILITIES, 'CAP_SYS_PTRACE', 'CAP_SETFCAP'];
     const specification = {
       ociVersion: '1.0.2',
       root: { path: this.files },
