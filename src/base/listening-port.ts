@@ -126,3 +126,15 @@ export function isTakenPort(options: PortOptions): Promise<boolean> {
     });
   });
 }
+
+/** A port that the system chooses, and that is free on the loopback interface at the moment. */
+export function anyFreePort(): Promise<number> {
+  const listening = new ListeningPort(createServer(), {});
+  return new Promise((resolve, reject) => {
+    listening.open({ port: 0, host: '127.0.0.1' }, (error) => {
+      const { port } = listening;
+      if (error === null) listening.close(() => resolve(port));
+      else reject(error);
+    });
+  });
+}

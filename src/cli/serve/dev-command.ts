@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
 import { clientFiles } from '../../server/config/security.ts';
 import type { ClusterConfig } from '../../server/config/config.ts';
-import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
-import { ALONE, multiServerError, startAlone } from '../../server/runtime/start-alone.ts';
-import { startServer } from '../../server/runtime/start-server.ts';
+import { ALONE } from '../../server/config/plain-config.ts';
+import type { RunningServer } from '../../server/runtime/server.ts';
+import { localSettings, SingleServer } from '../../server/runtime/single-server.ts';
 import { firstSteps } from './first-steps.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
 import { imageLayout } from '../../operations/config/layout.ts';
-import { preparePassword } from '../../operations/image/password.ts';
-import { prepareSingle } from '../../operations/image/single-server.ts';
+import { imageSource } from '../../operations/image/single-server.ts';
+import { singleSource } from '../../operations/serve/launch.ts';
 import { logLevelOption } from '../program/options.ts';
 import { variablesText } from '../../operations/config/printed-commands.ts';
 import { poll } from '../../base/retry.ts';
@@ -24,35 +24,16 @@ export function registerDev(program: Command): void {
     )
     .option('--sentinel', 'answer as a Redis Sentinel on port 26379, instead of on the Redis port')
     .addOption(logLevelOption('warn'))
-    .action(({ logLevel, sentinel = false }: { logLevel: string; sentinel?: boolean }) =>
-      serve(ALONE, logLevel, async (incarnation) => {
-        const { config, server } = await start(incarnation, sentinel);
-        const fault = multiServerError(config, server.status());
-        if (fault !== null) incarnation.onFatal(fault);
-        void greet(config, server);
-        return server;
-      }),
-    );
-}
-
-/** In the container image, the server must accept connections through published ports, and the health check must find it. */
-async function start(
-  incarnation: ServerIncarnation,
-  sentinel: boolean,
-): Promise<{ readonly config: ClusterConfig; readonly server: RunningServer }> {
-  const environment = process.env;
-  const setup = { serverId: ALONE, rebuild: false, ...incarnation };
-  const image = imageLayout(environment);
-  if (image === null)
-    return startAlone({ environment, usesDefaultPorts: true, sentinel }, (config) =>
-      startServer({ config, ...setup }),
-    );
-  const startWithPassword = preparePassword(environment);
-  const config = prepareSingle(image, { environment }, sentinel);
-  const server = await startWithPassword(incarnation.logger, (closing) =>
-    startServer({ config, ...setup, ...closing }),
-  );
-  return { config, server };
+    .action(async ({ logLevel, sentinel = false }: { logLevel: string; sentinel?: boolean }) => {
+      const environment = process.env;
+      const image = imageLayout(environment);
+      const source =
+        image === null
+          ? singleSource(new SingleServer(localSettings({ environment, usesDefaultPorts: true, sentinel })))
+          : imageSource(image, { environment, sentinel, staysAlone: true });
+      const server = await serve(source, { logLevel });
+      void greet(source.config.config, server);
+    });
 }
 
 /** Prints connection instructions once the server is ready. */

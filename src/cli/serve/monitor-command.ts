@@ -5,7 +5,7 @@ import { rebuildExitCodes, withExitCodes } from '../program/help.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { configOption, logLevelOption, parseServerId } from '../program/options.ts';
 import { ownId } from '../../operations/config/own-id.ts';
-import { die, stopOnSignals, logOverrides } from './process-lifecycle.ts';
+import { die, stopOnSignals } from './process-lifecycle.ts';
 
 interface MonitorOptions {
   readonly config: string;
@@ -29,7 +29,6 @@ export function registerMonitor(program: Command): void {
         level: options.logLevel,
       });
       process.on('uncaughtException', (error) => die(logger, error));
-      logOverrides(config, logger);
       const runs = stopOnSignals(logger);
       const monitor = await startViewServer({
         config,

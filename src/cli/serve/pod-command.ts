@@ -8,8 +8,7 @@ import { Pod } from '../../server/pod/pod.ts';
 import { ApiStatefulSet } from '../../server/pod/stateful-set.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
 import { configOption, logLevelOption } from '../program/options.ts';
-import { logOverrides } from './process-lifecycle.ts';
-import { serve } from './serve.ts';
+import { supervise } from './serve.ts';
 
 interface PodOptions {
   readonly template: string;
@@ -71,20 +70,17 @@ async function runPod({ name, ordinal, domain, namespace }: PodName, options: Po
     hostOf: (id) => `${name}-${id}.${domain}`,
     environment: process.env,
   });
-  const own = config.with([ordinal]);
-  const keys = await openClusterKeys(own);
-  await serve(ordinal, options.logLevel, async (incarnation) => {
-    logOverrides(own, incarnation.logger);
-    const setup = { ...incarnation, serverId: ordinal, config, keys, statefulSet };
-    if (options.users === undefined) return new Pod(setup);
-    const { DeclaredUsers } = await import('../../operations/serve/declared-users.ts');
-    const users = new DeclaredUsers(options.users, incarnation.logger);
-    return new Pod({
-      ...setup,
-      onLeading: (server) => users.update(server),
-      requiresUsers: () => users.isRequired,
-      lacksPassword: () => users.lacksPassword,
-    });
+  const keys = await openClusterKeys(config.with([ordinal]));
+  await supervise(ordinal, options, async (incarnation) => {
+    const file = options.users;
+    const users =
+      file === undefined
+        ? undefined
+        : new (await import('../../operations/serve/declared-users.ts')).DeclaredUsers(
+            file,
+            incarnation.logger,
+          );
+    return new Pod({ ...incarnation, serverId: ordinal, config, keys, statefulSet, users });
   });
 }
 

@@ -1,7 +1,6 @@
 import { AssertionError } from '../../base/assert.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { ClusterConfig } from '../../server/config/config.ts';
 import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
 import { onSignals, STOP_SIGNALS } from '../terminal/signals.ts';
 
@@ -15,11 +14,6 @@ export function die(logger: Logger, error: unknown): never {
   const kind = error instanceof AssertionError ? 'assertion failed: ' : '';
   logger.error({ error: messageOf(error), ...stack }, `stopped: ${kind}${messageOf(error)}`);
   process.exit(exitCodeOf(error));
-}
-
-/** Logs the environment variables that override the configuration, since overrides are otherwise hard to discover. */
-export function logOverrides({ variables }: ClusterConfig, logger: Logger): void {
-  if (variables.length > 0) logger.info({ variables }, 'environment variables override the configuration');
 }
 
 export interface Running {

@@ -4,13 +4,13 @@ import { REDIS_VERSION } from '../../api/redis/request.ts';
 import { programVersion } from '../../common/program-version.ts';
 import { imageLayout } from '../../operations/config/layout.ts';
 import type { Translation } from '../../operations/redis-server/translate.ts';
-import { ALONE } from '../../server/runtime/start-alone.ts';
+import { ALONE } from '../../server/config/plain-config.ts';
 import { serverExitCodes, withExitCodes } from '../program/help.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { ignoreSignals } from '../terminal/signals.ts';
 import { asDaemon } from './daemon.ts';
 import { die } from './process-lifecycle.ts';
-import { serve } from './serve.ts';
+import { supervise } from './serve.ts';
 
 const HELP = `
 The arguments are those of Redis: a redis.conf, or - for standard input, and
@@ -59,7 +59,7 @@ async function serveRedis(translation: Translation): Promise<void> {
   const { start, open } = await prepareRedis(translation);
   const { logLevel, logFile, directory } = translation;
   const file = logFile === '' ? undefined : resolve(directory, logFile);
-  await serve(ALONE, process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, start, file);
+  await supervise(ALONE, { logLevel: process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, logFile: file }, start);
   // Only now does the process manage its heap, which a load needs.
   await open();
 }

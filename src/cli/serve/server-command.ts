@@ -1,11 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { invalid, KvraftError } from '../../common/errors.ts';
-import type { ListenerConfig } from '../../server/config/listeners.ts';
+import { invalid, misconfigured } from '../../common/errors.ts';
 import { readConfig } from '../../server/config/config.ts';
-import type { RunningServer, ServerIncarnation, ServerSetup } from '../../server/runtime/server.ts';
-import { ALONE } from '../../server/runtime/start-alone.ts';
-import { startServer } from '../../server/runtime/start-server.ts';
 import type { TextDialectName } from '../../server/protocols/text/wire/text-dialects.ts';
 import { rebuildExitCodes, withExitCodes } from '../program/help.ts';
 import {
@@ -23,18 +19,14 @@ import {
   parseServerId,
 } from '../program/options.ts';
 import { ownId } from '../../operations/config/own-id.ts';
-import { logOverrides } from './process-lifecycle.ts';
+import type { LaunchOptions, Source } from '../../operations/serve/launch.ts';
 import { serve } from './serve.ts';
 
-interface ServerOptions {
+interface ServerOptions extends LaunchOptions {
   readonly config: string;
   readonly logLevel: string;
   readonly dialect?: TextDialectName;
-  readonly rebuild: boolean;
-  readonly listen: readonly ListenerConfig[];
-  readonly defaultPorts?: true;
   readonly join?: string;
-  readonly adminToken?: string;
 }
 
 export function registerServer(program: Command): void {
@@ -63,30 +55,39 @@ export function registerServer(program: Command): void {
       'also listen on 2379 for etcd clients and on 6379 for Redis clients, if these ports are free',
     )
     .addOption(logLevelOption('info'))
-    .action(runServer);
+    .action(async (given: number | undefined, options: ServerOptions, command: Command) => {
+      const isNamed = command.getOptionValueSource('config') !== 'default';
+      await serve(await findSource(given, options, isNamed), options);
+    });
 }
 
-async function runServer(given: number | undefined, options: ServerOptions, command: Command): Promise<void> {
-  const { dialect, rebuild, listen } = options;
-  const image = imageLayout(process.env);
-  const isNamed = command.getOptionValueSource('config') !== 'default';
+/** Chooses between a file, a cluster to join, and the image's single server. `isNamed` is true if the user has named the file. */
+async function findSource(
+  given: number | undefined,
+  options: ServerOptions,
+  isNamed: boolean,
+): Promise<Source> {
+  const { dialect, rebuild } = options;
+  const environment = process.env;
+  const image = imageLayout(environment);
   const file = image === null || isNamed ? options.config : image.mountedFile;
   const isAbsent = (image === null ? file === DEFAULT_CONFIG : !isNamed) && !existsSync(file);
   const id = given ?? (isAbsent ? joinedId(image) : undefined);
   // A unit names the file and the ID even for a server that has joined without a file.
   const mayHaveJoined = isAbsent || (image === null && !existsSync(file));
   const join = options.join ?? (mayHaveJoined ? await joinedAs(id ?? idOfEnvironment()) : undefined);
-  if (join !== undefined) return runJoining(id, join, options, image);
-  if (isAbsent && image?.isMounted === false && id === undefined && !rebuild)
-    return runSingle(image, options);
-  const config = readConfig(file, { dialect, environment: process.env });
+  if (join !== undefined) return withoutPassword(await joiningSource(id ?? idOfEnvironment(), join, image));
+  if (isAbsent && image?.isMounted === false && id === undefined && rebuild !== true) {
+    const { imageSource, refuseMember } = await import('../../operations/image/single-server.ts');
+    refuseMember(image, environment);
+    const warning = `running as a single server, with one copy of the data, because ${image.mountedFile} is not mounted`;
+    return { ...imageSource(image, { dialect, environment }), warning };
+  }
+  const config = readConfig(file, { dialect, environment });
   const serverId = given ?? ownId('server', config.servers);
   if (image !== null && file !== image.singleFile && existsSync(image.singleFile))
     (await import('../../operations/image/single-server.ts')).leaveSingle(image, config);
-  await serve(serverId, options.logLevel, (incarnation) => {
-    logOverrides(config, incarnation.logger);
-    return started(options, incarnation, { config, serverId, rebuild, listen });
-  });
+  return withoutPassword({ serverId, config });
 }
 
 function idOfEnvironment(): number | undefined {
@@ -101,82 +102,22 @@ async function joinedAs(id: number | undefined): Promise<string | undefined> {
   return joinedBefore(id, process.env) ?? undefined;
 }
 
-async function runSingle(image: ImageLayout, options: ServerOptions): Promise<void> {
-  const { dialect, listen, logLevel } = options;
-  const { prepareSingle, refuseMember } = await import('../../operations/image/single-server.ts');
-  const { preparePassword } = await import('../../operations/image/password.ts');
-  refuseMember(image, process.env);
-  const startWithPassword = preparePassword(process.env);
-  const config = prepareSingle(image, { dialect, environment: process.env });
-  await serve(ALONE, logLevel, (incarnation) => {
-    const { logger } = incarnation;
-    logger.warn(
-      {},
-      `running as a single server, with one copy of the data, because ${image.mountedFile} is not mounted`,
-    );
-    logOverrides(config, logger);
-    return startWithPassword(logger, (closing) =>
-      started(options, incarnation, { config, serverId: ALONE, rebuild: false, listen, ...closing }),
-    );
-  });
-}
-
-async function runJoining(
-  given: number | undefined,
+async function joiningSource(
+  serverId: number | undefined,
   target: string,
-  options: ServerOptions,
   image: ImageLayout | null,
-): Promise<void> {
-  const { rebuild, listen, logLevel } = options;
-  const serverId = given ?? idOfEnvironment();
+): Promise<Source> {
   if (serverId === undefined) throw invalid('specify the server ID that you passed to kvraft member add');
   if (image !== null && existsSync(image.singleFile))
-    throw new KvraftError(
-      'INVALID_CONFIG',
-      `${image.volume} has the data of a single server: join with an empty volume`,
-    );
+    throw misconfigured(`${image.volume} has the data of a single server: join with an empty volume`);
   const { joinCluster } = await import('../../operations/serve/join.ts');
-  const { config, joins, warning } = await joinCluster(serverId, target, process.env, async (address) =>
+  return joinCluster(serverId, target, process.env, async (address) =>
     (await import('../connection/credentials.ts')).findCredentials([address], process.env),
   );
-  await serve(serverId, logLevel, (incarnation) => {
-    if (warning !== null) incarnation.logger.warn({ target }, warning);
-    return started(options, incarnation, {
-      config,
-      serverId,
-      rebuild,
-      listen,
-      ...(joins !== null && { joins }),
-    });
-  });
 }
 
-async function started(
-  { adminToken, defaultPorts }: ServerOptions,
-  incarnation: ServerIncarnation,
-  setup: Omit<ServerSetup, keyof ServerIncarnation>,
-): Promise<RunningServer> {
-  const { initialUsersFile } = setup.config;
-  const createUsers =
-    initialUsersFile === null
-      ? null
-      : (await import('../../operations/serve/initial-users.ts')).prepareUsers(initialUsersFile);
-  const start = (listen = setup.listen ?? []): Promise<RunningServer> =>
-    startServer({ ...setup, ...incarnation, listen });
-  const server = await (defaultPorts
-    ? (await import('../../operations/serve/default-ports.ts')).startWithDefaultPorts(setup, start)
-    : start());
-  void createUsers?.(server, incarnation.logger);
-  const ignoresPassword =
-    createUsers === null && setup.whyClosed === undefined && hasImagePassword(process.env);
-  if (ignoresPassword)
-    void (await import('../../operations/image/password.ts')).warnOfUnusedPassword(
-      server,
-      incarnation.logger,
-    );
-  if (adminToken !== undefined) {
-    const { writeAdminToken } = await import('../../operations/serve/admin-token.ts');
-    void writeAdminToken(server, adminToken, incarnation.logger);
-  }
-  return server;
+/** The image's password does not apply to the member of a cluster, which its user may not expect. */
+async function withoutPassword(source: Source): Promise<Source> {
+  if (!hasImagePassword(process.env)) return source;
+  return { ...source, users: [(await import('../../operations/image/password.ts')).unusedPassword] };
 }

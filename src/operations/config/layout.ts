@@ -8,10 +8,11 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText } from '../../common/input/text.ts';
 import type { Environment } from '../../server/config/fields.ts';
+import { singleFileOf } from '../../server/config/plain-config.ts';
 
 export const DEFAULT_CONFIG = 'config.json';
 
-/** Caches the configuration that `--join` fetches, for a later start at which the cluster is unreachable or requires credentials. */
+/** The configuration of a server that has joined, in its data directory. Each start updates it if the cluster responds. */
 export const JOINED_FILE = 'joined.json';
 
 /** The subdirectory of Redis's `dir` in which `kvraft redis-server` keeps everything. It has the layout of the image's volume. */
@@ -38,7 +39,7 @@ export interface ImageLayout {
   readonly singleFile: string;
 }
 
-export const singleFileOf = (volume: string): string => join(volume, 'single-server', 'config.json');
+export { singleFileOf };
 
 /** Returns null outside the image. */
 export function imageLayout(environment: Environment): ImageLayout | null {

@@ -2,18 +2,17 @@
  * The server that the container image runs without a configuration. It must never take the place of a cluster member whose
  * configuration is missing: see docs/adr/0063-image-defaults.md.
  */
-import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
-import { replaceFile } from '../../base/replace-file.ts';
-import { messageOf, misconfigured, type KvraftError } from '../../common/errors.ts';
-import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
+import { misconfigured, type KvraftError } from '../../common/errors.ts';
 import type { Environment } from '../../server/config/fields.ts';
-import { parseConfig, type ClusterConfig, type ConfigContext } from '../../server/config/config.ts';
-import { DEFAULT_PORTS, FIRST_PORTS, type PlainServer } from '../../server/config/plain-config.ts';
-import { ALONE } from '../../server/runtime/start-alone.ts';
-import { configFileText, newSecret, SECRET_FILE } from '../config/new-config.ts';
+import type { ClusterConfig } from '../../server/config/config.ts';
+import { ALONE, DEFAULT_PORTS, FIRST_PORTS } from '../../server/config/plain-config.ts';
+import { SingleServer, type SingleSettings } from '../../server/runtime/single-server.ts';
 import { dataDirectories, type ImageLayout } from '../config/layout.ts';
+import { singleSource, type Source } from '../serve/launch.ts';
+import { imagePassword } from './password.ts';
 
 /** Only the members of a cluster need these variables. */
 const MEMBER_VARIABLES = [
@@ -23,14 +22,7 @@ const MEMBER_VARIABLES = [
   'KVRAFT_FOUNDING',
 ];
 
-/** The host name never changes, because the cluster records it and each container has a new one. */
-const SERVER: PlainServer = {
-  Id: ALONE,
-  Hostname: 'localhost',
-  ...FIRST_PORTS,
-  EtcdPort: DEFAULT_PORTS.etcd,
-  RedisPort: DEFAULT_PORTS.redis,
-};
+const PORTS = { ...FIRST_PORTS, EtcdPort: DEFAULT_PORTS.etcd, RedisPort: DEFAULT_PORTS.redis };
 
 /** Throws if anything shows that the container is meant to be a member of a cluster. */
 export function refuseMember(layout: ImageLayout, environment: Environment, machine = hostname()): void {
@@ -45,12 +37,17 @@ export function refuseMember(layout: ImageLayout, environment: Environment, mach
     throw refuse(`the host name ${machine} ends in a server ID`, 'choose another host name');
 }
 
-/** Writes the configuration to the volume, where other commands find it. Throws if the volume has another server's data. */
-export function prepareSingle(
+interface ImageOptions extends Pick<SingleSettings, 'dialect' | 'staysAlone'> {
+  readonly environment: Environment;
+  readonly sentinel?: boolean;
+}
+
+/** The server accepts connections through published ports. Throws if the volume has another server's data. */
+export function imageSource(
   layout: ImageLayout,
-  context: ConfigContext,
-  hasSentinel = false,
-): ClusterConfig {
+  { sentinel, ...options }: ImageOptions,
+): Source<SingleServer> {
+  const users = [imagePassword(options.environment)];
   const { volume, singleFile, mountedFile } = layout;
   const own = existsSync(singleFile) ? `server-${ALONE}` : '';
   const other = dataDirectories(layout).find((name) => name !== own);
@@ -59,34 +56,10 @@ export function prepareSingle(
       `${join(volume, other)} belongs to a server with a configuration: mount that as ${mountedFile}; ` +
         'for a new single server, use an empty volume',
     );
-  const server = { ...SERVER, ...(hasSentinel && { SentinelPort: DEFAULT_PORTS.sentinel }) };
-  const text = configFileText([server], { path: '..', bind: '*' });
-  return writeSingle(layout, text, context);
-}
-
-/** Writes a single server's configuration, and its secret if it has none. */
-export function writeSingle(
-  { volume, singleFile }: Pick<ImageLayout, 'volume' | 'singleFile'>,
-  text: string,
-  context: ConfigContext,
-): ClusterConfig {
-  const isNew = !existsSync(singleFile);
-  const config = parseConfig(text, singleFile, context);
-  // Without a secret, the peer port would give access to all data, even with a password.
-  const secretFile = join(dirname(singleFile), SECRET_FILE);
-  try {
-    mkdirSync(dirname(singleFile), { recursive: true, mode: PRIVATE_DIRECTORY });
-    if (!existsSync(secretFile)) replaceFile(secretFile, newSecret(), PRIVATE_FILE);
-    replaceFile(singleFile, text, PRIVATE_FILE);
-  } catch (cause) {
-    // A server with a full disk must start, so that clients can delete keys.
-    if (isNew)
-      throw misconfigured(
-        `user ${process.getuid?.()} must be able to write to ${volume}: ${messageOf(cause)}`,
-        cause,
-      );
-  }
-  return config;
+  const ports = { ...PORTS, ...(sentinel && { SentinelPort: DEFAULT_PORTS.sentinel }) };
+  // The host name never changes, because the cluster records it and each container has a new one.
+  const settings = { volume, hostname: 'localhost', ports, settings: { bind: '*' }, ...options };
+  return singleSource(new SingleServer(settings), { users });
 }
 
 /**

@@ -15,11 +15,12 @@ import type { RedisSettings } from '../../server/ports/redis-settings.ts';
 import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
 import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
 import { LOADING } from '../../server/status/subsystems/access.ts';
+import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import { ConfiguredUsers } from './configured-users.ts';
 import { applyDatabases, prepareDatabases } from './databases.ts';
 import { load, planLoad } from './first-load.ts';
-import { prepareOwnServer } from './own-server.ts';
+import { redisSource } from './own-server.ts';
 import { Saves } from './saves.ts';
 import { checkEnvironment, redisRunningIn, writePidFile } from './surroundings.ts';
 import type { Translation } from './translate.ts';
@@ -163,19 +164,16 @@ export async function prepareRedis(translation: Translation) {
       );
     const settings = await redisSettingsOf(translation, configured, logger);
     volume.discardSave();
-    const startOwn = await prepareOwnServer(volume, {
+    const source = await redisSource(volume, {
       connectionsMax: translation.connectionsMax,
       requiresTls: settings.port === 0 && settings.tls !== null,
+      whyClosed: () => (phase === 'starting' ? LOADING : ''),
     });
     noteQuoting(volume, configured.quoted, logger);
     const plan = await planLoad(volume, translation, logger);
     volume.unmark('unchanged');
     volume.unmark('nosave');
-    const server = await startOwn({
-      ...incarnation,
-      logger,
-      whyClosed: () => (phase === 'starting' ? LOADING : ''),
-    });
+    const server = await launch(source, { ...incarnation, logger });
     let saves: Saves | null = null;
     let isNoSave = false;
     let onShutdown = (_mode: SaveAtStop): void => undefined;

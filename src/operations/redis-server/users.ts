@@ -21,7 +21,7 @@ import {
 import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { ADMIN, type AccessView } from '../../state/access/access.ts';
-import { applyUsers, declaredAccess } from '../serve/declared-users.ts';
+import { declaredAccess, declareUsers } from '../serve/declared-users.ts';
 import { OPERATOR } from './acl.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { prefixUserOf } from './prefix-users.ts';
@@ -55,14 +55,9 @@ async function declare(
   declared: object,
   passwords: readonly (string | null)[],
 ): Promise<void> {
-  const failures = await applyUsers(
-    server,
-    access,
-    await access.list(),
-    declaredAccess.read(declared, 'the users'),
-    passwords,
+  await declareUsers(server, access, declaredAccess.read(declared, 'the users'), passwords).catch(
+    (error: unknown) => Promise.reject(invalid(`cannot set the users: ${messageOf(error)}`)),
   );
-  if (failures.length > 0) throw invalid(`cannot set the users: ${failures.join('; ')}`);
 }
 
 async function setOperator({ server, volume }: UserParts, access: AccessManager): Promise<void> {
@@ -95,10 +90,16 @@ async function setPrefixUsers(
     if (isDeclared(server.access, name) && !users.some((user) => user.name === name))
       await access.removeUser(name);
   for (const command of renamed)
-    logger.warn({}, `the renamed command ${command} is disabled until ${UPGRADE}`);
+    logger.ignoring(
+      `rename-command ${command}`,
+      `the renamed command ${command} is disabled until ${UPGRADE}`,
+    );
   for (const { name, missing } of users)
     if (missing.length > 0)
-      logger.warn({}, `the user ${name} cannot run ${missing.join(', ')} until ${UPGRADE}`);
+      logger.ignoring(
+        `commands of user ${name}`,
+        `the user ${name} cannot run ${missing.join(', ')} until ${UPGRADE}`,
+      );
   return roles.map(({ name }) => name);
 }
 

@@ -22,7 +22,7 @@ import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
-import { ALONE } from '../../server/runtime/start-alone.ts';
+import { ALONE } from '../../server/config/plain-config.ts';
 import { dataDirectories, REDIS_TOKEN_FILE, REDIS_VOLUME, singleFileOf } from '../config/layout.ts';
 import { SECRET_FILE } from '../config/new-config.ts';
 import { fingerprintsOf, stampsOf, type Fingerprint } from './redis-files.ts';

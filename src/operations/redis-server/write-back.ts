@@ -9,9 +9,10 @@ import { lockDirectory } from '../../replication/wal/directory-lock.ts';
 import type { SavedFiles, WriteBackRequest } from '../../server/protocols/redis/snapshots.ts';
 import type { ServerIncarnation } from '../../server/runtime/server.ts';
 import { AdminLink } from '../admin/admin-link.ts';
+import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
 import { SAVE_POLICIES } from './dump-writer.ts';
-import { prepareOwnServer } from './own-server.ts';
+import { redisSource } from './own-server.ts';
 import { saveFiles } from './save-files.ts';
 import { OWN_TIMEOUT_MS } from './serve-redis.ts';
 import type { FileNames } from './settings.ts';
@@ -59,8 +60,8 @@ async function saveOffline(
   request: WriteBackRequest & { readonly names: FileNames },
   { incarnation }: Surroundings,
 ): Promise<SavedFiles> {
-  const start = await prepareOwnServer(volume);
-  const server = await start({ ...(await incarnation()), whyClosed: () => 'a write-back is running' });
+  const source = await redisSource(volume, { whyClosed: () => 'a write-back is running' });
+  const server = await launch(source, await incarnation());
   try {
     // Replaying a long log can take more time than opening a dump allows.
     const client = await connectAsOwner(server, OWN_TIMEOUT_MS);

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { assert } from '../../base/assert.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { KvraftError, messageOf, misconfigured } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText } from '../../common/input/text.ts';
 import { limits } from '../../common/limits.ts';
@@ -8,12 +8,12 @@ import { isHashOf } from '../../common/password-hash.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { AccessManager } from '../../client/access-manager.ts';
-import type { Access, AccessInfo } from '../../client/index.ts';
+import type { Access } from '../../client/index.ts';
 import { flag, list, optional, record, text } from '../../server/protocols/http/http-shapes.ts';
+import type { ChartUsers } from '../../server/pod/pod-users.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
-import { connectAsOwner } from './owner-client.ts';
+import { withOwnerAccess } from './owner-client.ts';
 
-const TIMEOUT_MS = 30_000;
 /** Failures are retried at this interval, because each attempt verifies all passwords. */
 const RETRY_MS = 30_000;
 
@@ -44,17 +44,18 @@ const declaration = record({ required: flag, ...usersAndRoles });
 export type DeclaredAccess = ReturnType<typeof declaredAccess.read>;
 type Declaration = ReturnType<typeof declaration.read>;
 type User = Declaration['users'][number];
+type Password = ReturnType<typeof passwordOf>;
 type Server = Pick<RunningServer, 'accept' | 'status' | 'access'>;
 
 /**
  * Keeps the users and roles of a cluster as a file declares them. It never removes any, and leaves those that
  * the file does not name unchanged.
  */
-export class DeclaredUsers {
+export class DeclaredUsers implements ChartUsers {
   readonly #file: string;
   readonly #logger: Logger;
-  /** The input of the last attempt, and when it should be repeated. */
-  #last = { input: '', repeatAtMs: 0 };
+  /** The input and the outcome of the last attempt, and when it should be repeated. */
+  #last = { input: '', outcome: Promise.resolve(), repeatAtMs: 0 };
 
   constructor(file: string, logger: Logger) {
     this.#file = file;
@@ -89,12 +90,11 @@ export class DeclaredUsers {
     const passwords = declared.users.map(passwordOf);
     const input = JSON.stringify([server.status().term, declared, passwords.map(String)]);
     const nowMs = nodeClock.monotonicMs();
-    if (input === this.#last.input && nowMs < this.#last.repeatAtMs) return;
-    this.#last = { input, repeatAtMs: nowMs + RETRY_MS };
-    const client = await connectAsOwner(server, TIMEOUT_MS);
-    const failures = await apply(server, client.access, declared, passwords).finally(() => client.close());
-    if (failures.length > 0) throw new KvraftError('INVALID_CONFIG', failures.join('; '));
-    this.#last = { input, repeatAtMs: Infinity };
+    if (input === this.#last.input && nowMs < this.#last.repeatAtMs) return this.#last.outcome;
+    const outcome = withOwnerAccess(server, (access) => apply(server, access, declared, passwords));
+    this.#last = { input, outcome, repeatAtMs: nowMs + RETRY_MS };
+    await outcome;
+    this.#last.repeatAtMs = Infinity;
     this.#logger.info({ required: declared.required }, 'the declared users and roles are up to date');
   }
 
@@ -114,30 +114,39 @@ function passwordOf({ passwordFile }: User): string | null | Error {
   }
 }
 
-/** Returns the failures. One invalid user must not leave the cluster without authentication. */
+/** One invalid user must not leave the cluster without authentication. */
 async function apply(
   server: Server,
   access: Access,
   declared: Declaration,
-  passwords: readonly ReturnType<typeof passwordOf>[],
-): Promise<string[]> {
-  const current = await access.list();
-  const failures = await applyUsers(server, access, current, declared, passwords);
-  if (current.isOn !== declared.required)
+  passwords: readonly Password[],
+): Promise<void> {
+  const failures: string[] = [];
+  await declareUsers(server, access, declared, passwords).catch((error: unknown) =>
+    failures.push(messageOf(error)),
+  );
+  if ((await access.list()).isOn !== declared.required)
     await (declared.required ? access.enable() : access.disable()).catch((error: unknown) =>
       failures.push(`authentication: ${messageOf(error)}`),
     );
-  return failures;
+  if (failures.length > 0) throw misconfigured(failures.join('; '));
 }
 
-/** Creates or changes the roles, users and tokens that differ from the `current` ones. Returns the failures. */
-export async function applyUsers(
+/** Like `declareUsers`, and then enables authentication. It stays off after a failure, so that the next attempt completes the users. */
+export async function requireUsers(...parts: Parameters<typeof declareUsers>): Promise<void> {
+  const [server, access] = parts;
+  await declareUsers(...parts);
+  if (!server.access.isOn) await access.enable();
+}
+
+/** Creates or changes the roles, users and tokens that differ from the cluster's. Rejects with all failures, after it has applied the rest. */
+export async function declareUsers(
   server: Server,
   access: Access,
-  current: AccessInfo,
   { roles, users }: DeclaredAccess,
-  passwords: readonly ReturnType<typeof passwordOf>[] = users.map(passwordOf),
-): Promise<string[]> {
+  passwords: readonly Password[] = users.map(passwordOf),
+): Promise<void> {
+  const current = await access.list();
   assert(access instanceof AccessManager, 'a client has an AccessManager');
   const failures: string[] = [];
   const failed = (what: string) => (error: unknown) => void failures.push(`${what}: ${messageOf(error)}`);
@@ -160,10 +169,7 @@ export async function applyUsers(
     if (!isCurrent)
       await access.setRole(name, { read, write, backup, deny, allow, rules }).catch(failed(`role ${name}`));
   }
-  const setUser = async (
-    { name, roles, tokens = [] }: User,
-    password: ReturnType<typeof passwordOf>,
-  ): Promise<void> => {
+  const setUser = async ({ name, roles, tokens = [] }: User, password: Password): Promise<void> => {
     if (password instanceof Error) throw password;
     const user = current.users.find((each) => each.name === name);
     const stored = server.access.users.get(name)?.password ?? null;
@@ -177,7 +183,7 @@ export async function applyUsers(
   };
   for (const [at, user] of users.entries())
     await setUser(user, passwords[at] ?? null).catch(failed(`user ${user.name}`));
-  return failures;
+  if (failures.length > 0) throw misconfigured(failures.join('; '));
 }
 
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);

@@ -4,26 +4,22 @@
  */
 import { readFileSync } from 'node:fs';
 import { KvraftError, messageOf } from '../../common/errors.ts';
-import { FailureLog } from '../../common/failure-log.ts';
 import { decodeText } from '../../common/input/text.ts';
 import { makeToken } from '../../common/token.ts';
 import type { Logger } from '../../base/logger.ts';
-import { nodeClock } from '../../base/node-clock.ts';
 import { RECORD_FILE, type Administrator } from '../../server/members/cluster-record.ts';
 import { ADMIN, AWAITING_RESTORE } from '../../state/access/access.ts';
-import type { RunningServer } from '../../server/runtime/server.ts';
-import { poll, retry } from '../../base/retry.ts';
-import { applyUsers, declaredAccess, type DeclaredAccess } from './declared-users.ts';
-import { connectAsOwner } from './owner-client.ts';
+import type { RunningServer, UserSource } from '../../server/runtime/server.ts';
+import { declaredAccess, requireUsers, type DeclaredAccess } from './declared-users.ts';
+import { withOwnerAccess } from './owner-client.ts';
 
-const TIMEOUT_MS = 30_000;
-const CHECK_EVERY_MS = 200;
-const RETRY_MS = 5_000;
-
-/** Reads the file, and returns the function to call with the running server. Throws `INVALID_CONFIG`. */
-export function prepareUsers(file: string): (server: RunningServer, logger: Logger) => Promise<void> {
+/** Is complete once authentication is enabled, by this server or another. From then on, the file has no effect. Throws `INVALID_CONFIG`. */
+export function initialUsers(file: string): UserSource {
   const declared = readInitialUsers(file);
-  return (server, logger) => createInitialUsers(server, declared, logger);
+  return {
+    purpose: 'create the initial users',
+    apply: (server, logger) => attempt(server, declared, logger),
+  };
 }
 
 function readInitialUsers(file: string): DeclaredAccess {
@@ -32,26 +28,6 @@ function readInitialUsers(file: string): DeclaredAccess {
   } catch (cause) {
     throw new KvraftError('INVALID_CONFIG', `initialUsersFile: ${file}: ${messageOf(cause)}`, { cause });
   }
-}
-
-/** Resolves once authentication is enabled, by this server or another. From then on, the file has no effect. */
-async function createInitialUsers(
-  server: RunningServer,
-  declared: DeclaredAccess,
-  logger: Logger,
-): Promise<void> {
-  const failures = FailureLog.of(logger, nodeClock);
-  await retry(() => poll(() => attempt(server, declared, logger), { delayMs: CHECK_EVERY_MS, ref: false }), {
-    delayMs: RETRY_MS,
-    ref: false,
-    faultOf: messageOf,
-    onFault(fault) {
-      // The server itself reports that it has no leader.
-      if (fault !== null && server.status().role === 'leader')
-        failures.failed('users', `cannot create the initial users: ${fault}`);
-    },
-  });
-  failures.succeeded('users');
 }
 
 /** The file's tokens may have been revoked, so it is used only if no server has recorded the administrators. */
@@ -72,23 +48,16 @@ function awaitingRestore(
 async function attempt(server: RunningServer, declared: DeclaredAccess, logger: Logger): Promise<boolean> {
   // A cluster that waits for a restore can still give way to another one, and be founded again.
   if (server.status().awaitsRestore === true && server.status().closed === '') return false;
-  const client = await connectAsOwner(server, TIMEOUT_MS);
-  try {
-    const current = await client.access.list();
-    if (current.isOn) return server.status().awaitsRestore !== true;
+  return withOwnerAccess(server, async (access) => {
+    if ((await access.list()).isOn) return server.status().awaitsRestore !== true;
     if (server.status().role !== 'leader') return false;
     const wanted = await server.founding();
     if (wanted === 'undecided') return false;
-    const access = wanted === 'new' ? declared : awaitingRestore(declared, wanted.administrators);
-    const failures = await applyUsers(server, client.access, current, access);
-    // Nothing would create a missing user once authentication is enabled.
-    if (failures.length > 0) throw new KvraftError('INVALID_CONFIG', failures.join('; '));
-    await client.access.enable();
-    const users = access.users.map(({ name }) => name);
+    const created = wanted === 'new' ? declared : awaitingRestore(declared, wanted.administrators);
+    await requireUsers(server, access, created);
+    const users = created.users.map(({ name }) => name);
     if (wanted === 'new') logger.info({ users }, 'created the initial users and enabled authentication');
     else logger.warn({ users }, 'all servers have started without data: waiting for kvraft restore');
     return wanted === 'new';
-  } finally {
-    await client.close();
-  }
+  });
 }

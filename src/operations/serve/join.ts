@@ -1,6 +1,5 @@
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { replaceFile } from '../../base/replace-file.ts';
 import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
@@ -14,7 +13,8 @@ import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { entryAt, type JoinAnswer } from '../../server/members/join.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import type { JoinConfig } from '../../server/members/shared-settings.ts';
-import type { NewIncarnation } from '../../server/members/join.ts';
+import { saveConfig } from '../../server/config/generated-config.ts';
+import { withCurrentMembers } from '../../server/members/cluster-record.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { Credentials } from '../../client/credentials.ts';
 import { poll } from '../../base/retry.ts';
@@ -22,19 +22,12 @@ import { JOINED_FILE } from '../config/layout.ts';
 import { attemptAt, explainRefusal, SERVER_TLS } from '../admin/refusals.ts';
 import { ClientPorts } from '../admin/client-ports.ts';
 import { isUnwelcome, PeerPort } from '../admin/peer-port.ts';
+import type { Source } from './launch.ts';
 
 const ASK_MS_MAX = 3_000;
 /** How long to keep retrying, since the cluster may be electing a leader. */
 const JOIN_TIMEOUT_MS = 10_000;
 const ASK_EVERY_MS = 200;
-
-export interface JoinedCluster {
-  readonly config: ClusterConfig;
-  /** Null if the cluster did not respond and the server starts from the cached configuration. */
-  readonly joins: NewIncarnation | null;
-  /** What the server has to log about its cached configuration, or null. */
-  readonly warning: string | null;
-}
 
 /** Returns the credentials for a client port. */
 type FindLogin = (address: ServerAddress) => Promise<Credentials | null>;
@@ -64,23 +57,24 @@ function readJoined(file: string): string {
   );
 }
 
-/** Caches the configuration. If an older copy is left, returns a warning instead of throwing, so that a server starts on a full disk. */
-function saveJoined(file: string, config: JoinConfig): string | null {
-  const text = `${JSON.stringify(config, null, 2)}\n`;
-  const saved = existsSync(file) ? readFileSync(file, 'utf8') : '';
+/** Saves the configuration. If an older copy is left, returns a warning instead of throwing, so that a server starts on a full disk. */
+function saveJoined(file: string, config: JoinConfig): Pick<Source, 'warning'> {
   try {
-    if (text !== saved) replaceFile(file, text, PRIVATE_FILE);
-    return null;
+    saveConfig(file, `${JSON.stringify(config, null, 2)}\n`, PRIVATE_FILE);
+    return {};
   } catch (error) {
-    if (saved === '') throw error;
-    return `cannot update the cached cluster configuration until the next start: ${messageOf(error)}`;
+    if ((statSync(file, { throwIfNoEntry: false })?.size ?? 0) === 0) throw error;
+    return {
+      warning: `cannot update the cached cluster configuration until the next start: ${messageOf(error)}`,
+    };
   }
 }
 
-/** If this server has joined a cluster before, returns the address of another member. Otherwise returns null. */
+/** If this server has joined a cluster before, returns the address of another member that it last knew. Otherwise returns null. */
 export function joinedBefore(serverId: number, environment: Environment): string | null {
-  const other = joinedConfig(serverId, environment)?.servers.find(({ id }) => id !== serverId);
-  return other === undefined ? null : addressText({ host: other.hostname, port: other.logPort });
+  const config = joinedConfig(serverId, environment);
+  const other = config && withCurrentMembers(config, serverId).servers.find(({ id }) => id !== serverId);
+  return other == null ? null : addressText({ host: other.hostname, port: other.logPort });
 }
 
 /**
@@ -93,7 +87,7 @@ export async function joinCluster(
   target: string,
   environment: Environment,
   findLogin: FindLogin,
-): Promise<JoinedCluster> {
+): Promise<Source<ClusterConfig>> {
   const address = parseAddress(target);
   const parse = (received: JoinConfig): ClusterConfig =>
     parseConfig(JSON.stringify(received), `the configuration received from ${target}`, { environment });
@@ -110,15 +104,19 @@ export async function joinCluster(
   try {
     const answer = await askToJoin(address, await openClusterKeys(own), serverId, findLogin);
     mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
-    const warning = saveJoined(file, answer.config);
-    return { config: withOwnAddress(answer.config), joins: answer, warning };
+    return {
+      ...saveJoined(file, answer.config),
+      serverId,
+      config: withOwnAddress(answer.config),
+      joins: answer,
+    };
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     const isAnonymous = error.code === 'UNAUTHENTICATED';
     if ((error.retryable || isAnonymous) && existsSync(file)) {
       const received = JSON.parse(readJoined(file)) as JoinConfig;
       const warning = `starting with the cached cluster configuration: ${error.message}`;
-      return { config: withOwnAddress(received), joins: null, warning };
+      return { serverId, config: withOwnAddress(received), warning };
     }
     if (isAnonymous) throw withLogPortHint(target, error);
     throw await explainRefusal(error, attemptAt([address], own.tls, SERVER_TLS));

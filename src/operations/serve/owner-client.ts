@@ -2,11 +2,13 @@ import { MessageChannel } from 'node:worker_threads';
 import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import type { Dial } from '../../client/dial.ts';
-import type { Client } from '../../client/index.ts';
+import type { Access, Client } from '../../client/index.ts';
 import { openClient } from '../../client/open-client.ts';
 import { PortClientStream } from '../../server/embedded/port-client-stream.ts';
 import { PortConnectionStream } from '../../server/embedded/port-connection-stream.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
+
+const TIMEOUT_MS = 30_000;
 
 /**
  * Connects to a server in this process. The client has all permissions, unless it logs in as a user.
@@ -24,4 +26,13 @@ export function connectAsOwner(
   };
   const options = { servers: 'here:1', learnServers: false, connectTimeout: timeoutMs, timeout: timeoutMs };
   return openClient({ ...options, ...login }, { clock: nodeClock, prng: randomPrng(), dial });
+}
+
+/** Manages the users of a server in this process. */
+export async function withOwnerAccess<Result>(
+  server: Pick<RunningServer, 'accept'>,
+  work: (access: Access) => Promise<Result>,
+): Promise<Result> {
+  const client = await connectAsOwner(server, TIMEOUT_MS);
+  return work(client.access).finally(() => client.close());
 }

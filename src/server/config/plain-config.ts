@@ -1,3 +1,11 @@
+import { join } from 'node:path';
+
+/** The Id of a server that has no configuration from its user. */
+export const ALONE = 0;
+
+/** The configuration that such a server writes. `volume` is the parent of its data directory. */
+export const singleFileOf = (volume: string): string => join(volume, 'single-server', 'config.json');
+
 /** A server's entry in a generated configuration, with the names capitalized as in the file. */
 export interface PlainServer {
   readonly Id: number;

@@ -12,10 +12,12 @@ import type { ClusterConfig } from './config.ts';
  * may have created that data with the same configuration.
  */
 export function checkConfigWarnings(
-  { warnings, audit }: ClusterConfig,
+  { warnings, audit, variables }: ClusterConfig,
   directory: string,
   logger: Logger,
 ): void {
+  // Overrides are otherwise hard to discover.
+  if (variables.length > 0) logger.info({ variables }, 'environment variables override the configuration');
   if (warnings.length > 0 && !Identity.exists(nodeVfs, directory))
     throw new KvraftError('INVALID_CONFIG', warnings.join('; '));
   for (const warning of warnings)

@@ -7,7 +7,8 @@ import { checkOptions } from '../../client/input.ts';
 import { names } from '../../client/option-names.ts';
 import { parseConfig, readConfig, type ClusterConfig } from '../config/config.ts';
 import type { ConfigInput } from '../config/input.ts';
-import { ALONE, multiServerError, startAlone } from '../runtime/start-alone.ts';
+import { ALONE } from '../config/plain-config.ts';
+import { localSettings, SingleServer } from '../runtime/single-server.ts';
 import { WorkerServer, type EmbeddedServer } from './embedded-server.ts';
 
 export interface CreateServerOptions {
@@ -74,14 +75,11 @@ async function createAlone(options: ServerAloneOptions): Promise<EmbeddedServer>
   const { dataDir, sentinel = false } = options;
   if (typeof sentinel !== 'boolean') throw invalid('sentinel: must be true or false');
   checkDataDir(dataDir);
-  const { config, server } = await startAlone(
-    { sentinel, ...(dataDir !== undefined && { dataDir }) },
+  refuseAborted(options.signal);
+  return new SingleServer(localSettings({ sentinel, dataDir })).start(
     (config) => start(config, { id: ALONE, ...options }),
+    (server) => server.close(),
   );
-  const fault = multiServerError(config, await server.status());
-  if (fault === null) return server;
-  await server.close();
-  throw fault;
 }
 
 async function start(

@@ -1,19 +1,21 @@
 /**
- * What a server of a secure cluster remembers outside its data, so that it outlives the data disk: that the cluster exists, its
- * members, and the hashes of its administrators' tokens (docs/adr/0071-founding-happens-once.md). The file is JSON.
+ * What a Raft server remembers of its cluster without opening its data: that the cluster exists, and its members. The file is JSON, and is
+ * in the server's data directory. A cluster that is founded only once keeps it elsewhere, so that it outlives the data disk, and adds the
+ * hashes of its administrators' tokens (docs/adr/0071-founding-happens-once.md).
  */
-import { readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
+import { orNull } from '../../base/or-null.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { GENERATED_CA_NAME, timeOf } from '../../common/tls/certificates.ts';
 import type { Tls } from '../../common/tls/tls.ts';
-import { isEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
+import { isEndpoints, isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { AccessView } from '../../state/access/access.ts';
-import type { ClusterConfig, ServerConfig } from '../config/config.ts';
+import { serverDirectory, type ClusterConfig, type ServerConfig } from '../config/config.ts';
 import { endpointsOf, serverAt } from '../config/configured-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
 
@@ -56,6 +58,9 @@ export const recordText = (record: SavedRecord): string => `${JSON.stringify(rec
 export class ClusterRecord {
   /** The configuration, whose `servers` are always the members that were last recorded. */
   readonly config: ClusterConfig;
+  /** The configuration with which the server would start if it lost its data directory. */
+  readonly afterDataLoss: ClusterConfig;
+  readonly isFoundedOnce: boolean;
   readonly #configured: readonly ServerConfig[];
   readonly #serverId: number | null;
   /** The first one that the server can write to is used. */
@@ -63,15 +68,18 @@ export class ClusterRecord {
   #saved: SavedRecord | null = null;
   #isWritten = true;
 
-  /** `serverId` keeps its configured address. Throws `INVALID_CONFIG` if the file is damaged. */
+  /** `serverId` keeps its configured address. Throws `INVALID_CONFIG` if a file that the data cannot replace is damaged. */
   constructor(config: ClusterConfig, serverId: number | null) {
     this.#configured = config.servers;
     this.#serverId = serverId;
-    this.#files = [dirname(config.initialUsersFile ?? config.file), config.path].map((directory) =>
-      join(directory, RECORD_FILE),
-    );
+    this.isFoundedOnce = isSecure(config);
+    const outside = [dirname(config.initialUsersFile ?? config.file), config.path];
+    this.#files = this.isFoundedOnce
+      ? outside.map((directory) => join(directory, RECORD_FILE))
+      : filesInData(config, serverId);
     // Where both exist, the one that the server cannot write to is the older.
-    for (const file of this.#files.toReversed()) this.#saved ??= readRecord(file);
+    for (const file of this.#files.toReversed())
+      this.#saved ??= this.isFoundedOnce ? readRecord(file) : orNull(() => readRecord(file));
     const servers = (): readonly ServerConfig[] => this.#servers;
     this.config = {
       ...config,
@@ -79,6 +87,7 @@ export class ClusterRecord {
         return servers();
       },
     };
+    this.afterDataLoss = this.isFoundedOnce ? this.config : config;
   }
 
   /** True if this server has been a member of a cluster, or has seen its cluster running. */
@@ -111,7 +120,7 @@ export class ClusterRecord {
   }
 
   #write(text: string): void {
-    const [preferred = '', fallback = ''] = this.#files;
+    const [preferred = '', fallback = preferred] = this.#files;
     try {
       replaceFile(preferred, text, PRIVATE_FILE);
     } catch (error) {
@@ -127,14 +136,35 @@ export class ClusterRecord {
     const own = this.#configured.filter(({ id }) => id === this.#serverId);
     const others = members
       .filter(({ id }) => own.every((server) => server.id !== id))
-      .map(({ id, ...endpoints }) => ({ ...serverAt(id, endpoints), bind: null, isOpenByDefault: false }));
-    return [...own, ...others].toSorted((a, b) => a.id - b.id);
+      .map(
+        ({ id, ...endpoints }) =>
+          this.#configured.find(
+            (server) => server.id === id && isSameEndpoints(endpointsOf(server), endpoints),
+          ) ?? {
+            ...serverAt(id, endpoints),
+            bind: null,
+            isOpenByDefault: false,
+          },
+      );
+    const recorded = [...own, ...others].toSorted((a, b) => a.id - b.id);
+    // A removed server can return, and lead, while this one is down. But it must not keep a lost cluster from being founded again.
+    const former = this.isFoundedOnce ? [] : this.#configured;
+    return [...recorded, ...former.filter(({ id }) => recorded.every((server) => server.id !== id))];
   }
 }
 
 /** The configuration with the members that its server last knew, for a command that reads it. */
 export const withCurrentMembers = (config: ClusterConfig, serverId: number | null = null): ClusterConfig =>
-  isSecure(config) ? new ClusterRecord(config, serverId).config : config;
+  config.engine === 'raft' ? new ClusterRecord(config, serverId).config : config;
+
+/** The record in the data directory of this server, or else the newest one of the configured servers that run on this machine. */
+function filesInData(config: ClusterConfig, serverId: number | null): string[] {
+  const fileOf = (id: number): string => join(serverDirectory(config, id), RECORD_FILE);
+  if (serverId !== null) return [fileOf(serverId)];
+  const writtenAtMs = (file: string): number => orNull(() => statSync(file).mtimeMs) ?? 0;
+  const files = config.servers.map(({ id }) => fileOf(id));
+  return files.toSorted((a, b) => writtenAtMs(b) - writtenAtMs(a)).slice(0, 1);
+}
 
 /** The users who can manage everything, with their tokens that do not expire. */
 export const administratorsIn = (access: AccessView): Administrator[] =>

@@ -1,9 +1,8 @@
-import { readFileSync } from 'node:fs';
 import { orNull } from '../../base/or-null.ts';
-import { replaceFile } from '../../base/replace-file.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Environment } from '../config/fields.ts';
+import { saveConfig } from '../config/generated-config.ts';
 import { parseConfig, readConfig, type ClusterConfig } from '../config/config.ts';
 
 export interface PodConfigOptions {
@@ -59,11 +58,7 @@ export class PodConfig {
 
   /** Saves the configuration with these servers, unless the file is current. Throws if the disk is full. */
   save(ids: readonly number[]): void {
-    const { file } = this.#options;
-    const text = this.#textWith(ids);
-    if (orNull(() => readFileSync(file, 'utf8')) === text) return;
-    // If a power failure emptied the file, the server could not start without the Kubernetes API.
-    replaceFile(file, text, 0o644);
+    saveConfig(this.#options.file, this.#textWith(ids), 0o644);
   }
 
   #textWith(ids: readonly number[]): string {

@@ -4,10 +4,7 @@
  * apply. Each step starts from the current state and can be repeated: a pod can be killed at any time.
  * See docs/adr/0039-pods-manage-their-membership.md.
  */
-import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
-import { createFile } from '../../base/replace-file.ts';
 import { pause } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
@@ -17,7 +14,6 @@ import { nodeClock } from '../../base/node-clock.ts';
 import { randomPrng } from '../../base/random-prng.ts';
 import { ReasonLog } from '../../base/reason-log.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
-import { generationOf } from '../../replication/raft/types.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
@@ -42,6 +38,7 @@ import {
   type Volume,
 } from './decisions.ts';
 import type { PodConfig } from './pod-config.ts';
+import { PodUsers, type ChartUsers } from './pod-users.ts';
 import type { StatefulSet } from './stateful-set.ts';
 
 const CHECK_EVERY_MS = 1_000;
@@ -62,12 +59,7 @@ export interface PodSetup extends Pick<ServerSetup, 'serverId' | 'logger' | 'onF
   readonly config: PodConfig;
   readonly keys: ClusterKeys;
   readonly statefulSet: StatefulSet;
-  /** Called at each check while the server is the leader. A rejection is logged. */
-  readonly onLeading?: (server: RunningServer) => Promise<void>;
-  /** Whether `onLeading` is going to enable authentication. A new cluster is closed until it has. */
-  readonly requiresUsers?: () => boolean;
-  /** Whether a declared user's password is missing. The pod is then closed while authentication is disabled. */
-  readonly lacksPassword?: () => boolean;
+  readonly users?: ChartUsers | undefined;
   readonly checkEveryMs?: number;
 }
 
@@ -77,6 +69,7 @@ export class Pod {
   readonly #own: ServerConfig;
   readonly #directory: string;
   readonly #isPod: IsPod;
+  readonly #users: PodUsers;
   readonly #reasons = new ReasonLog(nodeClock);
   /** Null until the server has started, and during a restart. */
   #server: RunningServer | null = null;
@@ -85,12 +78,6 @@ export class Pod {
   /** Settles when the server has finished starting or stopping. */
   #transition = Promise.resolve();
   #checksForRestart = 0;
-  /** True while this pod may be a founder of a cluster that has not enabled authentication yet. */
-  #awaitsUsers: boolean;
-  /** Exists while a founder waits for authentication, so that a restart does not open the pod. */
-  readonly #awaitsUsersFile: string;
-  /** As of the last check, so that requests do not read the password files. */
-  #lacksPassword = false;
   #isDraining = false;
   #isStopped = false;
 
@@ -103,8 +90,7 @@ export class Pod {
     this.#own = alone.servers[0] as ServerConfig;
     this.#directory = serverDirectory(alone, serverId);
     this.#isPod = (id, host) => config.isPod(id, host);
-    this.#awaitsUsersFile = `${this.#directory}.awaits-users`;
-    this.#awaitsUsers = !this.#hasJoined || existsSync(this.#awaitsUsersFile);
+    this.#users = new PodUsers(setup.users, this.#directory, !this.#hasJoined, this.#checkEveryMs);
     this.#run().catch(setup.onFatal);
   }
 
@@ -175,12 +161,10 @@ export class Pod {
 
   async #run(): Promise<void> {
     while (!this.#isStopped) {
-      this.#checkUsers();
-      const server = this.#server;
-      const status = server?.status();
-      if (server === null || status === undefined) await this.#start();
+      const status = this.#server?.status();
+      if (status === undefined) await this.#start();
       else if (status.leaderId === null) await this.#attempt('join the cluster', () => this.#recover(status));
-      else await this.#maintain(server, status);
+      else await this.#maintain(status);
       await this.#pause(status?.leaderId == null ? 1 : SLOWDOWN);
     }
   }
@@ -241,8 +225,8 @@ export class Pod {
   }
 
   /** The check of a server that hears a leader. */
-  async #maintain(server: RunningServer, status: ServerStatus): Promise<void> {
-    const { serverId, onLeading } = this.#setup;
+  async #maintain(status: ServerStatus): Promise<void> {
+    const { serverId } = this.#setup;
     this.#checksForRestart = 0;
     // A joining server does not know the current members yet.
     if (status.waiting === '' && status.voters.includes(serverId) && !status.learners.includes(serverId)) {
@@ -250,7 +234,6 @@ export class Pod {
       await this.#attempt('delete replaced data', () => this.#deleteReplaced(status.clusterId));
     }
     if (status.role !== 'leader') return;
-    if (onLeading !== undefined) await this.#attempt('update the users', () => onLeading(server));
     await this.#attempt('update the members', () => this.#updateMembers(status));
   }
 
@@ -285,7 +268,7 @@ export class Pod {
     this.#configured = ids;
     const setup = { config: config.with(ids), serverId, logger, onFatal, rebuild };
     const isDraining = (): boolean => this.#isDraining;
-    this.#transition = startServer({ ...setup, whyClosed: this.#whyClosed, isDraining }).then(
+    this.#transition = startServer({ ...setup, users: [this.#users], isDraining }).then(
       (server) => void (this.#server = server),
       (error: unknown) => {
         // The rebuild found no quorum and changed nothing. The next check starts the server as it was.
@@ -296,30 +279,6 @@ export class Pod {
     );
     await this.#transition;
   }
-
-  #checkUsers(): void {
-    const { requiresUsers, lacksPassword } = this.#setup;
-    const isRequired = requiresUsers?.() === true;
-    this.#lacksPassword = isRequired && lacksPassword?.() === true;
-    this.#awaitsUsers &&= isRequired && generationOf(this.#volumeAt(this.#directory)?.member ?? 0) === 0;
-    if (!this.#awaitsUsers) rmSync(this.#awaitsUsersFile, { force: true });
-    else if (!existsSync(this.#awaitsUsersFile)) {
-      mkdirSync(dirname(this.#awaitsUsersFile), { recursive: true });
-      createFile(this.#awaitsUsersFile, '', 0o644);
-    }
-  }
-
-  /**
-   * Keeps clients away while authentication is required but not enabled. If all passwords are present, only
-   * founders wait: in an existing cluster, the leader may not have the declared users until a rolling update
-   * has passed this pod.
-   */
-  readonly #whyClosed = (isAuthenticationOn: boolean): string => {
-    this.#awaitsUsers &&= !isAuthenticationOn;
-    if (isAuthenticationOn) return '';
-    if (this.#lacksPassword) return 'cannot create the users: a password is missing from the Secret';
-    return this.#awaitsUsers ? 'waiting for the leader to create the users: if this lasts, see its log' : '';
-  };
 
   #close(): Promise<void> {
     const server = this.#server;

@@ -18,12 +18,15 @@ interface OpeningSetup {
   readonly logger: FailureLog;
   readonly tls: Tls | null;
   readonly record: ClusterRecord | null;
-  readonly whyClosed?: (isAuthenticationOn: boolean) => string;
+  readonly users?: readonly { whyClosed?(isAuthenticationOn: boolean): string }[];
 }
+
+/** Every request asks whether the server is closed, which must not allocate. */
+const NO_SOURCES: readonly never[] = [];
 
 type OpeningParts = Pick<ServerParts, 'replica' | 'machine' | 'directory'>;
 
-/** Decides whether a server is open to applications, and keeps the record of a secure cluster once it is. */
+/** Decides whether a server is open to applications, and keeps the record of its cluster once it is. */
 export class Opening {
   readonly #setup: OpeningSetup;
   readonly #parts: OpeningParts;
@@ -35,9 +38,14 @@ export class Opening {
 
   get whyClosed(): string {
     const { isOn } = this.#parts.machine.access;
-    return this.#setup.config.initialUsersFile !== null && !isOn
-      ? 'waiting for the leader to create the initial users: if this lasts, see its log'
-      : (this.#setup.whyClosed?.(isOn) ?? '');
+    const { config, users } = this.#setup;
+    if (config.initialUsersFile !== null && !isOn)
+      return 'waiting for the leader to create the initial users: if this lasts, see its log';
+    for (const source of users ?? NO_SOURCES) {
+      const reason = source.whyClosed?.(isOn) ?? '';
+      if (reason !== '') return reason;
+    }
+    return '';
   }
 
   get whyNotReady(): string {
@@ -61,23 +69,25 @@ export class Opening {
   }
 
   get isSecureCluster(): boolean {
-    return this.#setup.record !== null;
+    return this.#setup.record?.isFoundedOnce === true;
   }
 
   get isFirstStart(): boolean {
     const { record, tls } = this.#setup;
-    return record !== null && isFirstStart(record, tls, nodeClock.wallMs());
+    return record?.isFoundedOnce === true && isFirstStart(record, tls, nodeClock.wallMs());
   }
 
   /** A server that is replaying its log, or has been cut off, may know less than the record. */
   updateRecord(): void {
     const { record, logger } = this.#setup;
     const { replica, machine, directory } = this.#parts;
-    if (record === null || !this.isInUse || (record.exists && replica.leaderServer() === null)) return;
-    if (replica.damage.isQuarantined) return;
+    if (record === null || (record.isFoundedOnce && !this.isInUse) || replica.damage.isQuarantined) return;
+    if (replica.leaderServer() === null && (record.exists || !record.isFoundedOnce)) return;
     try {
-      const administrators = administratorsIn(machine.access);
-      record.update(directory.addresses, { administrators, changedAtMs: nodeClock.wallMs() });
+      const current = record.isFoundedOnce
+        ? { administrators: administratorsIn(machine.access), changedAtMs: nodeClock.wallMs() }
+        : undefined;
+      record.update(directory.addresses, current);
       logger.succeeded('record-file');
     } catch (error) {
       logger.failed('record-file', `cannot write ${RECORD_FILE}`, { error: messageOf(error) });

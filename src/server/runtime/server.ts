@@ -65,6 +65,18 @@ import type { OpenPart } from '../../replication/replica/open/open-data-director
 /** Shorter than the time for which a command waits at the peer port. */
 const OWN_CHANGE_MS_MAX = 5_000;
 
+/** Users that a server's settings declare, such as its initial ones. */
+export interface UserSource {
+  /** Returns a reason to fail the readiness check and refuse clients, or an empty string. */
+  whyClosed?(isAuthenticationOn: boolean): string;
+  /** Is repeated until it resolves with true. A source whose owner applies it has none. */
+  apply?(server: RunningServer, logger: Logger): Promise<boolean>;
+  /** Completes "cannot …" in the message about a failure of `apply`. */
+  readonly purpose?: string;
+  /** Replaces the usual intervals between the calls of `apply`. */
+  readonly everyMs?: number;
+}
+
 export interface ServerSetup {
   readonly config: ClusterConfig;
   readonly serverId: number;
@@ -75,8 +87,7 @@ export interface ServerSetup {
   readonly rebuild: boolean;
   /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
   readonly joins?: NewIncarnation | undefined;
-  /** Returns a reason to fail the readiness check and refuse clients until authentication is enabled, or an empty string. */
-  readonly whyClosed?: (isAuthenticationOn: boolean) => string;
+  readonly users?: readonly UserSource[];
   /** Applications use only the ports of `serveRedis`. The others accept no passwords, and the log does not describe them. */
   readonly isRedisOnly?: true;
   /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
@@ -94,7 +105,7 @@ export interface OpenSetup extends ServerSetup, IntegritySetup {
   readonly discards?: boolean;
   /** Make this server the only member of a new cluster before it starts. */
   readonly recovers?: RecoveryMode;
-  /** Null unless the cluster is secure. `config` is then that of the record. */
+  /** Null under the primary-backup engine. Otherwise, `config` is that of the record. */
   readonly record: ClusterRecord | null;
   readonly onStranger?: TcpTransportOptions['onStranger'];
   /** Called when `kvraft recover` asks for that. The caller must stop the server, and open it again with `recovers`. */
@@ -156,6 +167,15 @@ type OpenEngine = OpenReplica<KvStateMachine> | OpenPrimaryBackup<KvStateMachine
 const addressBookOf = (open: OpenEngine): AddressBook | null =>
   'addressBook' in open ? open.addressBook : null;
 
+/** The directory reports where its configuration is outdated, which matters only if no record would replace that. */
+const directoryOf = (setup: OpenSetup, addressBook: AddressBook | null): Directory =>
+  new Directory({
+    config: setup.record?.afterDataLoss ?? setup.config,
+    keys: setup,
+    clock: nodeClock,
+    addressBook,
+  });
+
 /** What `openServer` prepares for a server in addition to its setup. */
 interface PreparedParts {
   readonly own: ServerConfig;
@@ -171,7 +191,7 @@ interface PreparedParts {
 function openEngine(owner: OpenSetup, { known, opened }: PreparedParts, transport: TcpTransport): OpenEngine {
   const { config, record, tls } = owner;
   // A member that is missing could have the data.
-  const needsAll = record !== null && !isFirstStart(record, tls, nodeClock.wallMs());
+  const needsAll = record?.isFoundedOnce === true && !isFirstStart(record, tls, nodeClock.wallMs());
   const options = needsAll ? { ...config.replica, foundingWaitMs: Infinity } : config.replica;
   const setup = {
     ...dataSetup(owner),
@@ -228,7 +248,7 @@ export class Server implements OpenServer {
     replica.onProgress = () => progress.mark();
     if (tls) replica.fitness.acceptsClients = () => nodeClock.wallMs() < (tls.expiresAtMs ?? Infinity);
     const addressBook = addressBookOf(this.#open);
-    const directory = new Directory({ config, keys: setup, clock: nodeClock, addressBook });
+    const directory = directoryOf(setup, addressBook);
     this.#directory = directory;
     const opening = new Opening(setup, { replica, machine, directory });
     this.#opening = opening;
@@ -355,7 +375,7 @@ export class Server implements OpenServer {
 
   async founding(): Promise<Founding> {
     const { record } = this.#setup;
-    if (record === null || this.#open.machine.version > 0) return 'new';
+    if (record?.isFoundedOnce !== true || this.#open.machine.version > 0) return 'new';
     return foundingOf(this.status(), record, this.others);
   }
 

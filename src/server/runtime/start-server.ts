@@ -12,13 +12,14 @@ import type { FoundDamage } from '../integrity/integrity.ts';
 import type { RecoveryMode } from '../recovery/survivor.ts';
 import { openOrRepair, repairStopped } from './repair.ts';
 import { REMOVED, watchMembership, type MembershipState } from '../members/membership-check.ts';
-import { ClusterRecord, isSecure, RECORD_FILE } from '../members/cluster-record.ts';
+import { ClusterRecord, RECORD_FILE } from '../members/cluster-record.ts';
 import { askToJoin, searchForCluster, type Seeker } from '../members/cluster-search.ts';
 import { moveAside } from '../members/rebuild.ts';
 import { endpointsOf, ownConfig } from '../config/configured-address.ts';
 import { openServer } from './open-server.ts';
 import type { NewIncarnation } from '../members/join.ts';
 import type { OpenServer, OpenSetup, RunningServer, ServerSetup } from './server.ts';
+import { applyUserSources } from './user-sources.ts';
 
 /** The limit on the hosts of unknown servers that are asked for their cluster. */
 const STRANGERS_MAX = 64;
@@ -26,7 +27,7 @@ const STRANGERS_MAX = 64;
 /** An empty server that knows of its cluster asks first. As generation 0, it would look like a clone of the server that it replaces. */
 async function firstIncarnation(setup: OpenSetup): Promise<NewIncarnation | undefined> {
   const { config, serverId, record, joins } = setup;
-  if (joins !== undefined || record?.exists !== true) return joins;
+  if (joins !== undefined || record?.isFoundedOnce !== true || !record.exists) return joins;
   if (Identity.exists(nodeVfs, serverDirectory(config, serverId))) return undefined;
   return (await askToJoin({ serverId, host: ownConfig(setup).hostname }, otherServers(setup))) ?? undefined;
 }
@@ -37,7 +38,7 @@ async function firstIncarnation(setup: OpenSetup): Promise<NewIncarnation | unde
  */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
   const { serverId, onFatal } = given;
-  const record = isSecure(given.config) ? new ClusterRecord(given.config, serverId) : null;
+  const record = given.config.engine === 'raft' ? new ClusterRecord(given.config, serverId) : null;
   const config = record?.config ?? given.config;
   const logger = FailureLog.of(given.logger, nodeClock);
   checkConfigWarnings(config, serverDirectory(config, serverId), logger);
@@ -135,8 +136,8 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
   }
 
   const stopWatching = config.engine === 'raft' ? watchMembership(() => server, onState) : null;
-  const stopSearching = record === null ? null : searchForCluster(seekerOf(record));
-  return {
+  const stopSearching = record?.isFoundedOnce === true ? searchForCluster(seekerOf(record)) : null;
+  const running: RunningServer = {
     status: () => server.status(),
     founding: () => server.founding(),
     accept: (stream) => server.accept(stream),
@@ -159,8 +160,11 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
       isRunning = false;
       stopWatching?.();
       stopSearching?.();
+      stopUsers();
       await reopening;
       await server.stop();
     },
   };
+  const stopUsers = applyUserSources(running, given.users ?? [], logger);
+  return running;
 }

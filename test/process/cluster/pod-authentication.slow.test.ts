@@ -52,11 +52,17 @@ async function createPod() {
       let isLeading = false;
       pod = new Pod({
         ...setup,
-        requiresUsers: () => mode !== 'without-users' && users.isRequired,
-        lacksPassword: () => users.lacksPassword,
-        async onLeading(server) {
-          isLeading = true;
-          if (mode === 'with-users' && !isStopping) await (update = users.update(server));
+        users: {
+          get isRequired() {
+            return mode !== 'without-users' && users.isRequired;
+          },
+          get lacksPassword() {
+            return users.lacksPassword;
+          },
+          async update(server) {
+            isLeading = true;
+            if (mode === 'with-users' && !isStopping) await (update = users.update(server));
+          },
         },
       });
       await until('the pod leads', async () => isLeading);

@@ -24,7 +24,7 @@ class Pods {
   replicas = 0;
   isApiDown = false;
   /** The declared users of the pods that start from now on. */
-  users: Pick<PodSetup, 'onLeading' | 'requiresUsers'> = {};
+  users: PodSetup['users'];
   readonly #directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
   readonly #ports: Readonly<Record<'ClientPort' | 'LogPort' | 'HttpPort', number>>;
   readonly #pods = new Map<number, Pod>();
@@ -65,7 +65,7 @@ class Pods {
       const setup = { serverId, config, statefulSet, logger, keys: { tls: null, secret: null } };
       this.#pods.set(
         serverId,
-        new Pod({ ...setup, ...this.users, checkEveryMs: 200, onFatal: assert.ifError }),
+        new Pod({ ...setup, users: this.users, checkEveryMs: 200, onFatal: assert.ifError }),
       );
     }
   }
@@ -307,8 +307,9 @@ describe('pods', { concurrency: 3 }, () => {
     await using pods = await Pods.create();
     let hasPassword = false;
     pods.users = {
-      requiresUsers: () => true,
-      async onLeading(server) {
+      isRequired: true,
+      lacksPassword: false,
+      async update(server) {
         await using owner = await connectAsOwner(server, TIMEOUT_MS);
         if (!hasPassword || (await owner.access.list()).isOn) return;
         await owner.access.setUser('admin', { roles: ['admin'], password: 'admin secret' });
@@ -325,7 +326,7 @@ describe('pods', { concurrency: 3 }, () => {
     await using pods = await Pods.create();
     await pods.scale(1);
     await pods.settled();
-    pods.users = { requiresUsers: () => true };
+    pods.users = { isRequired: true, lacksPassword: false, update: async () => undefined };
     await pods.terminate(0);
     await pods.scale(2);
     for (const id of [0, 1]) await pods.readiness(id, READY);
