@@ -1,10 +1,16 @@
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { invalid } from '../../common/errors.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { parseServerId } from '../program/options.ts';
 import { readBundle } from '../../operations/install/bundle.ts';
 import { install, installedBundles, type InstallOptions } from '../../operations/install/install.ts';
+import type { SwapOptions } from '../../operations/redis-server/swap.ts';
 import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+
+interface Options extends InstallOptions, SwapOptions {
+  readonly id?: number;
+  readonly redis?: string | true;
+}
 
 const BUNDLE_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -12,20 +18,36 @@ export function registerInstall(program: Command): void {
   withExitCodes(program.command('install'), { ...basicExitCodes, 4: '--rebuild found no quorum' })
     .summary('set up a systemd unit')
     .description(
-      'install a server or the backup on this machine: create its user, files and systemd unit, and start it',
+      'install a server or the backup on this machine: create its user, files and systemd unit, and start it; or replace Redis in its own unit',
     )
     .argument(
       '[directory]',
       'a bundle, such as kvraft-cluster/server-0; - reads a tar archive of it from standard input (default: what is installed)',
     )
     .option('--id <id>', 'ID of the server, for a directory that does not name one', parseServerId)
+    .option('--data <directory>', "where the server has its data now, such as a stopped container's volume")
+    .addOption(
+      new Option(
+        '--redis [unit]',
+        'run kvraft in the unit of Redis or Valkey, with its configuration and data',
+      ).conflicts(['id', 'data', 'rebuild']),
+    )
+    .option('--skip-unsupported', "with --redis: load Redis's data without what kvraft cannot represent")
     .option('--rebuild', "move the server's data aside, and fetch everything from the other servers")
     .option('--dry-run', 'show what would change, and change nothing')
     .addHelpText(
       'after',
-      '\nExample:\n  tar -c kvraft-cluster/server-0 | ssh 10.0.0.10 sudo kvraft install -',
+      '\nExamples:\n  sudo kvraft install --redis\n  tar -c kvraft-cluster/server-0 | ssh 10.0.0.10 sudo kvraft install -',
     )
-    .action(async (source: string | undefined, options: InstallOptions & { readonly id?: number }) => {
+    .action(async (source: string | undefined, options: Options) => {
+      const { redis } = options;
+      if (redis !== undefined) {
+        if (source !== undefined) throw invalid('--redis takes no bundle');
+        const { swapRedis } = await import('../../operations/redis-server/swap.ts');
+        return swapRedis(redis === true ? undefined : redis, options, stdoutReporter);
+      }
+      if (options.skipUnsupported) throw invalid('--skip-unsupported needs --redis');
+      if (source === undefined && options.data !== undefined) throw invalid('--data needs a bundle');
       for (const each of source === undefined ? installedBundles(options) : [source])
         await install(
           readBundle(each === '-' ? await readInput() : each, options.id),

@@ -18,9 +18,11 @@ import { decodeLeniently } from '../../common/input/text.ts';
 import { parseVariables } from '../../common/input/variables.ts';
 import { temporaryDirectory } from '../../common/own-directories.ts';
 import { parseConfig } from '../../server/config/config.ts';
+import { orNull } from '../../base/or-null.ts';
 import { createFile } from '../../base/replace-file.ts';
 import { ownId } from '../config/own-id.ts';
 import type { Files } from '../config/new-config.ts';
+import { ADOPTION_FILE, type Adoption } from './adoption-file.ts';
 import { BACKUP_UNIT, idInUnit, installationOf, SERVER_UNIT } from './installation.ts';
 
 const UNIT_FILE = /^(kvraft(?:-\d+|-backup)?)\.service$/;
@@ -32,14 +34,18 @@ export interface Bundle {
   readonly serverId: number | null;
   /** True if the bundle is the directory into which it is installed. */
   readonly isInPlace: boolean;
-  /** All files but the unit. */
+  /** All files but the unit and the `adoption`. */
   readonly files: Files;
+  /** Absent for an archive. */
+  readonly directory?: string;
+  readonly adoption?: Adoption;
 }
 
 /** `source` is a directory, a tar archive, or the bytes of an archive from standard input. */
 export function readBundle(source: string | Buffer, id: number | undefined): Bundle {
   const isPath = typeof source === 'string';
-  if (isPath && statSync(source).isDirectory()) return bundleOf(filesIn(source), source, id);
+  if (isPath && statSync(source).isDirectory())
+    return { ...bundleOf(filesIn(source), source, id), directory: resolve(source) };
   const what = isPath ? source : 'standard input';
   const scratch = mkdtempSync(join(temporaryDirectory(), 'kvraft-'));
   try {
@@ -101,7 +107,9 @@ function bundleOf(all: Files, what: string, given: number | undefined): Bundle {
   const names = Object.keys(all).flatMap((file) => UNIT_FILE.exec(file)?.[1] ?? []);
   const inPlace = names.find((each) => resolve(what) === installationOf(each).directory);
   const name = inPlace ?? names[0] ?? SERVER_UNIT;
-  const files = Object.fromEntries(Object.entries(all).filter(([file]) => !file.endsWith('.service')));
+  const files = Object.fromEntries(
+    Object.entries(all).filter(([file]) => !file.endsWith('.service') && file !== ADOPTION_FILE),
+  );
   const isInPlace = resolve(what) === installationOf(name).directory;
   if ('ca.key' in files) throw invalid(`${what} has the key of the CA, which must stay off the servers`);
   if (name === BACKUP_UNIT && 'environment' in files) return { name, serverId: null, files, isInPlace };
@@ -112,8 +120,27 @@ function bundleOf(all: Files, what: string, given: number | undefined): Bundle {
   const { servers } = parseConfig(textIn(files, 'config.json'), join(what, 'config.json'));
   const { KVRAFT_ID = idInUnit(all[`${name}.service`] ?? '') } = parseVariables(textIn(files, 'environment'));
   const serverId = given ?? ownId('server', servers, { KVRAFT_ID });
-  if (servers.some((server) => server.id === serverId)) return { name, serverId, files, isInPlace };
+  if (servers.some((server) => server.id === serverId))
+    return {
+      name,
+      serverId,
+      files,
+      isInPlace,
+      ...(ADOPTION_FILE in all && { adoption: adoptionIn(all, what) }),
+    };
   throw invalid(
     `the configuration in ${what} has no server ${serverId}: it may have been removed from the cluster`,
   );
+}
+
+function adoptionIn(files: Files, what: string): Adoption {
+  const adoption = Object(orNull(() => JSON.parse(textIn(files, ADOPTION_FILE)) as unknown)) as Adoption;
+  const { clusterId, dataDirectory } = adoption;
+  const kept = Object.entries(Object(adoption.files) as Adoption['files']);
+  const areTexts = [clusterId, dataDirectory, ...kept.map(([, path]) => path)].every(
+    (each) => typeof each === 'string' && each !== '',
+  );
+  if (areTexts && kept.every(([name]) => /^[^./][^/]*$/.test(name)))
+    return { clusterId, dataDirectory, files: Object.fromEntries(kept) };
+  throw invalid(`${ADOPTION_FILE} in ${what} is damaged: repeat kvraft adopt`);
 }

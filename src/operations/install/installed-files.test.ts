@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Authority } from '../secure/authority.ts';
 import type { Files } from '../config/new-config.ts';
-import { mergeFiles } from './installed-files.ts';
+import { hasOtherSecret, mergeFiles } from './installed-files.ts';
 
 const [ca = '', otherCa = ''] = (await Promise.all([Authority.create(), Authority.create()])).map(
   (each) => each.certificateText,
@@ -69,4 +69,23 @@ test('the backup takes a replaced token, unless it is converted in place', () =>
     'AWS_REGION=x\nKVRAFT_TOKEN=new\n',
   );
   assert.equal(merged(files, files, null, true).files['environment'], 'KVRAFT_TOKEN=old\n');
+});
+
+test('a secret is of another cluster unless it overlaps, or the CA vouches for it', () => {
+  const plain = { 'config.json': config('a'), 'cluster-secret': 'one' };
+  const named = { 'config.json': config('a', '"clusterSecretFile": "./key",'), key: 'two' };
+  const inline = { 'config.json': config('a', '"clusterSecret": "two",') };
+  const cases: readonly (readonly [installed: Files, bundle: Files, isOther: boolean])[] = [
+    [plain, { ...plain, 'cluster-secret': 'two\none' }, false],
+    [plain, { ...plain, 'cluster-secret': 'two' }, true],
+    [named, plain, true],
+    [named, inline, false],
+    [{ ...plain, 'ca.pem': ca }, { ...named, 'ca.pem': ca }, true],
+    [{ 'config.json': config('a') }, server, true],
+    [server, named, true],
+    [server, { ...server, 'cluster-secret': 'two' }, false],
+    [{}, server, false],
+  ];
+  for (const [at, [installed, bundle, isOther]] of cases.entries())
+    assert.equal(hasOtherSecret(installed, bundle), isOther, `case ${at}`);
 });

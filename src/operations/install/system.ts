@@ -1,10 +1,13 @@
 /** The programs of the operating system that `kvraft install` uses. */
 import { spawnSync } from 'node:child_process';
 import { lookup } from 'node:dns/promises';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { FileOwner } from '../../base/replace-file.ts';
+import { poll } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+
+const POLL_MS = 50;
 
 /** A failure that the operator has to look into. Its exit code is 1. */
 export const failure = (message: string): KvraftError =>
@@ -33,17 +36,31 @@ export function run(program: string, ...args: string[]): void {
 /** The properties of a unit. Empty if systemd is not running. */
 export const propertiesOf = (unit: string): Readonly<Record<string, string>> =>
   Object.fromEntries(
-    (
-      outputOf(
-        'systemctl',
-        'show',
-        unit,
-        '--property=SubState,DynamicUser,UnitFileState,MainPID,FragmentPath,Environment',
-      ) ?? ''
-    )
+    (outputOf('systemctl', 'show', unit) ?? '')
       .split('\n')
       .map((line) => line.split(/=(.*)/, 2) as [string, string]),
   );
+
+/** Where an operator's own unit is, or the link to one. */
+export const unitPath = (unit: string): string => `/etc/systemd/system/${unit}`;
+
+/** The last lines of a unit's log. */
+export const logOf = (unit: string): string =>
+  outputOf('journalctl', '--unit', unit, '--lines=8', '--output=cat', '--no-pager') ?? '';
+
+/** Waits until a unit that has just been started is ready. Returns false if its process ends first, or the time is up. */
+export async function becomesReady(
+  unit: string,
+  isReady: () => boolean,
+  timeoutMs: number,
+): Promise<boolean> {
+  const { MainPID: pid = '0' } = propertiesOf(unit);
+  const check = (): 'ready' | 'ended' | false => {
+    const wasReady = isReady();
+    return existsSync(`/proc/${pid}`) ? wasReady && 'ready' : 'ended';
+  };
+  return (await poll(check, { delayMs: POLL_MS, timeoutMs })) === 'ready';
+}
 
 /** The variables that a unit and its drop-ins assign, without those from files. */
 export const variablesOfUnit = (unit: string): Record<string, string> =>
@@ -79,7 +96,22 @@ export async function isOwnHost(host: string): Promise<boolean> {
   return found.some(({ address }) => own.includes(address) || address.startsWith('127.'));
 }
 
-export const isMountPoint = (path: string): boolean =>
+export const mountPoints = (): string[] =>
   readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')
-    .some((line) => line.split(' ')[4] === path);
+    .flatMap((line) => line.split(' ')[4] ?? [])
+    .map((path) =>
+      path.replaceAll(/\\(\d{3})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 8))),
+    );
+
+/** The mount point below which an existing path lies. */
+export function mountOf(path: string): string {
+  const [points, real] = [mountPoints(), `${realpathSync(path)}/`];
+  return (
+    points.filter((point) => real.startsWith(`${point}/`)).toSorted((a, b) => b.length - a.length)[0] ?? '/'
+  );
+}
+
+/** Gives a directory and its contents to a user. It follows no link. */
+export const giveTo = ({ uid, gid }: FileOwner, directory: string): void =>
+  run('chown', '-hR', `${uid}:${gid}`, directory);

@@ -2,7 +2,12 @@
 import { exitCodes } from '../../common/exit-codes.ts';
 import { BACKUP_UNIT, type Installation } from './installation.ts';
 
-const serverSettings = ({ name, directory, state }: Installation): string => `LogsDirectory=${name}
+const serverSettings = ({
+  name,
+  directory,
+  state,
+}: Installation): string => `ExecStartPre=-+/usr/bin/find ${directory} -maxdepth 1 -type f -name config.json -execdir chown -h root:${name} {} + -execdir chmod g+r {} +
+LogsDirectory=${name}
 LogsDirectoryMode=0750
 Environment=KVRAFT_PATH=/var/lib/${state}
 # Has this machine's server ID, as in KVRAFT_ID=0. It can hold other settings too.
@@ -48,8 +53,8 @@ StartLimitIntervalSec=0
 User=${name}
 StateDirectory=${state}
 StateDirectoryMode=0700
-# Gives the user any file that root has added.
-ExecStartPre=-+/usr/bin/find ${directory} -maxdepth 1 -type f ! -name *.service ! -name environment -execdir chown -h ${name}: {} +
+# Gives the user any file that root has added. Root keeps those that it edits.
+ExecStartPre=-+/usr/bin/find ${directory} -maxdepth 1 -type f ! -name *.service ! -name environment ! -name config.json -execdir chown -h ${name}: {} +
 ${(isBackup ? backupSettings : serverSettings)(installation)}
 Restart=always
 NoNewPrivileges=true

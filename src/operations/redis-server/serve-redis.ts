@@ -233,7 +233,8 @@ export async function prepareRedis(translation: Translation) {
       async leave(signal: string) {
         const wasServing = phase === 'serving';
         phase = 'stopping';
-        if (wasServing) await saves?.leave(translation.savesAtStop[signal] ?? 'default');
+        // A save would only prolong the outage of a takeover.
+        if (wasServing && !volume.isMoved) await saves?.leave(translation.savesAtStop[signal] ?? 'default');
       },
       stop,
     };

@@ -1,7 +1,8 @@
 /** What surrounds the server: its environment, its supervisor, and a Redis that has not stopped. */
-import { existsSync, readdirSync, readlinkSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
+import { orNull } from '../../base/or-null.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf } from '../../common/errors.ts';
 import type { Environment } from '../../server/config/fields.ts';
@@ -24,7 +25,7 @@ export function checkEnvironment(
     );
   if (isSupervised && isSet('NOTIFY_SOCKET'))
     throw invalid(
-      'systemd is waiting for a notification that kvraft cannot send: set Type=exec in the unit, and use --supervised no; see docs/redis-server.md#systemd',
+      'systemd is waiting for a notification that kvraft cannot send: run sudo kvraft install --redis, or set Type=exec in the unit and use --supervised no',
     );
 }
 
@@ -48,6 +49,14 @@ export function writePidFile({ pidFile, directory }: Translation, logger: Logger
   });
 }
 
+/** Debian's server is a link to its redis-check-rdb. Where Linux hides the program, the name of the process decides. */
+export const isRedisProcess = (id: string): boolean =>
+  /^(redis|valkey)-(server|check-rdb)/.test(
+    orNull(() => basename(readlinkSync(`/proc/${id}/exe`))) ??
+      orNull(() => readFileSync(`/proc/${id}/comm`, 'utf8')) ??
+      '',
+  );
+
 /**
  * Returns the id of a Redis or Valkey whose `dir` is this directory, or null. It sees only the processes that Linux lets
  * this user inspect, so none in another container.
@@ -57,8 +66,7 @@ export function redisRunningIn(directory: string): string | null {
   const own = statSync(directory, { bigint: true });
   const isRedis = (id: string): boolean => {
     try {
-      // Debian's server is a link to its redis-check-rdb.
-      if (!/^(redis|valkey)-(server|check-rdb)/.test(basename(readlinkSync(`/proc/${id}/exe`)))) return false;
+      if (!isRedisProcess(id)) return false;
       const { dev, ino } = statSync(`/proc/${id}/cwd`, { bigint: true });
       return dev === own.dev && ino === own.ino;
     } catch {

@@ -20,6 +20,7 @@ import { dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
+import { isMoved, refuseMovedData } from '../../server/members/moved-data.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { lastEndpoints } from '../../server/members/known-addresses.ts';
 import { ALONE } from '../../server/config/plain-config.ts';
@@ -76,13 +77,14 @@ export class Volume {
   /** The files at the last comparison, so that a changed one is not read again for each save that it prevents. */
   #compared: readonly Fingerprint[] = [];
 
-  /** Throws if the data belongs to a server with a configuration of its own. */
+  /** Throws if the data belongs to a server with a configuration of its own, or has been moved. */
   constructor(directory: string) {
     this.directory = directory;
     this.volume = join(directory, REDIS_VOLUME);
     this.singleFile = singleFileOf(this.volume);
     this.tokenFile = this.#path(REDIS_TOKEN_FILE);
     this.#data = join(this.volume, `server-${ALONE}`);
+    refuseMovedData(this.#data);
     const own = existsSync(this.singleFile) ? this.#data : '';
     const other = dataDirectories(this).find((name) => join(this.volume, name) !== own);
     const hasGrown = lastEndpoints(nodeVfs, this.#data) !== null;
@@ -91,6 +93,11 @@ export class Volume {
         `${other === undefined ? this.#data : join(this.volume, other)} belongs to a server with a configuration: run kvraft server with that configuration, ` +
           'or copy its data with kvraft export',
       );
+  }
+
+  /** Whether `kvraft install` is taking the data over from the running server. */
+  get isMoved(): boolean {
+    return isMoved(this.#data);
   }
 
   get isLoaded(): boolean {

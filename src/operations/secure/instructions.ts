@@ -11,6 +11,10 @@ import { authorityDirectory, clientDirectory, serverDirectory, serversText } fro
 export const installStep = (directory: string, host: string): string =>
   `tar -cC ${shellWord(directory)} . | ssh ${host} sudo kvraft install -`;
 
+/** Follows the steps that use sudo. */
+export const SUDO_ADVICE =
+  'If sudo cannot find kvraft or node in /usr/local/bin, first link that program: sudo ln -s /usr/local/bin/kvraft /usr/bin/';
+
 export const firstSteps = (root: string, servers: readonly NamedServer[]): string =>
   `Created ${root} for ${counted(servers.length, 'server')} with TLS and the users admin, app and backup.
 Keep it, and keep ${authorityDirectory(root)} off the servers: its key can issue certificates for any of them.
@@ -18,6 +22,7 @@ Keep it, and keep ${authorityDirectory(root)} off the servers: its key can issue
 Install the servers, and the backup on any machine:
 ${servers.map(({ id, hostname }) => `  ${installStep(serverDirectory(root, id), hostname)}`).join('\n')}
   ${installStep(clientDirectory(root, 'backup'), '<host>')}
+${SUDO_ADVICE}
 
 To run commands as the administrator, from any directory:
   kvraft context add production ${shellWord(root)}

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
+import { refuseMovedData } from '../../server/members/moved-data.ts';
 import { PRIVATE_FILE, PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
 import { TLS_ADVICE } from '../../client/link.ts';
@@ -42,7 +43,9 @@ const ownConfig = (serverId: number, environment: Environment): ClusterConfig =>
 
 /** The configuration that this server received when it joined a cluster, or null if it never did. */
 export function joinedConfig(serverId: number, environment: Environment): ClusterConfig | null {
-  const file = join(serverDirectory(ownConfig(serverId, environment), serverId), JOINED_FILE);
+  const directory = serverDirectory(ownConfig(serverId, environment), serverId);
+  refuseMovedData(directory);
+  const file = join(directory, JOINED_FILE);
   // The name has no directory, because relative paths refer to the working directory.
   return existsSync(file) ? parseConfig(readJoined(file), JOINED_FILE, { environment }) : null;
 }
@@ -93,6 +96,7 @@ export async function joinCluster(
     parseConfig(JSON.stringify(received), `the configuration received from ${target}`, { environment });
   const own = ownConfig(serverId, environment);
   const directory = serverDirectory(own, serverId);
+  refuseMovedData(directory);
   const file = join(directory, JOINED_FILE);
   const withOwnAddress = ({ servers, ...shared }: JoinConfig): ClusterConfig => {
     // A server that is being moved may restart at its old address. The address that the cluster reports is

@@ -1,6 +1,7 @@
 import { KvraftError } from '../../common/errors.ts';
 import { fatalText } from '../../common/fatal-request.ts';
 import { ExceptionLog } from '../../common/guard.ts';
+import { refuseMovedData } from '../members/moved-data.ts';
 import { nodeClock } from '../../base/node-clock.ts';
 import { TcpTransport, type TcpTransportOptions } from '../../replication/net/tcp-transport.ts';
 import { Identity, type IdentitySetup } from '../../replication/replica/members/identity.ts';
@@ -47,6 +48,8 @@ export async function openServer(
   const opened: OpenPart[] = [];
   try {
     await listen(transport);
+    // A takeover can have begun since the start.
+    refuseMovedData(dataDirectory);
     const begins = newIncarnation ?? (Identity.exists(nodeVfs, dataDirectory) ? null : setup.joins) ?? null;
     if (begins !== null) Identity.create(nodeVfs, dataDirectory, identitySetup(setup), begins);
     else if (setup.rebuild) await rebuild(setup, dataDirectory);

@@ -1,6 +1,7 @@
 import { nodeClock } from '../../base/node-clock.ts';
 import { messageOf } from '../../common/errors.ts';
 import { FailureLog } from '../../common/failure-log.ts';
+import { refuseMovedData } from '../members/moved-data.ts';
 import { REBUILD_OPTION } from '../../common/rebuild-option.ts';
 import { Identity } from '../../replication/replica/members/identity.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
@@ -38,6 +39,7 @@ async function firstIncarnation(setup: OpenSetup): Promise<NewIncarnation | unde
  */
 export async function startServer(given: ServerSetup): Promise<RunningServer> {
   const { serverId, onFatal } = given;
+  refuseMovedData(serverDirectory(given.config, serverId));
   const record = given.config.engine === 'raft' ? new ClusterRecord(given.config, serverId) : null;
   const config = record?.config ?? given.config;
   const logger = FailureLog.of(given.logger, nodeClock);

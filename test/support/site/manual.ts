@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../root.ts';
 
-const PAGES = ['production', 'members', 'tls', 'upgrading'];
+const PAGES = ['production', 'members', 'tls', 'upgrading', 'redis-server'];
 
 /** Includes the blocks inside of lists. */
 const blocks = PAGES.flatMap((page) =>

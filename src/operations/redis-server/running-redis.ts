@@ -1,0 +1,93 @@
+/** Compares a running Redis with its configuration, which is all that kvraft gets. CONFIG SET can have changed it since its start. */
+import { realpathSync } from 'node:fs';
+import { ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { hasCode, messageOf } from '../../common/errors.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import { isReplica, parseInfo, replicasOf } from '../../migration/redis/redis-info.ts';
+import { askOnce } from '../../migration/redis/redis-socket.ts';
+import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
+import type { Step } from '../install/steps.ts';
+import { failure } from '../install/system.ts';
+import { refused } from '../refused.ts';
+import type { ConfiguredUsers } from './configured-users.ts';
+import type { Translation } from './translate.ts';
+
+const TIMEOUT_MS = 10_000;
+const REWRITE = 'run CONFIG REWRITE in Redis, or correct the file';
+/** Any rule makes Redis save at its stop. This one never applies before. */
+const DISTANT_RULE = '86400 1000000000';
+
+/** Returns null if the configuration has no plain port, or no password as text. */
+function askerOf(
+  { bind, port }: Translation,
+  users: ConfiguredUsers,
+): ((commands: Commands) => Promise<RedisReply[]>) | null {
+  const password = users.wasDefaultOpen ? '' : users.initial.get(DEFAULT_USER)?.texts[0];
+  if (port === 0 || password === undefined) return null;
+  const first = (bind[0] ?? '*').replace(/^-/, '');
+  const host = /^(?:\*|0\.0\.0\.0)$/.test(first) ? '127.0.0.1' : /^::\*?$/.test(first) ? '::1' : first;
+  const endpoint = { host, port, address: `port ${port}`, tls: null, timeoutMs: TIMEOUT_MS };
+  return (commands) =>
+    askOnce({ ...endpoint, kind: 'Redis', username: '', password: decodeUtf8(password) }, commands);
+}
+
+/** Refuses a Redis whose data or password kvraft would not get. Returns the steps that must precede its stop. */
+export async function checkRunningRedis(
+  translation: Translation,
+  users: ConfiguredUsers,
+  reporter: Reporter,
+): Promise<Step[]> {
+  const { directory, files, saveRules } = translation;
+  const ask = askerOf(translation, users);
+  const expected = {
+    dir: realpathSync(directory),
+    dbfilename: files.snapshot,
+    appendonly: files.isAppendOnly ? 'yes' : 'no',
+  };
+  const names = [...Object.keys(expected), 'save'];
+  const [info, ...replies] =
+    (await ask?.([['INFO'], ...names.map((name) => ['CONFIG', 'GET', name])]).catch((error: unknown) => {
+      throw refused(
+        hasCode(error, 'UNREACHABLE') && !/NOAUTH|WRONGPASS|invalid password/.test(messageOf(error))
+          ? `${messageOf(error)}: wait until Redis serves, or stop it`
+          : `the running Redis has another password than its configuration: ${REWRITE}`,
+      );
+    })) ?? [];
+  const actual = new Map(
+    replies.flatMap((reply) =>
+      Array.isArray(reply) && reply.length === 2 ? [reply as [string, string]] : [],
+    ),
+  );
+  for (const [name, value] of Object.entries(expected))
+    if (actual.has(name) && decodeUtf8(actual.get(name) ?? '') !== value)
+      throw refused(`the running Redis has another ${name} than its configuration: ${REWRITE}`);
+  if (typeof info === 'string') checkInfo(info);
+  if (actual.size < names.length)
+    reporter.warn(
+      'cannot ask Redis for its settings: kvraft will not have those that CONFIG SET has changed',
+    );
+  if (files.isAppendOnly || (actual.has('save') ? actual.get('save') !== '' : saveRules.length > 0))
+    return [];
+  if (ask === null || !actual.has('save'))
+    throw refused(
+      'Redis would lose its keys at its stop, because it has no save rule: stop its clients, run SAVE, stop its unit, and repeat this command',
+    );
+  const enable = async (): Promise<void> => {
+    const [reply] = await ask([['CONFIG', 'SET', 'save', DISTANT_RULE]]);
+    if (reply instanceof ReplyError) throw failure(`CONFIG SET save has failed: ${reply.message}`);
+  };
+  return [{ what: 'make Redis save its keys at its stop', run: enable }];
+}
+
+function checkInfo(text: string): void {
+  const info = parseInfo(text);
+  if (isReplica(info) || replicasOf(info).length > 0)
+    throw refused(
+      'this Redis takes part in replication, which would end: detach its replicas, or import it instead (docs/redis-migration.md)',
+    );
+  if (info.fields.get('loading') === '1')
+    throw refused('Redis is still loading its data: wait until it serves');
+  if (['rdb_last_bgsave_status', 'aof_last_write_status'].some((name) => info.fields.get(name) === 'err'))
+    throw refused('Redis cannot write its files, so they lack its latest writes: see its log, and run SAVE');
+}

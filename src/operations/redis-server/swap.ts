@@ -1,0 +1,126 @@
+/** `kvraft install --redis`: makes the systemd unit of a Redis run `kvraft redis-server`, or else leaves it running Redis. */
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
+import { replaceFile } from '../../base/replace-file.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import { areListening } from '../install/ports.ts';
+import { claimUnit, runSteps, type Step, type StepOptions } from '../install/steps.ts';
+import { becomesReady, failure, logOf, outputOf, run, userNamed } from '../install/system.ts';
+import { checkProgram } from '../install/unit-program.ts';
+import { refused } from '../refused.ts';
+import { ConfiguredUsers } from './configured-users.ts';
+import {
+  argumentsIn,
+  dropInText,
+  findRedisUnit,
+  isRunning,
+  kvraftArguments,
+  type RedisUnit,
+} from './redis-unit.ts';
+import { checkRunningRedis } from './running-redis.ts';
+import { checkEnvironment, isRedisProcess } from './surroundings.ts';
+import { translate, type Translation } from './translate.ts';
+import { Volume } from './volume.ts';
+
+export interface SwapOptions extends StepOptions {
+  readonly skipUnsupported?: true;
+}
+
+const DROP_IN_MODE = 0o644;
+
+export async function swapRedis(
+  given: string | undefined,
+  options: SwapOptions,
+  reporter: Reporter,
+): Promise<void> {
+  await claimUnit('redis', options);
+  const unit = findRedisUnit(given);
+  const { name, properties, dropInFile } = unit;
+  const argumentText = kvraftArguments(unit, options.skipUnsupported ? ['--skip-unsupported'] : []);
+  const { translation, volume, users } = accepted(unit, argumentText);
+  const runsRedis = isRunning(unit) && isRedisProcess(properties['MainPID'] ?? '');
+  if (isRunning(unit) && !runsRedis && isServing(translation))
+    return reporter.info(`${name} already runs kvraft`);
+  checkProgram(userNamed(properties['User'] || 'root'), unit.variables);
+  if (runsRedis && volume.isLoaded && !volume.has('unchanged'))
+    throw refused(
+      `${volume.volume} has data from an earlier start of kvraft: to load that of the running Redis, first move it away`,
+    );
+  // Once kvraft has data of its own, Redis's files can be older.
+  const canGoBack = runsRedis || !volume.isLoaded;
+  const wasStarted = isRunning(unit) || existsSync(dropInFile);
+  const write = (): void => {
+    mkdirSync(dirname(dropInFile), { recursive: true });
+    replaceFile(dropInFile, dropInText(argumentText), DROP_IN_MODE);
+  };
+  await runSteps(
+    [
+      ...(runsRedis ? await checkRunningRedis(translation, users, reporter) : []),
+      { what: `write ${dropInFile}`, run: write },
+    ],
+    options,
+    reporter,
+  );
+  // An interrupted command has left kvraft loading.
+  const isLoading = isRunning(unit) && !runsRedis;
+  try {
+    const what = isLoading
+      ? 'wait until kvraft has loaded the data'
+      : `restart ${name}, and wait until kvraft has loaded the data`;
+    await runSteps([{ what, run: () => start(name, translation, !isLoading) }], options, reporter);
+  } catch (error) {
+    if (!canGoBack) throw error;
+    await runSteps(returnSteps(unit, translation, wasStarted), options, reporter);
+    throw failure(`${messageOf(error)}\n${name} ${wasStarted ? 'runs Redis again' : 'is as it was'}.`);
+  }
+  if (!options.dryRun)
+    reporter.info(
+      `${name} runs kvraft, with its data in ${volume.volume}; journalctl --unit ${name} shows its log`,
+    );
+}
+
+/** Reads the configuration as the server will. */
+function accepted(unit: RedisUnit, argumentText: string) {
+  const directory = /\/.*/.exec(unit.properties['WorkingDirectory'] ?? '')?.[0] ?? '/';
+  try {
+    const translation = translate(argumentsIn(unit, argumentText), directory, false);
+    const volume = new Volume(translation.directory);
+    const users = new ConfiguredUsers(translation, volume);
+    checkEnvironment(unit.variables, { isOpen: users.wasDefaultOpen, isSupervised: false });
+    return { translation, volume, users };
+  } catch (error) {
+    throw error instanceof KvraftError ? refused(error.message) : error;
+  }
+}
+
+/** kvraft opens its Redis ports only after the load. */
+function isServing({ port, tls, socket }: Translation): boolean {
+  const hasSocket =
+    socket.path === '' || readFileSync('/proc/net/unix', 'utf8').includes(`${basename(socket.path)}\n`);
+  return hasSocket && areListening([port, tls.port].filter((each) => each !== 0));
+}
+
+/** A load takes as long as the data needs, so only the end of the process counts as a failure. */
+async function start(unit: string, translation: Translation, restarts: boolean): Promise<void> {
+  run('systemctl', 'daemon-reload');
+  const hasStarted = !restarts || outputOf('systemctl', 'restart', unit) !== null;
+  if (!hasStarted || !(await becomesReady(unit, () => isServing(translation), Infinity)))
+    throw failure(
+      `kvraft has not started: correct the cause, and repeat this command. The log ends with:\n${logOf(unit)}`,
+    );
+}
+
+const returnSteps = ({ name, dropInFile }: RedisUnit, translation: Translation, starts: boolean): Step[] => [
+  {
+    what: `remove ${dropInFile}, and go back to Redis`,
+    async run() {
+      rmSync(dropInFile);
+      run('systemctl', 'daemon-reload');
+      outputOf('systemctl', 'reset-failed', name);
+      run('systemctl', starts ? 'restart' : 'stop', name);
+      if (starts && !(await becomesReady(name, () => isServing(translation), Infinity)))
+        throw failure(`neither kvraft nor Redis has started. The log ends with:\n${logOf(name)}`);
+    },
+  },
+];

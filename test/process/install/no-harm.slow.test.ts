@@ -1,0 +1,157 @@
+/** What `kvraft install` refuses, and `--redis`, on machines with a real systemd. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startDebianRedis, whyNoDebianRedis } from '../../support/site/debian-redis.ts';
+import { assertRefused, HOST, REDIS, untilSucceeds } from '../../support/site/installing.ts';
+import { procedure } from '../../support/site/manual.ts';
+import { Site, whyNoSite, type Machine } from '../../support/site/site.ts';
+
+const skip = whyNoSite() || whyNoDebianRedis();
+
+const SWAP = 'kvraft install --redis';
+const SECURE = 'kvraft install /root/kvraft-cluster/server-0';
+const CONFIG = '/etc/redis/redis.conf';
+const DROP_IN = '/etc/systemd/system/redis-server.service.d/zz-kvraft.conf';
+
+async function programOf(machine: Machine): Promise<string> {
+  const command = await machine.run('cat /proc/$(systemctl show -P MainPID redis-server)/cmdline');
+  return command.includes('kvraft') ? 'kvraft' : 'Redis';
+}
+
+test("--redis runs kvraft in Debian's unit, with Redis's data and password", { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  await assertRefused(machine, SWAP, /no unit of Redis or Valkey/);
+  await startDebianRedis(machine, 'secret');
+  await machine.run(`${REDIS} set job waiting; cd /root; kvraft init --secure ${HOST}`);
+  await assertRefused(
+    machine,
+    SECURE,
+    /port 6379 is in use by redis-server.service, which is Redis.*install --redis/,
+  );
+  await assertRefused(machine, `${SWAP} dbus`, /not a unit that runs redis-server/);
+
+  await machine.run(`echo 'cluster-enabled yes' >> ${CONFIG}`);
+  await assertRefused(machine, SWAP, /redis.conf:\d+: cluster-enabled/);
+  await machine.run(`sed -i '$d' ${CONFIG}; ${REDIS} config set requirepass other`);
+  await assertRefused(machine, SWAP, /another password than its configuration/);
+  await machine.run(`REDISCLI_AUTH=other redis-cli config set requirepass secret appendonly yes`);
+  await assertRefused(machine, SWAP, /another appendonly than its configuration/);
+  await machine.run(`${REDIS} config set appendonly no; ${REDIS} replicaof 127.0.0.1 1`);
+  await assertRefused(machine, SWAP, /takes part in replication/);
+  // Without rules, Redis would stop without a save.
+  await machine.run(`${REDIS} replicaof no one; ${REDIS} config set save ''; ${REDIS} set unsaved kept`);
+
+  assert.match(
+    await machine.run(`${SWAP} redis --dry-run; [ ! -e ${DROP_IN} ]`),
+    /^would restart redis-server/m,
+  );
+  await machine.run(
+    `systemd-run --unit shop --property Requires=redis-server.service sleep infinity; ${SWAP}`,
+  );
+  assert.equal(await programOf(machine), 'kvraft');
+  assert.equal(
+    await machine.run(`${REDIS} mget job unsaved; systemctl is-active shop`),
+    'waiting\nkept\nactive\n',
+  );
+  assert.match(await machine.run(`redis-cli -h ${HOST} get job`), /^NOAUTH/);
+  assert.match(await machine.run(SWAP), /already runs kvraft/);
+  await assertRefused(
+    machine,
+    SECURE,
+    /a kvraft server with its data in \/var\/lib\/redis\/kvraft\/server-0.*kvraft adopt/,
+  );
+
+  // Redis's files are outdated by now, so a failed start must not bring it back.
+  await machine.run(`${REDIS} set job done; systemctl stop redis-server; chown root /var/lib/redis/kvraft`);
+  assert.match((await machine.try(SWAP)).stderr, /kvraft has not started/);
+  await machine.run(`[ -e ${DROP_IN} ]; chown redis /var/lib/redis/kvraft; ${SWAP}`);
+
+  await machine.run(procedure(/--write-back\n.*zz-kvraft/));
+  await untilSucceeds(machine, `${REDIS} get job | grep -x done`);
+  assert.equal(await programOf(machine), 'Redis');
+  await machine.run(`${REDIS} set job again; ${SWAP}; ${REDIS} get job | grep -x again`);
+});
+
+test('--redis goes back to Redis if kvraft does not start', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  await startDebianRedis(machine, 'secret');
+  await machine.run(`${REDIS} set job waiting; mkdir /var/lib/redis/kvraft`);
+  const { code, stderr } = await machine.try(SWAP);
+  assert.equal(code, 1);
+  assert.match(stderr, /kvraft has not started[^]*not writable[^]*redis-server.service runs Redis again/);
+  assert.equal(await programOf(machine), 'Redis');
+  await untilSucceeds(machine, `[ ! -e ${DROP_IN} ] && ${REDIS} get job | grep -x waiting`);
+});
+
+test("a configuration's own data is moved or refused, and its secret stays", { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  await machine.run(`mkdir -p /srv/cluster /srv/other; cd /srv/other; kvraft init ${HOST}; cd /srv/cluster; kvraft init ${HOST}
+    sed -i 's|"./data"|".."|' config.json; systemd-run --unit earlier --same-dir kvraft server 0`);
+  await untilSucceeds(machine, 'cd /srv/cluster; kvraft put job 1');
+  await machine.run('systemctl stop earlier; tar -cf /srv/bundle.tar -C /srv/cluster .');
+  await assertRefused(machine, 'kvraft install /srv/cluster --id 0', /add --data \/srv\/server-0/);
+  await assertRefused(machine, 'kvraft install /srv/bundle.tar --id 0', /which an archive cannot refer to/);
+  await assertRefused(
+    machine,
+    'kvraft install /srv/other --id 0 --data /srv/server-0',
+    /--data must be the data/,
+  );
+  const install = 'kvraft install /srv/cluster --id 0 --data /srv/server-0';
+  assert.match(
+    await machine.run(`${install}; ${install}; cd /srv/cluster; kvraft get job`),
+    /up to date and running\n1$/,
+  );
+
+  await machine.run(`cd /root; kvraft init --secure ${HOST}`);
+  for (const command of [SECURE, 'kvraft install /srv/other --id 0'])
+    await assertRefused(machine, command, /has another secret/);
+  await machine.run(
+    'cd /srv; cat cluster/cluster-secret >> other/cluster-secret; kvraft install other --id 0',
+  );
+  assert.equal(
+    await machine.run('stat -c %a /etc/kvraft'),
+    '750\n',
+    'the sticky bit keeps root from editing the secret',
+  );
+});
+
+test('a unit gets a program that it can run, and root owns what it edits', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  const nvm = '/home/ada/.nvm/bin';
+  await machine.run(
+    `cd /root; kvraft init --secure ${HOST}; mkdir -p ${nvm}; mv /usr/local/bin/kvraft ${nvm}`,
+  );
+  const command = `PATH=${nvm}:$PATH ${SECURE}`;
+  await assertRefused(
+    machine,
+    command,
+    /kvraft is not on systemd's path[^]*npm install -g --prefix \/usr\/local/,
+  );
+  await machine.run(`ln -s ${nvm}/kvraft /usr/local/bin`);
+  await assertRefused(machine, command, /units cannot see \/home\/ada/);
+  const replaceWith = (script: string, mode: number): Promise<string> =>
+    machine.run(
+      `cd /usr/local/bin; rm kvraft; printf '#!/bin/sh\\n${script}\\n' > kvraft; chmod ${mode} kvraft`,
+    );
+  await replaceWith('echo 0.1.0', 700);
+  await assertRefused(machine, command, /fails for a user other than root/);
+  await replaceWith('echo 0.1.0', 755);
+  await assertRefused(machine, command, /has version 0.1.0/);
+
+  // As under a sudo whose secure_path lacks /usr/local/bin.
+  await machine.run(`mv ${nvm}/kvraft /usr/local/bin
+    PATH=/usr/bin /usr/local/bin/node /opt/build-0/bin/command.js install /root/kvraft-cluster/server-0`);
+  // With fs.protected_regular=2, root cannot open another user's file in this directory for writing.
+  const owner = 'stat -c %U /etc/kvraft/config.json';
+  assert.equal(await machine.run(owner), 'root\n');
+  await machine.run(
+    `cd /etc/kvraft; chown kvraft config.json; chmod 600 config.json; touch .restart-needed; kvraft install`,
+  );
+  assert.equal(await machine.run(owner), 'root\n');
+  const asServer = 'setpriv --reuid=kvraft --regid=kvraft --clear-groups';
+  assert.notEqual((await machine.try(`${asServer} rm -f /etc/kvraft/config.json`)).code, 0);
+});
