@@ -34,6 +34,9 @@ export interface Grants {
   readonly rules?: readonly string[];
 }
 
+/** The user that a Redis client means if it sends only a password, and that a legacy client is without a login. */
+export const DEFAULT_USER = 'default';
+
 /** The role that holds the rules of a user of ACL SETUSER or of a `redis.conf`. */
 export const ruleRoleOf = (user: string): string => `redis-acl/${user}`;
 

@@ -201,6 +201,8 @@ const FEATURES = {
   snapshotSize: 6,
   /** The replicated settings that limit the unread messages of a Redis subscriber. */
   subscriberLimits: 6,
+  /** The replicated settings for the legacy clients of an adopted cluster. */
+  adoption: 6,
   /** The replicated setting `redisDatabases`. */
   databaseCount: 6,
   /** The commands and options that Valkey 9 and Redis 8 add to strings, bitmaps, sorted sets, streams and geospatial indexes. */

@@ -20,6 +20,7 @@ const WITHHELD: readonly ConfigSettingName[] = [
   'clusterSecret',
   'clusterSecretRequired',
   'initialUsersFile',
+  'legacyAccess',
   'founding',
   'engine',
   'pingIntervalMs',

@@ -151,7 +151,7 @@ export const invocations: readonly Invocation[] = [
 
 /** The commands that need a home directory, systemd or a cluster from `init --secure`. `test/process/docs/` runs them. */
 export const productionCommands = [
-  ...['context add', 'context use', 'context remove', 'install', 'member replace', 'app add'],
+  ...['context add', 'context use', 'context remove', 'install', 'adopt', 'member replace', 'app add'],
   ...['cert renew', 'cert rotate-ca', 'secret rotate', 'token recover'],
 ];
 

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, type Command } from 'commander';
+import type { Command } from 'commander';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
@@ -6,8 +6,7 @@ import type { KnownAddress } from '../../server/status/member-status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { addManagedOptions, altNameOption, daysOption, type ManagedOptions } from '../setup/options.ts';
 import type { ProvisionOptions } from '../../operations/secure/provision.ts';
-import { addClusterOptions, listenOption, parseServerId } from '../program/options.ts';
-import { PORT_MAX } from '../../server/config/listeners.ts';
+import { addClusterOptions, listenOption, parsePort, parseServerId } from '../program/options.ts';
 import { changeMembers, reportedAddresses, type ChangeKind } from '../../operations/admin/membership.ts';
 import { checkedHost } from '../../operations/secure/hosts.ts';
 import { adminClientOf } from '../connection/admin.ts';
@@ -26,12 +25,6 @@ function addPortOptions(command: Command): Command {
     .option('--redis-port <port>', 'port for Redis clients', parsePort)
     .option('--sentinel-port <port>', 'port for Redis Sentinel clients', parsePort)
     .addOption(listen);
-}
-
-function parsePort(text: string): number {
-  const port = Number(text);
-  if (/^\d{1,5}$/.test(text) && port >= 1 && port <= PORT_MAX) return port;
-  throw new InvalidArgumentError(`must be a port number from 1 to ${PORT_MAX}`);
 }
 
 type BundleOptions = ManagedOptions & ProvisionOptions;

@@ -1,9 +1,8 @@
 import type { Command } from 'commander';
 import { invalid } from '../../common/errors.ts';
-import { variablesOf } from '../../operations/config/client-directory.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { tableOf } from '../terminal/table.ts';
-import { clientDirectoryAt, contextNamed, readContexts, writeContexts } from './contexts.ts';
+import { addContext, contextNamed, readContexts, writeContexts } from './contexts.ts';
 
 export function registerContext(program: Command): void {
   const group = program
@@ -19,13 +18,7 @@ export function registerContext(program: Command): void {
     .argument('<name>')
     .argument('<directory>', "directory that kvraft init --secure wrote, or a client's directory from it")
     .action((name: string, path: string) => {
-      if (!/^\w[\w.-]*$/.test(name))
-        throw invalid('the name of a context consists of letters, digits, dots, hyphens and underscores');
-      const directory = clientDirectoryAt(path);
-      variablesOf({ name, directory });
-      const { current, directories } = readContexts();
-      writeContexts({ current: current ?? name, directories: { ...directories, [name]: directory } });
-      console.log(`added the context ${name}; the current context is ${current ?? name}`);
+      console.log(`added the context ${name}; the current context is ${addContext(name, path)}`);
     });
 
   subcommand('use')

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
-import { hasCode, messageOf, misconfigured } from '../../common/errors.ts';
+import { hasCode, invalid, messageOf, misconfigured } from '../../common/errors.ts';
 import { decodeText } from '../../common/input/text.ts';
 import { trimWord } from '../../common/input/words.ts';
 import { inHome } from '../../common/own-directories.ts';
@@ -55,6 +55,21 @@ export function writeContexts(contexts: Contexts): void {
 /** The client's directory for a path, which can also be a cluster's directory. */
 export const clientDirectoryAt = (path: string): string =>
   resolve(existsSync(join(path, 'clients', 'admin')) ? join(path, 'clients', 'admin') : path);
+
+export function checkContextName(name: string): void {
+  if (!/^\w[\w.-]*$/.test(name))
+    throw invalid('the name of a context consists of letters, digits, dots, hyphens and underscores');
+}
+
+/** Returns the current context, which is the new one if it is the first. */
+export function addContext(name: string, path: string): string {
+  checkContextName(name);
+  const directory = clientDirectoryAt(path);
+  variablesOf({ name, directory });
+  const { current, directories } = readContexts();
+  writeContexts({ current: current ?? name, directories: { ...directories, [name]: directory } });
+  return current ?? name;
+}
 
 /** A name with a slash is the path of a directory. Throws for an unknown name. */
 export function contextNamed(name: string): Context {

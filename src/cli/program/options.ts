@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { DURATION_RULE, parseDuration as readDuration } from '../../common/input/parse-duration.ts';
-import { parseListen, type ListenerConfig } from '../../server/config/listeners.ts';
+import { parseListen, PORT_MAX, type ListenerConfig } from '../../server/config/listeners.ts';
 import { textDialectNames } from '../../server/protocols/text/wire/text-dialects.ts';
 import { DEFAULT_CONFIG, impliedConfig } from '../../operations/config/layout.ts';
 
@@ -57,6 +57,12 @@ export const listenOption = (): Option =>
       if (typeof listener === 'string') throw new InvalidArgumentError(listener);
       return [...earlier, listener];
     });
+
+export function parsePort(text: string): number {
+  const port = Number(text);
+  if (/^\d{1,5}$/.test(text) && port >= 1 && port <= PORT_MAX) return port;
+  throw new InvalidArgumentError(`must be a port number from 1 to ${PORT_MAX}`);
+}
 
 export function parseServerId(text: string): number {
   if (!/^\d{1,5}$/.test(text)) throw new InvalidArgumentError('a server ID must be a number');

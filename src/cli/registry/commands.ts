@@ -12,6 +12,7 @@ export const loadCommands: LoadCommands = commandsOf({
   'Cluster:': {
     dev: async (program) => (await import('../serve/dev-command.ts')).registerDev(program),
     init: async (program) => (await import('../setup/init-command.ts')).registerInit(program),
+    adopt: async (program) => (await import('../setup/adopt-command.ts')).registerAdopt(program),
     install: async (program) => (await import('../setup/install-command.ts')).registerInstall(program),
     cert: async (program) => (await import('../setup/cert-command.ts')).registerCert(program),
     secret: async (program) => (await import('../setup/secret-command.ts')).registerSecret(program),

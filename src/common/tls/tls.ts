@@ -11,7 +11,7 @@ import {
   type TlsOptions,
 } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
-import type { Logger } from '../../base/logger.ts';
+import { silentLogger, type Logger } from '../../base/logger.ts';
 import { hostsOf } from './certificates.ts';
 import { guardHandshakes, type Handshakes } from './handshakes.ts';
 import { KeyFiles, type Keys, type Validity } from './key-files.ts';
@@ -26,13 +26,17 @@ export type TlsServerOpts = ServerOpts & Pick<TlsOptions, 'ALPNProtocols'>;
 
 /** Creates TLS sockets and servers with the same options as `node:net`. */
 export class Tls {
-  readonly mode: TlsMode;
+  /** A change applies to new connections. A server that was created with `require` never accepts plaintext. */
+  mode: TlsMode;
+  readonly #clock: Clock;
   readonly #files: KeyFiles;
 
   /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
-  constructor({ mode = 'require', ...files }: TlsSettings, clock: Clock, logger: Logger) {
+  constructor(settings: TlsSettings, clock: Clock, logger: Logger, keyFiles?: KeyFiles) {
+    const { mode = 'require', ...files } = settings;
     this.mode = mode;
-    this.#files = new KeyFiles(files, clock, logger);
+    this.#clock = clock;
+    this.#files = keyFiles ?? new KeyFiles(files, clock, logger);
     if (mode === 'require') return;
     const peers = mode === 'allow' ? ', and connections to peers are not encrypted' : '';
     logger.warn(
@@ -40,6 +44,11 @@ export class Tls {
       `tls.mode is "${mode}": all ports accept plaintext connections, which need no certificate${peers}. ` +
         'Use this mode only while you switch TLS on or off (see docs/tls.md)',
     );
+  }
+
+  /** The same keys with another mode. */
+  withMode(mode: TlsMode): Tls {
+    return new Tls({ mode }, this.#clock, silentLogger, this.#files);
   }
 
   /** The wall-clock time at which the local certificate expires, or null if there is none. */
@@ -96,7 +105,10 @@ export class Tls {
     this.#guard(secure, handshakes);
     // After the guard's listener, which releases the slot of the handshake for the connection to take.
     secure.on('secureConnection', onSocket);
-    return this.mode === 'require' ? secure : createMixedServer(options, handshakes, secure, onSocket);
+    if (this.mode === 'require') return secure;
+    return createMixedServer(options, handshakes, secure, (socket) =>
+      this.mode === 'require' ? socket.destroy() : onSocket(socket),
+    );
   }
 
   /** Whether the peer presented a certificate for one of these hosts. */

@@ -19,10 +19,16 @@ import { variablesText } from '../config/printed-commands.ts';
 import type { PeerPort } from './peer-port.ts';
 import { memberAddresses, type StatusRow } from './status-rows.ts';
 
-export type ClusterRequestName = 'cluster-change' | 'cluster-finish-upgrade' | 'cluster-slow';
+export type ClusterRequestName =
+  | 'cluster-adopt'
+  | 'cluster-change'
+  | 'cluster-finish-upgrade'
+  | 'cluster-slow';
 
 /** Where the secret and the TLS files are, as far as the command knows. */
 export type KeyFiles = Pick<ClusterConfig, 'tls' | 'secret'>;
+
+const ADOPT_MS_MAX = 60_000;
 
 interface Peers {
   readonly rows: readonly StatusRow[];
@@ -39,6 +45,20 @@ export const peerRequests: {
     request: RequestOf<Name>,
   ) => Promise<ResponseOf<Name>>;
 } = {
+  async 'cluster-adopt'({ rows, servers }, request) {
+    // Only the leader is sure to have applied what an interrupted command has changed.
+    const { id } = rows.find((row) => row.up && row.id === row.leaderId) ?? rows.find(({ up }) => up) ?? {};
+    const response = await servers.find((server) => server.id === id)?.ask('adopt', request, ADOPT_MS_MAX);
+    if (response == null)
+      throw new KvraftError('UNREACHABLE', 'the server is still starting', { retryable: true });
+    if ('survey' in response) return response.survey;
+    if ('refusal' in response) throw new KvraftError(response.code ?? 'INVALID_ARGUMENT', response.refusal);
+    throw new KvraftError(
+      'UNSUPPORTED_VERSION',
+      'the servers are too old to be adopted: upgrade them first (docs/upgrading.md)',
+    );
+  },
+
   async 'cluster-change'({ rows, servers, files, onLine }, { change, isTrial }) {
     const up = rows.filter((row) => row.up).toSorted((a, b) => b.commitIndex - a.commitIndex);
     const addresses = servers.map(({ id, address }) => ({ id, ...address }));

@@ -4,6 +4,7 @@
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { DEFAULT_USER } from '../../api/access-change.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import { passwordLine } from '../../common/input/credentials.ts';
 import { decodeText } from '../../common/input/text.ts';
@@ -21,8 +22,8 @@ export const REDIS_VOLUME = 'kvraft';
 /** Commands log in with this token, which `kvraft redis-server` writes beside its configuration. */
 export const REDIS_TOKEN_FILE = 'redis-server.token';
 
-/** Redis clients that send only a password log in as this user. */
-const DEFAULT_USER = 'default';
+/** The administrator who has that token. */
+export const OPERATOR = 'kvraft';
 
 export interface Login {
   readonly user: string;

@@ -1,17 +1,15 @@
 /** Turns `requirepass` and the declarations of a configuration or an ACL file into users. */
+import { DEFAULT_USER } from '../../api/access-change.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { sha256Of } from '../../common/password-hash.ts';
 import type { AclUser } from '../../server/protocols/redis/acl/acl-user.ts';
 import { applyRules, hasSpaces, RuleError } from '../../server/protocols/redis/acl/rules.ts';
 import { checkUser } from '../../server/protocols/redis/acl/stored-users.ts';
-import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
+import { OPERATOR } from '../config/layout.ts';
 import type { Settings } from './settings.ts';
 import { invalid, refusal, type Directive } from './syntax.ts';
 import { password, refuse } from './values.ts';
-
-/** The administrator as which commands log in. */
-export const OPERATOR = 'kvraft';
 
 export interface DeclaredUser extends AclUser {
   /** Those of its passwords that the configuration has as text. */

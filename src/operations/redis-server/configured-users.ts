@@ -1,6 +1,7 @@
 /** The users that the configuration declares, and their ACL file. As in Redis, each start discards what ACL SAVE has not written there. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { DEFAULT_USER } from '../../api/access-change.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
@@ -8,7 +9,6 @@ import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { ConfiguredAcl } from '../../server/protocols/redis/acl/configured.ts';
 import { lineOf } from '../../server/protocols/redis/acl/descriptions.ts';
 import type { AclUser } from '../../server/protocols/redis/acl/acl-user.ts';
-import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
 import { parseAclFile, readDeclarations } from './acl-file.ts';
 import { usersOf, type DeclaredUser } from './acl.ts';
 import { invalid } from './syntax.ts';

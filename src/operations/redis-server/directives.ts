@@ -317,7 +317,7 @@ const data: readonly Row[] = [
   refused(
     'replicaof slaveof',
     /^no one$/i,
-    'kvraft cannot be a replica of Redis: remove this service and grow the master into a cluster, or copy the data with `kvraft import redis --follow`',
+    'kvraft cannot be a replica of Redis: remove this service and make the master a cluster with `kvraft adopt`, or copy the data with `kvraft import redis --follow`',
   ),
   refused(
     'cluster-enabled',
@@ -337,7 +337,7 @@ const data: readonly Row[] = [
   refused(
     'min-replicas-to-write min-slaves-to-write',
     /^0$/,
-    'a single server has no replicas: remove the directive, and grow the server into a cluster',
+    'a single server has no replicas: remove the directive, and make the server a cluster with `kvraft adopt`',
   ),
   refused('import-mode', /^no$/i, 'use `kvraft import redis` instead'),
 ];

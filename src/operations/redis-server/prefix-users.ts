@@ -1,10 +1,10 @@
 /** The users of a `redis.conf` before cluster version 6, when a role has only key prefixes and denied commands. */
+import { DEFAULT_USER } from '../../api/access-change.ts';
 import { databasePrefixes, DEFAULT_DATABASES } from '../../api/redis/request.ts';
 import { onlyKeyOf } from '../../api/transaction.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { limits } from '../../common/limits.ts';
 import { CONFIGURED_ROLE_PREFIX, permissionsOf } from '../../server/protocols/redis/acl/stored-users.ts';
-import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
 import { ADMIN } from '../../state/access/access.ts';
 import { keyPatternsIn, rangeOfPattern } from '../../state/access/key-patterns.ts';
 import { ADMIN_COMMANDS } from '../../state/redis/command-names.ts';

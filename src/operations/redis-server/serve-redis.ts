@@ -45,7 +45,7 @@ async function redisSettingsOf(
   return {
     ...translation,
     isMemoryOnly: translation.saveRules.length === 0 && !translation.files.isAppendOnly,
-    tls: keys && { ...tls, keys },
+    tls: keys && { ...tls, keys, files: { cert, key, ca } },
     socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
     process: {
       logfile: encodeUtf8(translation.logFile),

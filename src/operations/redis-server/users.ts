@@ -1,6 +1,7 @@
 /** Gives the server the users of its `redis.conf`. Authentication is always on, so that its other ports are no way around them. */
 import { existsSync, readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
+import { DEFAULT_USER } from '../../api/access-change.ts';
 import { assert } from '../../base/assert.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
@@ -18,11 +19,10 @@ import {
   RENAMING_ROLE,
   replacementsOf,
 } from '../../server/protocols/redis/acl/stored-users.ts';
-import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
 import type { RunningServer } from '../../server/runtime/server.ts';
 import { ADMIN, type AccessView } from '../../state/access/access.ts';
 import { declaredAccess, declareUsers } from '../serve/declared-users.ts';
-import { OPERATOR } from './acl.ts';
+import { OPERATOR } from '../config/layout.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import { prefixUserOf } from './prefix-users.ts';
 import { disabledIn, renamingsOf } from './renamed-commands.ts';

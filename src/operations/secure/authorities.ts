@@ -78,6 +78,11 @@ export class Authorities {
     this.#rename('next.pem', 'ca.pem');
   }
 
+  /** Trusts the CA of an adopted cluster, as if a rotation had switched from it. */
+  succeed(pem: string): void {
+    replace(this.#directory, 'previous.pem', `${pem.trimEnd()}\n`);
+  }
+
   retire(): void {
     rmSync(join(this.#directory, CLIENTS_READY), { force: true });
     rmSync(join(this.#directory, 'previous.pem'));

@@ -2,7 +2,7 @@
  * The servers' directories in a cluster's directory are bundles: what each machine should have. A command changes them first, and
  * then the running servers, so `kvraft install` can finish what a server has missed (docs/adr/0072-managed-servers.md).
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { applyEdits, modify, parse } from 'jsonc-parser';
 import { invalid } from '../../common/errors.ts';
@@ -13,12 +13,14 @@ import { hashOfToken } from '../../common/token.ts';
 import { isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import { parseConfig } from '../../server/config/config.ts';
 import { endpointsOf, serverAt, type NamedServer } from '../../server/config/configured-address.ts';
+import type { ConfigInput } from '../../server/config/input.ts';
 import { listenerName, portFields } from '../../server/config/listeners.ts';
 import { RECORD_FILE, recordText } from '../../server/members/cluster-record.ts';
 import { KEYS_VERSION_FILE, readKeysVersion } from '../../server/security/key-store.ts';
 import { certificatesIn } from '../../common/tls/certificates.ts';
 import { variablesOf } from '../config/client-directory.ts';
 import type { Files } from '../config/new-config.ts';
+import { ADOPTION_FILE, type Adoption } from '../install/adoption-file.ts';
 import { clientDirectory, replace, serverDirectory, serversText } from './cluster-directory.ts';
 
 export const readText = (directory: string, name: string): string =>
@@ -60,7 +62,7 @@ export function replaceKeys(directory: string, files: Files, version: number): v
 }
 
 /** A server's entry, with the names that `kvraft init` uses. */
-function entryOf(id: number, endpoints: ServerEndpoints): object {
+export function entryOf(id: number, endpoints: ServerEndpoints): object {
   const { hostname, clientPort, logPort, listeners } = serverAt(id, endpoints);
   const [first, ...others] = listeners;
   const named = Object.entries(portFields).flatMap(([field, protocol]) => {
@@ -94,16 +96,34 @@ export function withServers(text: string, servers: readonly NamedServer[]): stri
 
 /** Another server's configuration, without what applies only to its machine. */
 export function portable(text: string): string {
-  const { bind } = parse(text) as { readonly bind?: unknown };
-  return bind === undefined || bind === '0.0.0.0' || bind === '::' ? text : edited(text, 'bind', undefined);
+  const { bind, legacyAccess } = parse(text) as ConfigInput;
+  const { redisTls, ...shared } = legacyAccess ?? {};
+  const common = redisTls === undefined ? text : edited(text, 'legacyAccess', shared);
+  return bind === undefined || bind === '0.0.0.0' || bind === '::'
+    ? common
+    : edited(common, 'bind', undefined);
 }
+
+/** Null unless the bundle is for a server that was running at the adoption, and has not been seen with its new keys. */
+export function adoptionIn(root: string, id: number): Adoption | null {
+  const directory = serverDirectory(root, id);
+  return existsSync(join(directory, ADOPTION_FILE))
+    ? (JSON.parse(readText(directory, ADOPTION_FILE)) as Adoption)
+    : null;
+}
+
+export const endAdoption = (root: string, id: number): void =>
+  rmSync(join(serverDirectory(root, id), ADOPTION_FILE), { force: true });
 
 /** The record that keeps a bundle from founding a cluster. It admits the administrator's current token to a restore. */
 export function recordFor(root: string): string {
   const directory = clientDirectory(root, 'admin');
   const text = existsSync(directory) ? variablesOf({ name: 'admin', directory })['KVRAFT_TOKEN'] : undefined;
   const token = hashOfToken(text ?? '');
-  return recordText({ administrators: token === null ? [] : [{ name: 'admin', tokens: [token] }] });
+  return recordText({
+    ...(bundleIds(root).some((id) => adoptionIn(root, id)?.hasPlaintextPeers) && { tlsMode: 'allow' }),
+    administrators: token === null ? [] : [{ name: 'admin', tokens: [token] }],
+  });
 }
 
 /** Writes the members of a running cluster to these bundles, and to the variables of all clients, with their current tokens. */

@@ -1,5 +1,5 @@
 /**
- * The directory that `kvraft init --secure` writes, and from which `kvraft cert` issues certificates:
+ * The directory that `kvraft init --secure` or `kvraft adopt` writes, and from which `kvraft cert` issues certificates:
  *
  *     ca/               ca.pem and ca.key; stays on the administrator's machine
  *     server-<id>/      all that one server needs
@@ -23,6 +23,11 @@ import { LOOPBACK_HOSTS } from './hosts.ts';
 
 /** The files that are the same in the directories of all servers. */
 export const SHARED_FILES = ['config.json', 'cluster-secret', 'users.json', 'ca.pem'] as const;
+
+export const SECURE_SETTINGS = {
+  initialUsersFile: 'users.json',
+  tls: { cert: 'server.pem', key: 'server.key', ca: 'ca.pem' },
+} as const;
 
 /** The Redis commands with which an application could harm itself or others by accident. */
 export const DENIED_COMMANDS = ['flushall', 'flushdb', 'keys', 'script|flush'];

@@ -10,7 +10,16 @@ import { idsOf, listed } from '../../server/status/facts.ts';
 import type { ServerStatus } from '../../server/status/status.ts';
 import type { AdminClient } from '../admin/admin-client.ts';
 import { exitCodeOf, exitCodes } from '../../common/exit-codes.ts';
-import { bundleIds, fingerprintsOf, newestBundle, readText, serversIn, writeMembers } from './bundles.ts';
+import {
+  adoptionIn,
+  bundleIds,
+  endAdoption,
+  fingerprintsOf,
+  newestBundle,
+  readText,
+  serversIn,
+  writeMembers,
+} from './bundles.ts';
 import { serverDirectory } from './cluster-directory.ts';
 import { installStep } from './instructions.ts';
 import type { Reporter } from '../../common/reporter.ts';
@@ -180,10 +189,11 @@ export class ManagedCluster {
   /** A bundle for a server that has not been added yet is left alone. A server without a leader may know outdated members. */
   #writeMembers(): void {
     if (this.status?.leaderId == null) return;
+    for (const { id } of this.servers) if (this.reportOf(id) !== null) endAdoption(this.root, id);
     const known = [...this.servers.map(({ id }) => id), ...this.status.members.map(serverOf)];
     writeMembers(
       this.root,
-      bundleIds(this.root).filter((id) => known.includes(id)),
+      bundleIds(this.root).filter((id) => known.includes(id) && adoptionIn(this.root, id) === null),
       this.servers,
     );
   }

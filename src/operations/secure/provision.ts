@@ -19,6 +19,7 @@ import { Authorities } from './authorities.ts';
 import { readCertificate } from './authority.ts';
 import {
   bundleIds,
+  endAdoption,
   newestBundle,
   nextVersion,
   portable,
@@ -64,6 +65,7 @@ function bundleWriter(root: string, { days, altName = [] }: ProvisionOptions) {
   return async (server: NamedServer, all: readonly NamedServer[], own: Files): Promise<void> => {
     const directory = serverDirectory(root, server.id);
     const version = nextVersion(root);
+    endAdoption(root, server.id);
     const files = await serverFiles(
       issuer,
       server,

@@ -27,6 +27,10 @@ function certificateOf(cluster: ManagedCluster, { id }: NamedServer): X509Certif
     : new X509Certificate(report.certificate);
 }
 
+/** The bundle of an adopted server lacks the certificate that it had before. */
+const hasCertificate = (root: string, { id }: NamedServer): boolean =>
+  existsSync(join(serverDirectory(root, id), 'server.pem'));
+
 /** Issues a certificate with the names of the current one. */
 async function issue(
   cluster: ManagedCluster,
@@ -64,7 +68,9 @@ export async function renewAll(located: LocatedCluster, options: RenewalOptions)
   const cluster = await ManagedCluster.open(located, true);
   const authorities = new Authorities(cluster.root);
   cluster.requireBundles();
-  const own = cluster.servers.filter((server) => authorities.hasIssued(certificateOf(cluster, server)));
+  const own = cluster.servers.filter(
+    (server) => authorities.hasIssued(certificateOf(cluster, server)) && hasCertificate(cluster.root, server),
+  );
   for (const { id } of cluster.servers.filter((server) => !own.includes(server)))
     cluster.reporter.info(`server ${id} keeps its certificate, because another CA has issued it`);
   for (const server of own) await issue(cluster, server, options, false);
@@ -127,7 +133,10 @@ export async function rotateAuthority(
   const isNew = (certificate: X509Certificate): boolean =>
     authorities.hasIssued(certificate, authorities.current);
   for (const server of servers)
-    if (!isNew(readCertificate(join(serverDirectory(root, server.id), 'server.pem'))))
+    if (
+      !hasCertificate(root, server) ||
+      !isNew(readCertificate(join(serverDirectory(root, server.id), 'server.pem')))
+    )
       await issue(cluster, server, options, true);
   require(await cluster.push(['certificate'], 'uses a certificate from the new CA'));
   require(await trust(cluster, authorities.current, 'no longer trusts the old CA'));

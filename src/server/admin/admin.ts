@@ -33,6 +33,7 @@ const RPC_REQUESTS = [
   'cluster-slow',
   'cluster-compact',
   'cluster-change',
+  'cluster-adopt',
   'cluster-members',
   'cluster-finish-upgrade',
   'server-keys',

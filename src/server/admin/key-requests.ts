@@ -1,5 +1,5 @@
 /** The administrative requests about a server's keys, and about the administrators' tokens. See `requests.ts`. */
-import { isAccessName, isBase64, isTokenId, type UserChange } from '../../api/access-change.ts';
+import { isAccessName, isBase64, isTokenId, type AccessChange } from '../../api/access-change.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { ADMIN } from '../../state/access/access.ts';
 import { flag, optional, text, whole } from '../protocols/http/http-shapes.ts';
@@ -15,7 +15,7 @@ export interface KeyHost extends Member {
   readonly keys: KeyStore;
   readonly record: ClusterRecord | null;
   /** Applies a change as the server itself. Rejects with a `KvraftError` unless it is applied. */
-  readonly changeAccess: (change: UserChange) => Promise<void>;
+  readonly changeAccess: (change: AccessChange) => Promise<void>;
 }
 
 export interface TokenRequest {

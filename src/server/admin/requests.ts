@@ -34,13 +34,14 @@ import type { Directory } from '../peers/directory.ts';
 import { askLeader, askToFinish, type Ask, type FinishResponse } from '../peers/admin-client.ts';
 import type { AuditedAction, ClientRow, Member, PeerRow } from './dispatch.ts';
 import { fields } from './fields.ts';
-import { keyRequests, type KeyHost } from './key-requests.ts';
+import { adoptionRequests, type AdoptionHost } from './adoption-requests.ts';
+import { keyRequests } from './key-requests.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { SavedFiles, Snapshots, WriteBackRequest } from '../protocols/redis/snapshots.ts';
 import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
-export interface AdminHost extends KeyHost, PresenceParts, JoinParts {
+export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly replica: Member['replica'] & { discardLog(index: number): void };
   readonly machine: CompactionHost['machine'];
   readonly directory: CompactionHost['directory'] & Pick<Directory, 'monitors'>;
@@ -145,6 +146,7 @@ async function beginRecovery(host: AdminHost, clusterId: string, mode: RecoveryM
 
 export const adminRequests = {
   ...keyRequests,
+  ...adoptionRequests,
   /**
    * Whether a quorum is available. This uses a read barrier, because a leader does not notice at once that it
    * has lost its followers. It first outwaits any read lease, which the asking server may have granted before it stopped.

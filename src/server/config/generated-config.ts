@@ -17,7 +17,9 @@ const fieldsOf = (object: object): string[] =>
   );
 
 const lineOf = (value: unknown): string =>
-  typeof value === 'object' && value !== null ? `{ ${fieldsOf(value).join(', ')} }` : JSON.stringify(value);
+  typeof value === 'object' && value !== null && !Array.isArray(value)
+    ? `{ ${fieldsOf(value).join(', ')} }`
+    : JSON.stringify(value);
 
 /** Formats the configuration with one line per setting and server, so that it is easy to read and edit. */
 export function configFileText(servers: readonly Partial<PlainServer>[], settings: object = {}): string {

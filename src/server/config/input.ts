@@ -120,8 +120,26 @@ export interface ConfigInput {
    * clients until authentication is enabled.
    */
   readonly initialUsersFile?: string;
+  /** Where an adopted cluster admits its earlier clients. */
+  readonly legacyAccess?: LegacyAccessInput;
   /** Enables the audit log. */
   readonly auditLog?: AuditInput;
+}
+
+export interface LegacyAccessInput {
+  /** The protocols in which clients can be the user `default`, or have no password. */
+  readonly protocols?: readonly string[];
+  /** Whether those protocols also accept connections without TLS. Default: false. */
+  readonly plaintext?: boolean;
+  /** The addresses of the server that such clients can connect to. Default: all. */
+  readonly addresses?: readonly string[];
+  /** A further Redis port for such clients, with its own certificate. With `ca`, they need a certificate from that CA. */
+  readonly redisTls?: {
+    readonly port: number;
+    readonly cert: string;
+    readonly key: string;
+    readonly ca?: string;
+  };
 }
 
 export interface AuditInput {

@@ -14,6 +14,7 @@ import { connectionsWithin, scaled, type MemoryBudget } from '../host/memory-bud
 import { textDialectNames } from '../protocols/text/wire/text-dialects.ts';
 import type { ConfigFields } from './fields.ts';
 import type { ConfigInput } from './input.ts';
+import { readLegacyAccess } from './legacy-access.ts';
 import { readAuditLog, readTls, type TlsConfig } from './security.ts';
 import * as type from './setting-types.ts';
 
@@ -115,6 +116,11 @@ export const CLUSTER_SETTINGS = {
     'Whether a server with a secret rejects peers that lack it.',
   ),
   initialUsersFile: machine(4, type.path, 'The [users of a new cluster](security.md#initial-users).'),
+  legacyAccess: machine(
+    6,
+    type.optional(readLegacyAccess),
+    'See [Legacy clients](security.md#legacy-clients).',
+  ),
   auditLog: inherited(2, type.optional(readAuditLog), 'See [Audit log](security.md#audit-log).'),
   founding: inherited(
     1,

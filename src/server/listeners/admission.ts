@@ -15,6 +15,8 @@ export interface ConnectedClient {
   readonly protocol: string;
   /** The session that the client used last, if any. */
   readonly session?: number;
+  /** See `Principal.noteIfLegacy`. */
+  noteIfLegacy?(): void;
 }
 
 /** The interface through which `Admission` controls a connection. */

@@ -22,7 +22,9 @@ export interface ListenerOptions extends ClientPortOptions {
   /** The client threads that hold the sockets, or null if this thread holds them. */
   readonly threads?: ClientThreads | null;
   /** Determines the user of a client that has not logged in, whatever its certificate says. */
-  readonly identity?: Pick<Peer, 'certificate'>;
+  readonly identity?: Pick<Peer, 'certificate' | 'isLegacyPort'>;
+  /** Returns false if the connection must be closed at once, whatever its protocol. */
+  readonly admits?: ((peer: Peer) => boolean) | undefined;
   /** Returns the message with which to refuse a client, or null to accept it. Only a `SocketListener` calls it. */
   readonly screen?: (peer: Peer) => Uint8Array | null;
 }
@@ -35,6 +37,7 @@ export function clientPort({
   threads = null,
   tls = null,
   identity,
+  admits,
   ...options
 }: ListenerOptions): ClientPort {
   const { onException, inFlightBytesMax } = options.admission;
@@ -45,7 +48,12 @@ export function clientPort({
       return port.port;
     },
     open: (accept) =>
-      port.open((stream) => accept(new GuardedStream(stream, onException, tls?.usage, identity))),
+      port.open((stream) => {
+        if (admits?.(stream.peer) !== false)
+          return accept(new GuardedStream(stream, onException, tls?.usage, identity));
+        stream.destroy();
+        return false;
+      }),
     close: (closed) => port.close(closed),
   };
 }

@@ -12,6 +12,7 @@ import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { GENERATED_CA_NAME, timeOf } from '../../common/tls/certificates.ts';
+import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { isEndpoints, isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { AccessView } from '../../state/access/access.ts';
@@ -33,6 +34,8 @@ export interface RecordedAdministrators {
 }
 
 export interface SavedRecord extends RecordedAdministrators {
+  /** Replaces `tls.mode` until all servers of an adopted cluster use TLS. */
+  readonly tlsMode?: TlsMode;
   /** The checksum of the configured servers at the time. A later edit of the configuration takes precedence over `members`. */
   readonly configured?: number;
   readonly members?: readonly (ServerEndpoints & { readonly id: number })[];
@@ -61,6 +64,8 @@ export class ClusterRecord {
   /** The configuration with which the server would start if it lost its data directory. */
   readonly afterDataLoss: ClusterConfig;
   readonly isFoundedOnce: boolean;
+  /** See `SavedRecord`. `update` writes a change. */
+  tlsMode: TlsMode | undefined;
   readonly #configured: readonly ServerConfig[];
   readonly #serverId: number | null;
   /** The first one that the server can write to is used. */
@@ -81,8 +86,11 @@ export class ClusterRecord {
     for (const file of this.#files.toReversed())
       this.#saved ??= this.isFoundedOnce ? readRecord(file) : orNull(() => readRecord(file));
     const servers = (): readonly ServerConfig[] => this.#servers;
+    const { tlsMode } = this.#saved ?? {};
+    this.tlsMode = tlsMode;
     this.config = {
       ...config,
+      tls: config.tls && { ...config.tls, mode: tlsMode ?? config.tls.mode },
       get servers() {
         return servers();
       },
@@ -111,7 +119,13 @@ export class ClusterRecord {
     const known = this.administrators ?? { administrators: [] };
     const isSame =
       known.changedAtMs !== undefined && isDeepStrictEqual(known.administrators, current?.administrators);
-    const saved = { configured: checksumOf(this.#configured), members, ...((!isSame && current) || known) };
+    const { tlsMode = 'require' } = this;
+    const saved = {
+      configured: checksumOf(this.#configured),
+      members,
+      ...(tlsMode !== 'require' && { tlsMode }),
+      ...((!isSame && current) || known),
+    };
     if (this.#isWritten && recordText(saved) === (this.#saved && recordText(this.#saved))) return;
     this.#saved = saved;
     this.#isWritten = false;

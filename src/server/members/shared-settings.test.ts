@@ -28,6 +28,7 @@ const shared: Required<
     | 'clusterSecretFile'
     | 'clusterSecretRequired'
     | 'initialUsersFile'
+    | 'legacyAccess'
   >
 > = {
   engine: 'raft',

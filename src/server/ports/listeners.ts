@@ -1,3 +1,8 @@
+import { openTls } from '../../common/tls/open-tls.ts';
+import type { RedisSurvey } from '../admin/adoption-requests.ts';
+import type { LegacyAccessInput } from '../config/input.ts';
+import { loginProtocolsOf } from '../config/legacy-access.ts';
+import type { Peer } from '../service/access/peer.ts';
 import { refusedPart } from '../listeners/admission.ts';
 import { HttpHosts } from '../protocols/http/http-hosts.ts';
 import { excessConnectionsMax, HttpListener } from '../protocols/http/http-listener.ts';
@@ -79,12 +84,28 @@ const factories: { readonly [P in Protocol]: ListenerFactory<P> } = {
 function redisListener(
   listener: ListenerConfig,
   options: RequestListenerOptions,
-  context: FactoryContext,
+  context: ListenerContext,
 ): Listener {
   return new LazyListener(async () => {
     const { RedisListener } = await import('../protocols/redis/redis-listener.ts');
     return new RedisListener({ ...options, cluster: redisCluster(listener, context) });
   });
+}
+
+/** The TLS port of the `redis.conf` of an adopted server. Its clients do not trust the cluster's CA. */
+function legacyRedisPort(
+  { port, ...files }: NonNullable<LegacyAccessInput['redisTls']>,
+  options: Omit<RequestListenerOptions, 'port'>,
+  context: ListenerContext,
+): { readonly config: ListenerConfig; readonly listener: Listener } {
+  const config = { protocol: 'redis', port } as const;
+  const open = async (): Promise<Listener> => {
+    const keys = await openTls(files, context.logger);
+    const tls = new TlsAcceptor({ ...context, tls: keys, wantsCertificate: files.ca !== undefined });
+    const identity = { certificate: null, isLegacyPort: true } as const;
+    return redisListener(config, { ...options, port, tls, identity, threads: null }, context);
+  };
+  return { config, listener: new LazyListener(open) };
 }
 
 /** The host names that clients may use for the servers. */
@@ -116,6 +137,7 @@ function redirectsOf(dialect: TextDialect, { directory, own, watch }: FactoryCon
 export class Listeners {
   readonly #acceptor: TlsAcceptor | null;
   readonly #threads: ClientThreads | null;
+  #redisPorts: { readonly survey: RedisSurvey } | null = null;
   #stopped: Promise<unknown> | null = null;
   readonly #context: ListenerContext;
   readonly #listeners: { readonly config: ListenerConfig; readonly listener: Listener }[];
@@ -124,12 +146,16 @@ export class Listeners {
     this.#context = context;
     const { config, clock, logger, admission, replicator, tls } = context;
     const wantsCertificate = config.tls?.clientCertAuth === true;
-    const acceptor = tls && new TlsAcceptor({ tls, clock, logger, admission, wantsCertificate });
+    // The client ports of an adopted cluster do not follow the mode of its peers. `LegacyClients` decides about plaintext.
+    const mode = config.legacyAccess === null ? tls?.mode : 'prefer';
+    const acceptor =
+      tls &&
+      new TlsAcceptor({ tls: tls.withMode(mode ?? tls.mode), clock, logger, admission, wantsCertificate });
     this.#acceptor = acceptor;
     const count = config.clientThreads;
     const sharing = portSharing();
     checkClientThreads(count, sharing);
-    const setup = { tls: config.tls, wantsCertificate };
+    const setup = { tls: config.tls && { ...config.tls, mode: mode ?? config.tls.mode }, wantsCertificate };
     const socketsMax = Math.floor(admission.connectionsMax * (1 + refusedPart)) + excessConnectionsMax;
     const threads =
       count === 0 ? null : new ClientThreads({ count, sharing, socketsMax, clock, logger, acceptor, setup });
@@ -149,10 +175,21 @@ export class Listeners {
       tls: acceptor,
       threads,
     };
+    const { legacy } = context.service.gate;
     this.#listeners = context.own.listeners.map((config) => {
       const make = factories[config.protocol] as ListenerFactory<Protocol>;
-      return { config, listener: make(config, { ...shared, port: config.port }, { ...context, watch }) };
+      const [protocol = ''] = loginProtocolsOf(config.protocol);
+      const admits =
+        context.config.legacyAccess === null
+          ? undefined
+          : (peer: Peer) => legacy.admitsConnection({ peer, protocol });
+      return {
+        config,
+        listener: make(config, { ...shared, admits, port: config.port }, { ...context, watch }),
+      };
     });
+    const { redisTls } = config.legacyAccess ?? {};
+    if (redisTls !== undefined) this.#listeners.push(legacyRedisPort(redisTls, shared, context));
   }
 
   /** Resolves once all ports accept connections. Rejects with `INVALID_CONFIG` if a port cannot be bound. */
@@ -171,6 +208,12 @@ export class Listeners {
     const listener = new RedisPorts(settings, snapshots, this.#context);
     this.#listeners.push({ config: { protocol: 'redis', port: listener.port }, listener });
     await listener.start();
+    this.#redisPorts = listener;
+  }
+
+  /** Null until `addRedis`. */
+  get redisSurvey(): RedisSurvey | null {
+    return this.#redisPorts?.survey ?? null;
   }
 
   /**

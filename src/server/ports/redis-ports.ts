@@ -2,11 +2,13 @@
 import { chmodSync, lstatSync, rmSync } from 'node:fs';
 import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { AccessView } from '../../state/access/access.ts';
+import type { RedisSurvey } from '../admin/adoption-requests.ts';
 import type { ClientPortOptions } from '../listeners/client-port.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { backlogOf } from '../listeners/socket-port.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
-import { isDefaultOpen } from '../protocols/redis/acl/logins.ts';
+import { needsNoPassword } from '../protocols/redis/acl/logins.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
 import { RedisListener } from '../protocols/redis/redis-listener.ts';
 import type { Peer } from '../service/access/peer.ts';
@@ -33,6 +35,21 @@ const parametersOf = ({ bind, port, tcp, tls, socket, isProtected, process }: Re
   'protected-mode': yesNo(isProtected),
 });
 
+/** What `kvraft adopt` has to keep of these ports. */
+function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
+  const { bind, port, tls, socket, acl, isProtected } = settings;
+  const isOpen = needsNoPassword(acl, access);
+  const names = bind.map((address) => address.replace(/^-/, ''));
+  const isWildcard = (name: string): boolean => name in WILDCARDS || Object.values(WILDCARDS).includes(name);
+  return {
+    addresses: isOpen && isProtected ? ['localhost'] : names.some(isWildcard) ? null : names,
+    port,
+    tls: tls && { port: tls.port, ...tls.files, ...(!tls.wantsCertificate && { ca: undefined }) },
+    socket: socket?.path ?? null,
+    isOpen,
+  };
+}
+
 export class RedisPorts implements Listener {
   readonly port: number;
   readonly #settings: RedisSettings;
@@ -53,6 +70,10 @@ export class RedisPorts implements Listener {
 
   get connections(): number {
     return this.#listeners.reduce((sum, { connections }) => sum + connections, 0);
+  }
+
+  get survey(): RedisSurvey {
+    return surveyOf(this.#settings, this.#context.service.gate.access);
   }
 
   async start(): Promise<void> {
@@ -101,7 +122,7 @@ export class RedisPorts implements Listener {
     const { acl, isProtected } = this.#settings;
     const cluster = { ...redisCluster({ protocol: 'redis', port: address.port }, this.#context), acl };
     const refuseRemote = (peer: Peer): Buffer | null =>
-      isLoopback(peer.address) || !isDefaultOpen({ cluster, service }) ? null : PROTECTED;
+      isLoopback(peer.address) || !needsNoPassword(acl, service.gate.access) ? null : PROTECTED;
     const listener = new RedisListener({
       ...{
         ...address,

@@ -20,7 +20,12 @@ export interface RedisSettings {
   readonly bind: readonly string[];
   /** 0 for none. */
   readonly port: number;
-  readonly tls: { readonly port: number; readonly keys: Tls; readonly wantsCertificate: boolean } | null;
+  readonly tls: {
+    readonly port: number;
+    readonly keys: Tls;
+    readonly files: { readonly cert: string; readonly key: string; readonly ca: string };
+    readonly wantsCertificate: boolean;
+  } | null;
   /** A keep-alive time of 0 turns the probes off. */
   readonly tcp: { keepAliveMs?: number; backlog?: number };
   /** A mode of 0 leaves the permissions to the umask. */

@@ -107,6 +107,18 @@ const low = (resource: string, used = 100): Partial<ServerStatus> => ({
 const full = { refusal: 'the disk is full' };
 
 const mode = (mode: TlsMode): { tls: { mode: TlsMode } } => ({ tls: { mode } });
+const legacy = (isAdmitted: boolean, ...clients: object[]): Change => {
+  const client = {
+    address: '10.0.0.5',
+    protocol: 'redis',
+    reason: 'plaintext',
+    isRefused: false,
+    agoMs: 2_000,
+  } as const;
+  return {
+    legacy: { isAdmitted, isOpen: false, clients: clients.map((change) => ({ ...client, ...change })) },
+  };
+};
 const leaderless = { leaderId: null };
 const empty = {
   ...{ term: 0, leaderId: null, commitIndex: 0, lastApplied: 0, clusterId: '' },
@@ -511,6 +523,18 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       cluster(certificate(2 * DAY, 365 * DAY, 'ca')),
       /the CA certificate of server 0 .* => .*`kvraft cert rotate-ca`/,
     ],
+  ],
+  'legacy-clients': [
+    [cluster(legacy(true), legacy(true)), /^notice .*none has connected.* => .*adopt --finish/],
+    [
+      cluster(legacy(true, {}), legacy(true, { reason: 'shared-user' })),
+      /access: 10\.0\.0\.5 \(redis\) without TLS and as the user default, last seen/,
+    ],
+    [cluster({ legacy: { isAdmitted: true, isOpen: true, clients: [] } }), /^warning .*need no password/],
+  ],
+  'legacy-client-refused': [
+    [cluster(legacy(false, { isRefused: true })), /refused: 10\.0\.0\.5 .*settings set legacyClients 1/],
+    [cluster(legacy(true, { isRefused: true })), /legacyAccess/, 'legacy-clients'],
   ],
   'tls-optional': [
     [primaryBackup([mode('allow')], mode('allow')), /allow on all members => .*set tls\.mode to "prefer"/],

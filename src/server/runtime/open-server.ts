@@ -10,6 +10,7 @@ import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { monitorAddress, otherServers } from '../config/addresses.ts';
 import { serverDirectory, type ServerConfig } from '../config/config.ts';
 import { peersOf } from '../peers/directory.ts';
+import { legacyScopeOf } from '../security/legacy-scope.ts';
 import { listen } from './lifecycle.ts';
 import { dataSetup } from './data-setup.ts';
 import type { Attempt } from '../recovery/survivor.ts';
@@ -55,7 +56,10 @@ export async function openServer(
     else if (setup.rebuild) await rebuild(setup, dataDirectory);
     if (config.scrubIntervalMs !== 0) await verifyAtStart(dataDirectory, nodeClock, setup.logger);
     const attempt = await recoverIfDue(setup, dataDirectory);
-    server = new Server(setup, { own, dataDirectory, known, exceptions, opened, attempt }, lock, transport);
+    const legacyScope =
+      config.legacyAccess === null ? undefined : await legacyScopeOf(config.legacyAccess, own.hostname);
+    const parts = { own, dataDirectory, known, exceptions, opened, attempt, legacyScope };
+    server = new Server(setup, parts, lock, transport);
     await server.start();
     return server;
   } catch (error) {

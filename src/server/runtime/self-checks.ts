@@ -3,7 +3,7 @@ import type { FailureLog } from '../../common/failure-log.ts';
 import type { ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import { SpareDescriptors } from '../host/spare-descriptors.ts';
 
-const CHECK_EVERY_MS = 5_000;
+export const SELF_CHECK_EVERY_MS = 5_000;
 
 /** Repeats the tasks whose failure or recovery an idle member would not notice otherwise, until it is cancelled. */
 export function startSelfChecks(
@@ -15,7 +15,7 @@ export function startSelfChecks(
   const descriptors = new SpareDescriptors(failures);
   let timer: Timer;
   const check = (): void => {
-    timer = clock.setTimer(CHECK_EVERY_MS, check);
+    timer = clock.setTimer(SELF_CHECK_EVERY_MS, check);
     descriptors.check();
     tls?.look();
     secret?.current();

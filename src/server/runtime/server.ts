@@ -2,6 +2,7 @@ import { KvraftError } from '../../common/errors.ts';
 import type { FailureLog } from '../../common/failure-log.ts';
 import type { ExceptionLog } from '../../common/guard.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { Timer } from '../../base/clock.ts';
 import { MemoryAccount } from '../../common/memory-account.ts';
 import type { KvStateMachine } from '../../state/machine/machine.ts';
@@ -33,6 +34,8 @@ import { redisHost, type RedisHost } from '../ports/redis-host.ts';
 import type { RedisSettings } from '../ports/redis-settings.ts';
 import { PasswordThread } from '../security/password-thread.ts';
 import { KeyStore } from '../security/key-store.ts';
+import type { LegacyScope } from '../service/access/legacy-clients.ts';
+import { advancePeerTls } from '../members/peer-tls.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
 import { AuditLog } from '../security/audit-log.ts';
 import { closeMember, handOver } from './lifecycle.ts';
@@ -186,6 +189,7 @@ interface PreparedParts {
   /** Receives the store and the log, which must be closed if the start fails. */
   readonly opened: OpenPart[];
   readonly attempt: Attempt | null;
+  readonly legacyScope: LegacyScope | undefined;
 }
 
 function openEngine(owner: OpenSetup, { known, opened }: PreparedParts, transport: TcpTransport): OpenEngine {
@@ -228,6 +232,7 @@ export class Server implements OpenServer {
   #snapshots: Snapshots | null = null;
   #isStopping = false;
   #cancelStartupLog: (() => void) | null = null;
+  #stopPeerTls: (() => void) | null = null;
   /** Null under the primary-backup engine. */
   #addressProbe: AddressProbe | null = null;
   #waiting = '';
@@ -236,7 +241,7 @@ export class Server implements OpenServer {
 
   constructor(setup: OpenSetup, parts: PreparedParts, lock: DirectoryLock, transport: TcpTransport) {
     const startedMs = nodeClock.monotonicMs();
-    const { own, exceptions } = parts;
+    const { own, exceptions, legacyScope } = parts;
     const { config, serverId, logger, tls } = setup;
     this.#setup = setup;
     this.#own = own;
@@ -266,10 +271,7 @@ export class Server implements OpenServer {
     const service = new Service({
       whyClosed: () => opening.whyClosed,
       keepsAuthentication: config.initialUsersFile !== null,
-      logger,
-      serverId,
-      replica,
-      machine,
+      ...{ logger, serverId, replica, machine, legacyScope },
       audit: this.#audit,
       passwords: this.#passwords,
       passwordProtocol: setup.isRedisOnly && 'redis',
@@ -315,6 +317,7 @@ export class Server implements OpenServer {
       changeAccess: (change) => changeAccess(service, change, nodeClock.monotonicMs() + OWN_CHANGE_MS_MAX),
       onRecover: setup.onRecover,
       snapshots: () => this.#snapshots,
+      redisSurvey: () => this.#listeners.redisSurvey,
       survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
       integrity: this.#integrity,
       status: () => this.status(),
@@ -356,7 +359,8 @@ export class Server implements OpenServer {
   }
 
   #startChecks(known: KnownAddresses | null, keys: KeyStore): Timer {
-    const { serverId, logger } = this.#setup;
+    const { config, serverId, logger } = this.#setup;
+    const { admission } = this.#parts;
     const reads = new ReadSharing(this.#open.machine.keyUses, (server, message) =>
       this.admin.ask(server, message),
     );
@@ -364,6 +368,8 @@ export class Server implements OpenServer {
       known?.save();
       this.#service.gate.tokenUses.tick();
       reads.send(this.#directory.servers.flatMap(({ id }) => (id === serverId ? [] : [id])));
+      if (config.legacyAccess !== null)
+        for (const { client } of admission.clients()) client?.noteIfLegacy?.();
       this.#opening.updateRecord();
       if (keys.takeWithdrawal()) this.#reconnect();
     });
@@ -438,11 +444,33 @@ export class Server implements OpenServer {
       );
     await this.#listeners.start();
     this.admin.open();
+    this.#advancePeerTls();
     logger.info(this.status(), 'listening');
     logMemory(logger, config.memory);
     if (!isRaft(replica)) return;
     replica.engine.onReplaced = () => this.#letClientsGo();
     if (replica.engine.isReplaced) this.#letClientsGo();
+  }
+
+  #advancePeerTls(): void {
+    const { tls, record, serverId, logger } = this.#setup;
+    if (tls === null || record?.tlsMode === undefined) return;
+    const others = (): Address[] => {
+      const { voters, learners } = this.#open.replica.engine.status();
+      // A server that does not know its members yet, or is replaying its log, has to wait for all that it has heard of.
+      const ids =
+        this.hearsLeader && voters.length > 0
+          ? [...voters, ...learners]
+          : this.#directory.servers.map(({ id }) => id);
+      return ids.flatMap((id) => (id === serverId ? [] : (this.#directory.addressOf(id) ?? [])));
+    };
+    const onMode = (mode: TlsMode): void => {
+      logger.info({ mode }, 'changed the mode of TLS between the servers');
+      record.tlsMode = mode;
+      this.#opening.updateRecord();
+      this.#reconnect();
+    };
+    this.#stopPeerTls = advancePeerTls({ tls, others, onMode });
   }
 
   /** Stops serving clients. A returning majority of the old cluster would otherwise accept writes that the new one never sees. */
@@ -543,6 +571,7 @@ export class Server implements OpenServer {
     this.#integrity.stop();
     this.#clockCheck.stop();
     this.#cancelStartupLog?.();
+    this.#stopPeerTls?.();
     this.admin.diagnostics.stop();
     this.admin.space.stop();
     await handOver(this.#open.replica);

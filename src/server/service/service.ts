@@ -35,7 +35,7 @@ import { SessionlessWrites, type SessionlessParts } from './writes/sessionless-w
 
 export interface ServiceSetup
   extends
-    Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'passwordProtocol' | 'logger'>,
+    Pick<GateSetup, 'clock' | 'audit' | 'passwords' | 'passwordProtocol' | 'legacyScope' | 'logger'>,
     Pick<PolicySetup, 'whyClosed' | 'keepsAuthentication'>,
     Pick<SessionlessParts, 'enqueue'> {
   readonly replica: Pick<Replicator<Reply>, 'readBarrier'> &

@@ -19,7 +19,7 @@ import type { AuditLog } from '../security/audit-log.ts';
 import type { KeyStore } from '../security/key-store.ts';
 import type { Activity } from '../service/activity/activity.ts';
 import type { RedisService } from '../service/redis/redis-service.ts';
-import type { Refusals } from '../service/refusals.ts';
+import type { Gate } from '../service/access/gate.ts';
 import type { ClockCheck } from './clock-check.ts';
 import type { KnownAddress } from './member-status.ts';
 
@@ -37,7 +37,7 @@ export interface ServerParts {
   readonly admission: Admission;
   readonly service: {
     readonly activity: Pick<Activity, 'counts' | 'keysRead'>;
-    readonly gate: { readonly refusals: Refusals };
+    readonly gate: Pick<Gate, 'refusals' | 'legacy'>;
     readonly memory: Pick<MemoryAccount, 'bytes'>;
     readonly redis: RedisService;
     readonly watch: { readonly count: number };

@@ -19,6 +19,8 @@ import * as health from './subsystems/health.ts';
 import type { HealthFields } from './subsystems/health.ts';
 import * as integrity from './subsystems/integrity.ts';
 import type { IntegrityFields } from './subsystems/integrity.ts';
+import * as legacy from './subsystems/legacy.ts';
+import type { LegacyFields } from './subsystems/legacy.ts';
 import * as memory from './subsystems/memory.ts';
 import type { MemoryFields } from './subsystems/memory.ts';
 import * as ownProcess from './subsystems/process.ts';
@@ -63,6 +65,7 @@ export interface ServerStatus
     ConfigurationFields,
     TlsFields,
     AccessFields,
+    LegacyFields,
     TaskFields,
     ProcessFields {}
 
@@ -85,6 +88,7 @@ export const SUBSYSTEMS = [
   configuration,
   tls,
   access,
+  legacy,
   tasks,
   ownProcess,
 ] satisfies Subsystem<ServerStatus>[];

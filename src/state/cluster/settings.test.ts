@@ -57,9 +57,9 @@ test('settings are in the state hash and survive a restart', () => {
   assert.deepEqual(open({}, redis.opened.storage).machine.settings, expected);
 });
 
-test('a restore brings the settings of the backup, except those that the cluster has set', () => {
+test('a restore brings the settings of the backup, except those that the cluster has set, and anonymous access', () => {
   const [source, target] = [new Redis(), new Redis()];
-  change(source, { redisWorkMsMax: 1_000, redisReplyBytesMax: MIB });
+  change(source, { redisWorkMsMax: 1_000, redisReplyBytesMax: MIB, anonymousClients: 1 });
   change(target, { redisWorkMsMax: 2_000 });
   const block = new StateBackup(heldAt(source.opened, 1)).next(MIB)!;
   const { machine } = target.opened;

@@ -74,9 +74,9 @@ export class Settings {
     this.onChange();
   }
 
-  /** Takes the settings of a backup, except those that have been set in this cluster. */
+  /** Takes the settings of a backup, except those that have been set in this cluster, and one that would open it without a login. */
   restore(saved: SettingChanges): void {
-    this.change({ ...saved, ...this.#stored.value });
+    this.change({ ...saved, anonymousClients: null, ...this.#stored.value });
   }
 
   #derive(): void {

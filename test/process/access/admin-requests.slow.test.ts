@@ -156,6 +156,8 @@ const place = { host: '127.0.0.1', logPort, clients: ['kvraft:2'] };
 const examples: Record<PeerRequestName, object> = {
   serving: {},
   administrators: {},
+  survey: {},
+  adopt: { users: [] },
   'admin-token': { user: '', id: '', hash: '', keeps: true },
   'finish-upgrade': {},
   'change-members': { change: { kind: 'add', server: 0, place, copy: false } },

@@ -1,15 +1,15 @@
-/** Runs `kvraft redis-server` on a private network, and follows docs/redis-server.md. */
+/** Runs `kvraft redis-server` on a private network. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { DIRECTIVES_PAGE } from '../../support/directives-reference.ts';
 import { Network, whyNoNamespaces } from '../../support/namespaces.ts';
 import { until } from '../../support/processes.ts';
 import { programFile, whyWithout } from '../../support/programs.ts';
 import { KVRAFT, launch, newDirectory, PATIENCE_MS, type Started } from '../../support/redis-service.ts';
+import { growth } from '../../support/release-5-growth.ts';
 
 const skip = whyNoNamespaces() || whyWithout('redis-server');
 
@@ -75,13 +75,8 @@ test(
   },
 );
 
-test('the server grows into three by the manual', { skip }, async (t) => {
-  const [section = ''] =
-    /^## Grow into a cluster[^]*?^## /m.exec(readFileSync(DIRECTIVES_PAGE, 'utf8')) ?? [];
-  const blocks = Array.from(section.matchAll(/```sh\n([^]*?)```/g), ([, text = '']) =>
-    text.replaceAll(/^ {3}/gm, ''),
-  );
-  const [configure = '', start = '', add = '', joinLine = '', wait = ''] = blocks;
+test('the server grows into three by the manual of release 5', { skip }, async (t) => {
+  const { configure, start, register: add, joinCluster: joinLine, wait } = growth;
   using network = new Network();
   const [first, ...others] = [10, 11, 12].map((last) => new Machine(t, network, `10.0.0.${last}`)) as [
     Machine,

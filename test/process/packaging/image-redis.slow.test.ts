@@ -1,7 +1,5 @@
 /** Builds the image `kvraft-redis` once, and runs it in the place of Redis and Valkey. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { COMMAND_MS_MAX, Docker, succeeded, type Container } from '../../support/docker.ts';
 import { imageNode, ImageStore } from '../../support/image.ts';
@@ -16,7 +14,7 @@ import {
   redisServices,
   type RedisService,
 } from '../../support/redis-services.ts';
-import { root } from '../../support/root.ts';
+import { growth } from '../../support/release-5-growth.ts';
 
 const IMAGE = 'kvraft-redis';
 
@@ -146,13 +144,7 @@ test('a service grows into three containers', { skip }, async () => {
   await docker.stop('redis');
 
   // The containers get the addresses of the manual's example, in this order.
-  const steps = readFileSync(join(root, 'docs', 'redis-server.md'), 'utf8').matchAll(
-    /^ {3}```sh\n([^`]*)```/gm,
-  );
-  const [configure = '', start = '', register = '', joinCluster = '', wait = ''] = Array.from(
-    steps,
-    ([, text = '']) => text.replaceAll(/^ {3}/gm, ''),
-  );
+  const { configure, start, register, joinCluster, wait } = growth;
   const first = await serve(
     docker,
     [...service.options, IMAGE, 'sh', '-ec', configure + start],

@@ -1,4 +1,5 @@
 /** The state of one Redis connection that its commands read and change, and the shape of those commands. */
+import { DEFAULT_USER } from '../../../api/access-change.ts';
 import { encodeUtf8 } from '../../../base/byte-strings.ts';
 import { asClientName } from '../../../common/client-name.ts';
 import { KvraftError } from '../../../common/errors.ts';
@@ -23,8 +24,6 @@ import type { RedisCluster } from './cluster-view.ts';
 import type { SentinelMonitor } from './sentinel/monitor.ts';
 import { Encoded, error } from './wire/resp-replies.ts';
 
-/** The user that a client means if it sends only a password. */
-export const DEFAULT_USER = 'default';
 export const NO_LOGIN = error('NOAUTH Authentication required.');
 
 /** The settings that all connections of a listener share. */

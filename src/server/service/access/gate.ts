@@ -11,6 +11,7 @@ import type { ReadOutcome } from '../../../replication/replica/replicator.ts';
 import type { Peer } from './peer.ts';
 import type { Audit } from './audit.ts';
 import { LeaseHolders } from './lease-holders.ts';
+import { LegacyClients, type LegacySetup } from './legacy-clients.ts';
 import { isOrphan } from './login-tokens.ts';
 import { PasswordVerifier } from './password-verifier.ts';
 import type { Credentials } from '../../../api/wire/credentials.ts';
@@ -18,7 +19,7 @@ import { Principal, tokenOf, unauthenticated, type Login, type PrincipalHost } f
 import { Auditor } from './auditor.ts';
 import type { TokenUses } from './token-uses.ts';
 
-export interface GateSetup {
+export interface GateSetup extends Pick<LegacySetup, 'legacyScope'> {
   /** Receives the refusals for a limit. Default: none. */
   readonly logger?: Logger;
   readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas' | 'settings'>;
@@ -46,6 +47,7 @@ export class Gate implements PrincipalHost {
   readonly auditor: Auditor | null;
   readonly leaseHolders: LeaseHolders;
   readonly tokenUses: TokenUses;
+  readonly legacy: LegacyClients;
   /** The number of anonymous connections made while authentication was disabled, by address. */
   readonly #unknown = new Map<string, number>();
 
@@ -53,6 +55,7 @@ export class Gate implements PrincipalHost {
     this.refusals = new Refusals(setup.clock, setup.logger ?? silentLogger);
     this.#setup = setup;
     this.tokenUses = setup.tokenUses;
+    this.legacy = new LegacyClients(setup);
     this.#verifier = new PasswordVerifier(setup.clock, setup.passwords);
     this.auditor = setup.audit
       ? new Auditor(setup.audit, setup.clock, () => setup.machine.settings.redisDatabases)
@@ -62,6 +65,10 @@ export class Gate implements PrincipalHost {
 
   get access(): AccessView {
     return this.#setup.machine.access;
+  }
+
+  get settings(): object {
+    return this.#setup.machine.settings;
   }
 
   get isClosed(): boolean {
@@ -118,6 +125,7 @@ export class Gate implements PrincipalHost {
       done(login === null ? wrong(credentials, this.#setup.whyClosed?.() ?? '') : null);
     };
     const accept = (login: Login): void => {
+      if (!principal.isAdmittedAs(login)) return done(legacyRefusal(login));
       const token = tokenOf(login);
       if (token === null) answer(lasts(principal, login) ? { ...login, lasts: true } : login);
       else this.tokenUses.note(token, () => answer(login));
@@ -239,6 +247,11 @@ export class Gate implements PrincipalHost {
 /** See `Login.lasts`. Only ACL rules store passwords with an `input`. */
 const lasts = ({ protocol }: Principal, { by }: Login): boolean =>
   protocol === 'redis' && typeof by === 'object' && 'password' in by && by.password.input !== undefined;
+
+const legacyRefusal = ({ user }: Login): KvraftError =>
+  unauthenticated(
+    `this cluster does not admit the user ${user} on this connection: use TLS, and a user with a password or token of its own`,
+  );
 
 /** The error must not reveal whether the user exists. */
 function wrong(credentials: Credentials, whyClosed: string): KvraftError {

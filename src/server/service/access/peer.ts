@@ -12,6 +12,8 @@ export interface Peer {
   readonly certificate: string | null;
   /** Set if the connection uses TLS. */
   readonly isEncrypted?: true;
+  /** Set at the TLS port that an adopted server has kept from its `redis.conf`. */
+  readonly isLegacyPort?: true;
   /** Set for the program that embeds the server. It has all permissions unless it logs in as a user. */
   readonly isOwner?: true;
   /** The connection's guard; absent if exceptions are not caught. */

@@ -1,3 +1,4 @@
+import { DEFAULT_USER } from '../../../api/access-change.ts';
 import type { Denial, Limit, Refusals, Refused } from '../refusals.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import { unguarded, type Guard } from '../../../common/guard.ts';
@@ -6,6 +7,7 @@ import type { AccessView } from '../../../state/access/access.ts';
 import { ALL_PERMISSIONS, NO_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
 import { SERVER } from '../../../state/commands.ts';
+import type { LegacyClients } from './legacy-clients.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 import type { TokenUses } from './token-uses.ts';
@@ -30,6 +32,9 @@ export const tokenOf = (login: Login | null): string | null =>
 export interface PrincipalHost {
   readonly refusals: Pick<Refusals, 'record' | 'recordDenial'>;
   readonly access: AccessView;
+  /** The replicated settings. The object is replaced when one of them changes. */
+  readonly settings: object;
+  readonly legacy: LegacyClients;
   readonly tokenUses: Pick<TokenUses, 'period' | 'note'>;
   /** True while the server refuses clients, because it waits for authentication to be enabled. */
   readonly isClosed: boolean;
@@ -59,6 +64,7 @@ export class Principal {
   /** The permissions as of `#seenVersion` of the users and roles, or null if the client is not authenticated. */
   #permissions: Permissions | null = null;
   #seenVersion = -1;
+  #seenSettings: object | null = null;
   #seenPeriod = -1;
   #isCounted = false;
 
@@ -163,12 +169,11 @@ export class Principal {
    * The permissions as of the last applied entry, or null if the client is not authenticated or its login was revoked.
    */
   #current(): Permissions | null {
-    const { access, tokenUses } = this.#host;
-    if (this.#seenVersion !== access.version) {
+    const { access, settings, tokenUses } = this.#host;
+    if (this.#seenVersion !== access.version || this.#seenSettings !== settings) {
       this.#seenVersion = access.version;
-      const { certificate } = this.peer;
-      if (this.#goesByCertificate && certificate !== null)
-        this.#login = this.#host.byCertificate(certificate);
+      this.#seenSettings = settings;
+      if (this.#goesByCertificate) this.#login = this.#impliedLogin();
       this.#permissions = this.#permissionsNow();
     }
     if (this.#seenPeriod !== tokenUses.period) {
@@ -179,11 +184,32 @@ export class Principal {
     return this.#permissions;
   }
 
+  /** The login of a client that has presented no credentials. */
+  #impliedLogin(): Login | null {
+    const { certificate } = this.peer;
+    const named = certificate === null ? null : this.#host.byCertificate(certificate);
+    return named ?? (this.#host.legacy.admitsAnonymous(this) ? this.#host.byCertificate(DEFAULT_USER) : null);
+  }
+
+  /** False if the client would be a legacy client with this login, and the cluster does not admit that here. */
+  isAdmittedAs({ user, by }: Login): boolean {
+    const { legacy } = this.#host;
+    const hasCredential =
+      by === 'certificate' ? this.peer.certificate === user : 'token' in by || by.password.input !== 'none';
+    return legacy.admitsConnection(this) && legacy.admitsUser(this, user, hasCredential);
+  }
+
+  /** Lists the client again if it is a legacy client, because it can stay connected for longer than it stays listed. */
+  noteIfLegacy(): void {
+    if (this.#login !== null && this.#permissions !== null) this.isAdmittedAs(this.#login);
+  }
+
   #permissionsNow(): Permissions | null {
     const login = this.#login;
     // An owner that has presented credentials does not get all permissions back when a login fails.
     if (login === null) return this.peer.isOwner === true && this.#goesByCertificate ? ALL_PERMISSIONS : null;
-    return this.#host.isValid(login) ? this.#host.access.permissionsOf(login.user) : null;
+    const isValid = this.#host.isValid(login) && this.isAdmittedAs(login);
+    return isValid ? this.#host.access.permissionsOf(login.user) : null;
   }
 }
 

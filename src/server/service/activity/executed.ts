@@ -1,4 +1,5 @@
 /** The requests that `Activity` observes, and how they are shown. */
+import { withoutMapping } from '../../../base/loopback.ts';
 import type { ClientIdentity } from '../../../api/http/top.ts';
 import type { Op } from '../../../api/ops.ts';
 import { copyText } from '../../../api/redis/encoding.ts';
@@ -22,10 +23,8 @@ export interface Caller {
 export const asOp = (request: Op | RedisRequest): Op =>
   'op' in request ? request : { op: 'redis', request };
 
-const hostOf = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/, '');
-
 export function endpoint(address: string, port = 0): string {
-  const host = hostOf(address);
+  const host = withoutMapping(address);
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
@@ -33,7 +32,7 @@ export function endpoint(address: string, port = 0): string {
 export const identityOf = ({ clientName, user, peer, protocol }: Caller): ClientIdentity => ({
   name: clientName,
   user,
-  address: hostOf(peer.address),
+  address: withoutMapping(peer.address),
   protocol,
 });
 

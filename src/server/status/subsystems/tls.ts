@@ -6,6 +6,7 @@ import type { PrometheusText } from '../../metrics/prometheus-text.ts';
 import { groupBy, membersOf, namesOf, perCluster, type Finding } from '../facts.ts';
 import { absenceOf, type MemberRow, type TlsStatus } from '../member-status.ts';
 import type { Fields, Metrics, Problems } from '../subsystem.ts';
+import type { LegacyFields } from './legacy.ts';
 
 export interface TlsFields {
   /** Absent without TLS, and before version 0.3.0. */
@@ -14,9 +15,10 @@ export interface TlsFields {
 
 export const fields: Fields<TlsFields> = {
   tls: {
-    read({ tls, listeners }) {
+    read({ tls, listeners, config }) {
       if (tls === null) return undefined;
-      const clients = listeners.tlsUsage?.report();
+      // An adopted cluster lists its legacy clients instead.
+      const clients = config.legacyAccess === null ? listeners.tlsUsage?.report() : undefined;
       return { mode: tls.mode, certificates: tls.validities, ...(clients && { clients }) };
     },
     // Only administrators see the addresses of clients.
@@ -71,6 +73,7 @@ const TLS_STEPS = {
     'to enable TLS, set tls.mode to "prefer"; to disable it, remove "tls" once no client connects with TLS',
   prefer:
     'to enable TLS, remove tls.mode once no client connects in plaintext; to disable it, set tls.mode to "allow"',
+  adopted: 'install the bundles of the other servers; once all are running, they require TLS by themselves',
   unfinished: 'do not take the next step until all members respond and have the same mode',
 };
 
@@ -127,11 +130,12 @@ export const problems = {
       const modes = groupBy(membersOf(facts), ({ row }) => [row.up ? (row.tls?.mode ?? 'off') : 'unknown']);
       const mode = (['allow', 'prefer'] as const).find((each) => modes.some(([found]) => found === each));
       if (mode === undefined) return null;
+      const isAdopted = facts.running.some(({ legacy }) => legacy !== undefined);
       const text = modes.map(([each, members]) => `${each} on ${namesOf(members)}`).join('; ');
       return {
         summary: `TLS is not required; tls.mode is ${modes.length === 1 ? `${mode} on all members` : text}`,
-        nextStep: TLS_STEPS[modes.length === 1 ? mode : 'unfinished'],
+        nextStep: TLS_STEPS[isAdopted ? 'adopted' : modes.length === 1 ? mode : 'unfinished'],
       };
     }),
   },
-} satisfies Problems<TlsFields>;
+} satisfies Problems<TlsFields & LegacyFields>;

@@ -1,23 +1,28 @@
 /** The logins that follow Redis's rules: that of `default` without a password, and the end of a deleted user's connections. */
-import { ruleRoleOf } from '../../../../api/access-change.ts';
+import { DEFAULT_USER, ruleRoleOf } from '../../../../api/access-change.ts';
+import type { AccessView } from '../../../../state/access/access.ts';
 import { CHANNEL, channelKey, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import { FAILOVER_CHANNELS } from '../../../service/redis/subscriptions.ts';
-import { DEFAULT_USER, type RedisClient, type RedisSetup } from '../redis-client.ts';
+import type { RedisClient } from '../redis-client.ts';
+import type { ConfiguredAcl } from './configured.ts';
 
-/** Whether clients are the user `default` without logging in. Only the ports of a `redis.conf` allow that. */
-export function isDefaultOpen({
-  cluster: { acl },
-  service,
-}: Pick<RedisSetup, 'cluster' | 'service'>): boolean {
-  const user = acl && service.gate.access.users.get(DEFAULT_USER);
+/** Whether the users of a `redis.conf` let its clients be the user `default` without logging in. */
+export function needsNoPassword(acl: ConfiguredAcl, { users }: AccessView): boolean {
+  const user = users.get(DEFAULT_USER);
   if (user === undefined || user.isOff === true) return false;
-  if (user.roles.includes(ruleRoleOf(DEFAULT_USER))) return user.password?.input === 'none';
-  return acl?.wasDefaultOpen === true;
+  return user.roles.includes(ruleRoleOf(DEFAULT_USER)) ? user.password?.input === 'none' : acl.wasDefaultOpen;
+}
+
+/** Whether a client is the user `default` without logging in: at the ports of a `redis.conf`, or as a legacy client. */
+export function isDefaultOpen({ setup, principal }: Pick<RedisClient, 'setup' | 'principal'>): boolean {
+  const { acl } = setup.cluster;
+  const { access, legacy } = setup.service.gate;
+  return acl === undefined ? legacy.admitsAnonymous(principal) : needsNoPassword(acl, access);
 }
 
 /** Returns false if `default` is not open. */
 export function logInAsDefault(client: RedisClient): boolean {
-  const login = isDefaultOpen(client.setup) ? client.setup.service.gate.byCertificate(DEFAULT_USER) : null;
+  const login = isDefaultOpen(client) ? client.setup.service.gate.byCertificate(DEFAULT_USER) : null;
   if (login !== null) client.principal.enter((client.login = { ...login, lasts: true }));
   return login !== null;
 }

@@ -1,5 +1,5 @@
 /** ACL SETUSER, DELUSER, LOAD and SAVE. They change only the users that rules describe, and never create an administrator. */
-import { ruleRoleOf, type UserChange } from '../../../../api/access-change.ts';
+import { DEFAULT_USER, ruleRoleOf, type UserChange } from '../../../../api/access-change.ts';
 import { OK, type Reply } from '../../../../api/redis/reply.ts';
 import type { OpStatus } from '../../../../api/replies.ts';
 import { accessFailure } from '../../../../api/wire/access-changes.ts';
@@ -10,14 +10,7 @@ import { limits } from '../../../../common/limits.ts';
 import type { AccessView } from '../../../../state/access/access.ts';
 import { commandDenial } from '../../../../state/access/permissions.ts';
 import { asAdministrator } from '../commands/as-administrator.ts';
-import {
-  DEFAULT_USER,
-  type Handlers,
-  type RedisClient,
-  type RedisSetup,
-  type Result,
-  type ResultOrTask,
-} from '../redis-client.ts';
+import type { Handlers, RedisClient, RedisSetup, Result, ResultOrTask } from '../redis-client.ts';
 import { error } from '../wire/resp-replies.ts';
 import type { ConfiguredAcl } from './configured.ts';
 import { isRevoked } from './logins.ts';

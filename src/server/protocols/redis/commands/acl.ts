@@ -1,5 +1,6 @@
 /** The ACL commands. The reading ones show all of kvraft's users in Redis's terms. */
 import { randomBytes } from 'node:crypto';
+import { DEFAULT_USER } from '../../../../api/access-change.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { double, map, OK, set, type Reply } from '../../../../api/redis/reply.ts';
 import { databasePrefix } from '../../../../api/redis/request.ts';
@@ -19,7 +20,7 @@ import { isDefaultOpen } from '../acl/logins.ts';
 import type { AclUser } from '../acl/acl-user.ts';
 import { storedUser } from '../acl/stored-users.ts';
 import { userChangeHandlers } from '../acl/user-changes.ts';
-import { DEFAULT_USER, type Handlers, type RedisClient, type ResultOrTask } from '../redis-client.ts';
+import type { Handlers, RedisClient, ResultOrTask } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER } from '../wire/resp-replies.ts';
 import { patternsOf } from './acl-patterns.ts';
 import { asAdministrator } from './as-administrator.ts';
@@ -77,7 +78,7 @@ function describeUser(
   if (stored !== null)
     return { ...stored, passwords: stored.passwords.flatMap((hash) => digests?.get(hash) ?? []) };
   const user = access.users.get(name);
-  const isOpen = name === DEFAULT_USER && (principal.enforcedPermissions === null || isDefaultOpen(setup));
+  const isOpen = name === DEFAULT_USER && (principal.enforcedPermissions === null || isDefaultOpen(client));
   return {
     isOn: isOpen || user?.isOff !== true,
     acceptsAnyPassword: isOpen || user?.password?.input === 'none',

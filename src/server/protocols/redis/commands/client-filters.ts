@@ -2,12 +2,13 @@
  * The filters of CLIENT LIST and CLIENT KILL. They apply to the lines of CLIENT LIST, so they also work for the clients of a server
  * whose release does not know them.
  */
+import { DEFAULT_USER } from '../../../../api/access-change.ts';
 import { decodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { RedisError } from '../../../../api/redis/reply.ts';
 import { option } from '../../../../state/redis/arguments.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
-import { DEFAULT_USER, type RedisClient } from '../redis-client.ts';
+import type { RedisClient } from '../redis-client.ts';
 import { error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 
 type Filter = (line: string) => boolean;

@@ -1,17 +1,12 @@
 /** The commands that set up and end a client's own connection. */
+import { DEFAULT_USER } from '../../../../api/access-change.ts';
 import { decodeUtf8 } from '../../../../base/byte-strings.ts';
 import { parseToken } from '../../../../common/token.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, RedisError, status, type Reply } from '../../../../api/redis/reply.ts';
 import { DATABASES_MAX } from '../../../../api/redis/request.ts';
 import { arityError, databaseIndex } from '../../../../state/redis/arguments.ts';
-import {
-  DEFAULT_USER,
-  type ResultOrTask,
-  type Handler,
-  type Handlers,
-  type RedisClient,
-} from '../redis-client.ts';
+import type { ResultOrTask, Handler, Handlers, RedisClient } from '../redis-client.ts';
 import { isDefaultOpen, logInAsDefault } from '../acl/logins.ts';
 import { logDenial } from '../denials.ts';
 import { admitsGuests } from '../sentinel/guests.ts';
@@ -49,6 +44,12 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
   const password = decodeUtf8(secret);
   const isToken = name === DEFAULT_USER && parseToken(password) !== null;
   const isDefault = name === DEFAULT_USER && !isToken;
+  if (isDefault && isDefaultOpen(client)) {
+    if (user === null) return NO_PASSWORD;
+    logInAsDefault(client);
+    if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
+    return succeed();
+  }
   // A server that has grown into a cluster no longer has the `bind` and the protected mode that guarded this user.
   if (
     isDefault &&
@@ -57,12 +58,6 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
     gate.access.users.get(name)?.password?.input === 'none'
   )
     return WRONG_PASSWORD;
-  if (isDefault && isDefaultOpen(setup)) {
-    if (user === null) return NO_PASSWORD;
-    logInAsDefault(client);
-    if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
-    return succeed();
-  }
   const before = principal.login;
   return (done) =>
     gate.enter(

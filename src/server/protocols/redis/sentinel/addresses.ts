@@ -1,4 +1,5 @@
 /** The addresses and names under which Sentinel clients know the servers. */
+import { withoutMapping } from '../../../../base/loopback.ts';
 import { createHash } from 'node:crypto';
 import type { Peer } from '../../../service/access/peer.ts';
 import type { Endpoint, RedisCluster, RedisServer } from '../cluster-view.ts';
@@ -20,7 +21,7 @@ const LOCALHOST_ADDRESSES = ['127.0.0.1', '::1', ''];
  * configured host, because `localhost` is right for the clients of a container with published ports.
  */
 export function reachable({ principal, setup: { cluster } }: Recipient, endpoint: Endpoint): Endpoint {
-  const host = principal.peer.localAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
+  const host = withoutMapping(principal.peer.localAddress ?? '');
   if (endpoint.isAnnounced === true || LOCALHOST_ADDRESSES.includes(host)) return endpoint;
   const isReplaced =
     (cluster.isUnnamed === true && endpoint.host === 'localhost') ||

@@ -1,0 +1,146 @@
+import { Option, type Command } from 'commander';
+import { shellWord } from '../../base/shell-word.ts';
+import { invalid } from '../../common/errors.ts';
+import { silentReporter } from '../../common/reporter.ts';
+import { refused } from '../../operations/refused.ts';
+import { adopt, type Adopted, type AdoptOptions } from '../../operations/secure/adopt.ts';
+import {
+  authorityDirectory,
+  clientDirectory,
+  serverDirectory,
+} from '../../operations/secure/cluster-directory.ts';
+import { finishAdoption, type FinishOptions } from '../../operations/secure/finish-adoption.ts';
+import { checkedHost } from '../../operations/secure/hosts.ts';
+import { installStep } from '../../operations/secure/instructions.ts';
+import {
+  addContext,
+  checkContextName,
+  clientDirectoryAt,
+  namesCluster,
+  readContexts,
+} from '../connection/contexts.ts';
+import { connectBy } from '../connection/one-shot-session.ts';
+import { durationOption, parsePort } from '../program/options.ts';
+import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+import { relay, routeTo, type RouteOptions } from './adoption-route.ts';
+import { locate } from './cluster-directory.ts';
+import {
+  addManagedOptions,
+  altNameOption,
+  daysOption,
+  DEFAULT_DIRECTORY,
+  type ManagedOptions,
+} from './options.ts';
+
+interface Options extends Omit<AdoptOptions, 'dir'>, FinishOptions, RouteOptions, ManagedOptions {
+  readonly name: string;
+  readonly finish?: true;
+  readonly relay?: true;
+}
+
+const HELP = `
+Without --servers or --config, the command finds the running server with
+ssh and sudo on the first host, or without hosts, on this machine.
+
+Examples:
+  kvraft adopt 10.0.0.10 10.0.0.11 10.0.0.12
+  kvraft adopt --finish`;
+
+export function registerAdopt(program: Command): void {
+  const command = addManagedOptions(program.command('adopt'))
+    .summary('make a running server a production cluster')
+    .description(
+      'write the directory of a secure cluster for a server or cluster that is running; its data, users and clients stay as they are',
+    )
+    .argument('[hosts...]', 'hosts of the running servers, and then those of new ones')
+    .option('--name <name>', 'name of the context for the cluster', 'production')
+    .option(
+      '--via <command>',
+      "command that runs kvraft where the server is, such as 'ssh kv-0 sudo docker exec -i redis'",
+    )
+    .addOption(
+      new Option(
+        '--legacy-address <address>',
+        'address of a server at which the present clients stay admitted; can be repeated (default: as now)',
+      ).argParser((text, earlier: readonly string[] | undefined) => [
+        ...(earlier ?? []),
+        text === '*' ? text : checkedHost(text),
+      ]),
+    )
+    .option('--without-socket', 'accept that the Unix socket of a redis.conf disappears');
+  for (const name of ['client', 'log', 'http', 'etcd', 'redis'])
+    command.option(`--${name}-port <port>`, `${name} port of the servers that have none yet`, parsePort);
+  command
+    .addOption(altNameOption())
+    .addOption(daysOption())
+    .option('--finish', 'require TLS and a user of its own from every client')
+    .option('--force', 'with --finish, shut out the clients that have not moved')
+    .option('--dry-run', 'show what would change, and change nothing')
+    .option('--json', 'print the result as JSON')
+    .addOption(
+      durationOption('--timeout <duration>', 'timeout for each request', '10s').env('KVRAFT_TIMEOUT'),
+    )
+    .addOption(new Option('--relay').hideHelp())
+    .addHelpText('after', HELP)
+    .action(run);
+}
+
+async function run(given: readonly string[], options: Options, command: Command): Promise<void> {
+  if (options.relay) return relay(options);
+  if (options.finish && given.length > 0) throw invalid('--finish takes no hosts');
+  if (options.finish) return finish(options, command);
+  if (options.force) throw invalid('--force requires --finish');
+  const { dir: root = DEFAULT_DIRECTORY, name, json, dryRun } = options;
+  const hosts = given.map(checkedHost);
+  checkContextName(name);
+  const taken = readContexts().directories[name];
+  if (taken !== undefined && taken !== clientDirectoryAt(clientDirectory(root, 'admin')))
+    throw refused(`the context ${name} belongs to ${taken}: choose another name with --name`);
+  const result = await adopt(
+    hosts,
+    { ...options, dir: root },
+    await routeTo(hosts[0], options),
+    json ? silentReporter : stdoutReporter,
+  );
+  const isCurrent = !dryRun && addContext(name, root) === name && !namesCluster({}, process.env);
+  if (json) console.log(JSON.stringify({ directory: root, context: name, ...result }));
+  else
+    console.log(
+      dryRun
+        ? planText(root, result)
+        : stepsText(root, result, isCurrent ? '' : ` --context ${shellWord(name)}`),
+    );
+}
+
+async function finish(options: Options, command: Command): Promise<void> {
+  const located = locate(options);
+  const lines: string[] = [];
+  const reporter = options.json
+    ? { ...silentReporter, info: (line: string) => void lines.push(line) }
+    : located.reporter;
+  command.setOptionValue('context', located.options.context);
+  await finishAdoption({ ...located, reporter }, options, () => connectBy(command));
+  if (options.json) console.log(JSON.stringify({ steps: lines }));
+}
+
+const planText = (root: string, { servers, users, notes }: Adopted): string =>
+  [
+    `would create the users ${users.join(', ')}`,
+    ...servers.map(
+      ({ id, host, isNew }) =>
+        `would write ${serverDirectory(root, id)}, for ${isNew ? 'a new server' : 'the running server'} at ${host}`,
+    ),
+    '',
+    ...notes,
+  ].join('\n');
+
+const stepsText = (root: string, { servers, users: [, app], notes }: Adopted, context: string): string =>
+  `Wrote ${root}. Keep it, and keep ${authorityDirectory(root)} off the servers: its key can issue certificates for any of them.
+
+Install the servers one after the other, and the backup on any machine. Each running server restarts once:
+${servers.map(({ id, host }) => `  ${installStep(serverDirectory(root, id), host)}`).join('\n')}
+  ${installStep(clientDirectory(root, 'backup'), '<host>')}
+  kvraft status --wait 1h${context}
+
+${notes.join('\n')}
+Later, give the clients TLS and the user ${app} from ${clientDirectory(root, 'app')}, or their own from kvraft app add (docs/from-redis.md).`;

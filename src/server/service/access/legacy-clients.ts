@@ -1,0 +1,129 @@
+/**
+ * The clients from before a cluster was adopted: those without TLS, without a login, or with the password that all of them share.
+ * They are admitted only where they were before, and only until the operator ends that (docs/adr/0082-adoption.md).
+ */
+import { DEFAULT_USER } from '../../../api/access-change.ts';
+import type { SettingValues } from '../../../api/settings.ts';
+import type { Clock } from '../../../base/clock.ts';
+import { isLoopback, withoutMapping } from '../../../base/loopback.ts';
+import type { Peer } from './peer.ts';
+
+/** Where a server admits legacy clients. */
+export interface LegacyScope {
+  readonly protocols: readonly string[];
+  /** Whether those protocols accept connections without TLS. */
+  readonly plaintext: boolean;
+  /** The addresses of this server that such a client can connect to, or null for all. */
+  readonly addresses: readonly string[] | null;
+}
+
+/** What a client has yet to change. */
+export type LegacyReason = 'plaintext' | 'anonymous' | 'shared-user';
+
+export interface LegacyClient {
+  readonly address: string;
+  readonly protocol: string;
+  readonly reason: LegacyReason;
+  readonly isRefused: boolean;
+  /** The time since it last connected or was found connected. */
+  readonly agoMs: number;
+}
+
+export interface LegacyStatus {
+  readonly isAdmitted: boolean;
+  /** Whether clients on other machines need no login. */
+  readonly isOpen: boolean;
+  readonly clients: readonly LegacyClient[];
+}
+
+export interface LegacySetup {
+  readonly machine: { readonly settings: SettingValues };
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  /** Absent on a server that has not been installed from an adopted cluster's bundle. */
+  readonly legacyScope?: LegacyScope | undefined;
+  /** See `GateSetup`. */
+  readonly passwordProtocol?: string | undefined;
+}
+
+interface Caller {
+  readonly peer: Peer;
+  readonly protocol: string;
+}
+
+const CLIENTS_MAX = 100;
+/** Long enough for a nightly job to stay listed. */
+const LISTED_MS = 25 * 3_600_000;
+
+export class LegacyClients {
+  readonly #setup: LegacySetup;
+  /** The oldest first. */
+  readonly #seen = new Map<string, Omit<LegacyClient, 'agoMs'> & { readonly atMs: number }>();
+
+  constructor(setup: LegacySetup) {
+    this.#setup = setup;
+  }
+
+  get hasAnonymous(): boolean {
+    const { legacyClients, anonymousClients } = this.#setup.machine.settings;
+    return legacyClients === 1 && anonymousClients === 1;
+  }
+
+  /** Whether a client that has not logged in is the user `default`. */
+  admitsAnonymous(caller: Caller): boolean {
+    const { legacyScope, passwordProtocol = caller.protocol } = this.#setup;
+    if (!this.hasAnonymous || caller.peer.isOwner === true) return false;
+    // Such a server still listens only where it did before the adoption.
+    return legacyScope === undefined ? caller.protocol === passwordProtocol : this.#covers(caller);
+  }
+
+  /** Whether the connection can be used at all. It lists one without TLS. */
+  admitsConnection(caller: Caller): boolean {
+    const { legacyScope } = this.#setup;
+    const { isEncrypted, isOwner } = caller.peer;
+    if (legacyScope === undefined || isEncrypted === true || isOwner === true) return true;
+    return this.#note(caller, 'plaintext', legacyScope.plaintext && this.#covers(caller));
+  }
+
+  /** Whether the client can be this user. It lists one that is not a user of its own. */
+  admitsUser(caller: Caller, user: string, hasCredential: boolean): boolean {
+    if (this.#setup.legacyScope === undefined || (user !== DEFAULT_USER && hasCredential)) return true;
+    return this.#note(caller, hasCredential ? 'shared-user' : 'anonymous', this.#covers(caller));
+  }
+
+  /** Undefined without a scope. */
+  get status(): LegacyStatus | undefined {
+    const { machine, clock, legacyScope } = this.#setup;
+    if (legacyScope === undefined) return undefined;
+    const nowMs = clock.monotonicMs();
+    const clients = Array.from(this.#seen.values(), ({ atMs, ...client }) => ({
+      ...client,
+      agoMs: Math.round(nowMs - atMs),
+    }));
+    return {
+      isAdmitted: machine.settings.legacyClients === 1,
+      isOpen: this.hasAnonymous && legacyScope.addresses?.every(isLoopback) !== true,
+      clients: clients.filter(({ agoMs }) => agoMs < LISTED_MS),
+    };
+  }
+
+  #covers({ peer, protocol }: Caller): boolean {
+    const { machine, legacyScope } = this.#setup;
+    if (legacyScope === undefined || machine.settings.legacyClients === 0) return false;
+    const { protocols, addresses } = legacyScope;
+    const localAddress = withoutMapping(peer.localAddress ?? '');
+    const isAt = (address: string): boolean =>
+      address === localAddress || (isLoopback(address) && isLoopback(localAddress));
+    return (peer.isLegacyPort === true || protocols.includes(protocol)) && (addresses?.some(isAt) ?? true);
+  }
+
+  /** Returns `isAdmitted`. */
+  #note({ peer, protocol }: Caller, reason: LegacyReason, isAdmitted: boolean): boolean {
+    const address = withoutMapping(peer.address);
+    const key = `${address} ${protocol} ${reason}`;
+    this.#seen.delete(key);
+    const atMs = this.#setup.clock.monotonicMs();
+    this.#seen.set(key, { address, protocol, reason, isRefused: !isAdmitted, atMs });
+    if (this.#seen.size > CLIENTS_MAX) this.#seen.delete(this.#seen.keys().next().value as string);
+    return isAdmitted;
+  }
+}

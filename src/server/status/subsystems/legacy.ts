@@ -1,0 +1,73 @@
+/** The clients of an adopted cluster that have not moved to TLS and to users of their own. */
+import { ageText } from '../../../base/age-text.ts';
+import type { LegacyClient, LegacyReason, LegacyStatus } from '../../service/access/legacy-clients.ts';
+import { groupBy, perCluster } from '../facts.ts';
+import type { Fields, Problems } from '../subsystem.ts';
+
+export interface LegacyFields {
+  /** Present on the servers of an adopted cluster. */
+  readonly legacy?: LegacyStatus;
+}
+
+export const fields: Fields<LegacyFields> = {
+  legacy: { read: ({ service }) => service.gate.legacy.status },
+};
+
+const REASONS: Readonly<Record<LegacyReason, string>> = {
+  plaintext: 'without TLS',
+  anonymous: 'without a password',
+  'shared-user': 'as the user default',
+};
+
+/** A client that is refused keeps trying, or is reported again when it does. */
+const REFUSED_MS = 3_600_000;
+
+export const legacyClientsOf = (servers: readonly LegacyFields[]): LegacyClient[] =>
+  servers.flatMap(({ legacy }) => legacy?.clients ?? []);
+
+/** One line for each address and protocol. */
+export const describeLegacy = (clients: readonly LegacyClient[]): string[] =>
+  groupBy(clients, ({ address, protocol }) => [`${address} (${protocol})`]).map(([name, rows]) => {
+    const reasons = [...new Set(rows.map(({ reason }) => REASONS[reason]))].toSorted().toReversed();
+    return `${name} ${reasons.join(' and ')}, last seen ${ageText(Math.min(...rows.map(({ agoMs }) => agoMs)))} ago`;
+  });
+
+export const problems = {
+  'legacy-client-refused': {
+    severity: 'warning',
+    rank: 405,
+    meaning: 'An adopted cluster has refused a client that lacks TLS or a user of its own.',
+    find: ({ running, command }) => {
+      const refused = legacyClientsOf(running).filter(
+        ({ isRefused, agoMs }) => isRefused && agoMs < REFUSED_MS,
+      );
+      const remedy = running.some(({ legacy }) => legacy?.isAdmitted)
+        ? "add its protocol and the address that it connects to to legacyAccess in the servers' config.json"
+        : `admit such clients again with ${command('settings set legacyClients 1')}`;
+      return describeLegacy(refused).map((client) => ({
+        servers: [],
+        summary: `a client was refused: ${client}`,
+        nextStep: `give it TLS and a user from ${command('app add')}, or ${remedy}; this message stays for an hour`,
+      }));
+    },
+  },
+  'legacy-clients': {
+    severity: 'notice',
+    rank: 525,
+    meaning:
+      'An adopted cluster admits clients without TLS or a user of their own. A warning if they need no password.',
+    find: perCluster((_, { running, command }) => {
+      if (!running.some(({ legacy }) => legacy?.isAdmitted)) return null;
+      const isOpen = running.some(({ legacy }) => legacy?.isOpen);
+      const clients = describeLegacy(legacyClientsOf(running).filter(({ isRefused }) => !isRefused));
+      const access = isOpen
+        ? 'clients on the network need no password, and are administrators'
+        : 'the user default and clients without TLS still have their earlier access';
+      return {
+        ...(isOpen && { severity: 'warning' }),
+        summary: `${access}: ${clients.length === 0 ? 'none has connected in the last day' : clients.join('; ')}`,
+        nextStep: `give them TLS and their own users (docs/from-redis.md), and then run ${command('adopt --finish')}`,
+      };
+    }),
+  },
+} satisfies Problems<LegacyFields>;
