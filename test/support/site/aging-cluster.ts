@@ -69,11 +69,15 @@ export class AgingCluster {
     assert.match(stdout, line, stderr);
   }
 
-  /** Starts the queue's application again, with the current contents of its directory. */
-  async restartApplication(): Promise<void> {
+  /** Starts the queue's application again, with the current contents of its directory, or with code that defines `connection`. */
+  async restartApplication(code?: string, directory = 'kvraft-cluster/clients/app'): Promise<void> {
     await this.stopApplication();
     const main = join(import.meta.dirname, 'application-main.js');
-    this.#applications.push(this.site.start(`exec node ${main}`, 'kvraft-cluster/clients/app'));
+    const module = join(this.site.home, 'connection.mjs');
+    if (code !== undefined) writeFileSync(module, `${code}\nexport { connection };`);
+    this.#applications.push(
+      this.site.start(`exec node ${main} ${code === undefined ? '' : module}`, directory),
+    );
   }
 
   async stopApplication(): Promise<void> {
@@ -99,7 +103,8 @@ export class AgingCluster {
     this.#holder = null;
   }
 
-  #jobs(what: 'added' | 'done'): string[] {
+  /** What all runs of the application have printed after this word. */
+  printed(what: 'added' | 'done' | 'saved' | 'connected'): string[] {
     return this.#applications.flatMap(
       ({ stdout }) => stdout.match(new RegExp(`(?<=^${what} ).*(?=\n)`, 'gm')) ?? [],
     );
@@ -107,16 +112,22 @@ export class AgingCluster {
 
   /** Waits until a new job is added, and every job that was acknowledged until then is done. */
   async jobsAreDone(): Promise<void> {
-    const before = this.#jobs('added').length;
+    const before = this.printed('added').length;
     const fail = (cause: unknown): never =>
       assert.fail(`${String(cause)}\n${this.#applications.at(-1)?.stderr.slice(-1_000)}`);
-    await until('a job is added', async () => this.#jobs('added').length > before, WAIT_MS).catch(fail);
-    const added = this.#jobs('added');
+    await until('a job is added', async () => this.printed('added').length > before, WAIT_MS).catch(fail);
+    const added = this.printed('added');
     const areDone = async (): Promise<boolean> => {
-      const done = new Set(this.#jobs('done'));
+      const done = new Set(this.printed('done'));
       return added.every((name) => done.has(name));
     };
     await until('all acknowledged jobs are done', areDone, WAIT_MS).catch(fail);
+  }
+
+  async sessionsAreKept(): Promise<void> {
+    const keys = this.printed('saved');
+    const count = await this.site.run(`kvraft redis EXISTS ${keys.join(' ')}`);
+    assert.equal(Number(/\d+/.exec(count)?.[0]), keys.length);
   }
 
   async status(): Promise<{ readonly servers: StatusRow[]; readonly problems: Problem[] }> {
@@ -166,6 +177,7 @@ export class AgingCluster {
     for (const { code, stderr } of await Promise.all(refusals))
       assert.deepEqual([code, /token/.test(stderr)], [2, true], stderr);
     await this.jobsAreDone();
+    await this.sessionsAreKept();
     assert.equal(this.#holder?.process.exitCode, null, this.#holder?.stderr);
   }
 }
