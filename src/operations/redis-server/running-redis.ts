@@ -6,7 +6,7 @@ import { hasCode, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { isReplica, parseInfo, replicasOf } from '../../migration/redis/redis-info.ts';
 import { askOnce } from '../../migration/redis/redis-socket.ts';
-import { DEFAULT_USER } from '../../server/protocols/redis/redis-client.ts';
+import { DEFAULT_USER } from '../../api/access-change.ts';
 import type { Step } from '../install/steps.ts';
 import { failure } from '../install/system.ts';
 import { refused } from '../refused.ts';
