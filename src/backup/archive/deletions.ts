@@ -38,8 +38,6 @@ export interface Deletion {
 /** When and by whom a transaction ran. */
 interface Origin extends Pick<Deletion, 'timeMs' | 'version' | 'user' | 'command'> {
   readonly script: string;
-  /** The number of keys in the store before it. */
-  readonly keyCount: number;
 }
 
 /** How data was lost: keys were deleted, keys got a TTL, or collections lost elements. */
@@ -47,8 +45,10 @@ type Kind = 'delete' | 'expire' | 'trim';
 
 interface Series {
   readonly deletion: Deletion;
-  /** The number of keys in the store before it. */
-  readonly keyCount: number;
+  /** The number of keys that clients have created meanwhile, in the areas in which it has deleted keys. */
+  created: number;
+  /** For each of those areas, its count of created keys when the series last deleted one there. */
+  readonly areas: Map<string, number>;
   lastMs: number;
   /** The log time at which its first keys disappear. */
   dueMs: number;
@@ -66,9 +66,10 @@ interface Transaction {
   readonly op: Op;
   readonly batch: BatchCommand;
   readonly version: number;
-  readonly keyCount: number;
   /** The changed keys that existed before, with their state at that time. */
   readonly existed: Map<string, KeyState>;
+  /** The changed keys that did not exist before. */
+  readonly absent: Set<string>;
   isRange: boolean;
 }
 
@@ -81,6 +82,8 @@ export class DeletionFinder {
   readonly #trims: (Trim & { readonly key: string; readonly origin: Origin })[] = [];
   /** The evicting quotas that have been set and have yet to reach their limits, with their count of evictions at that time. */
   readonly #shrinking = new Map<string, { readonly series: Series; readonly evicted: number }>();
+  /** The number of keys that clients have created in each area since its first deletion. */
+  readonly #created = new Map<string, number>();
   #open: Transaction | null = null;
   /** The log time that the replay has reached. */
   #stampMs = 0;
@@ -92,9 +95,9 @@ export class DeletionFinder {
   /** Called before each transaction of a client. */
   begin(machine: KvStateMachine, op: Op, batch: BatchCommand): void {
     this.end(machine);
-    const { version, keyCount } = machine;
+    const { version } = machine;
     if (this.#isWanted(machine))
-      this.#open = { op, batch, version, keyCount, existed: new Map(), isRange: false };
+      this.#open = { op, batch, version, existed: new Map(), absent: new Set(), isRange: false };
   }
 
   /** Called for each change, while the key still has its old record. */
@@ -103,16 +106,17 @@ export class DeletionFinder {
     if (open === null) {
       if (key !== '' || !this.#isWanted(machine)) return;
       const origin = {
-        ...{ timeMs: timeOf(machine), version: machine.version - 1, keyCount: machine.keyCount },
+        ...{ timeMs: timeOf(machine), version: machine.version - 1 },
         ...{ user: '', command: 'delayed flush', script: '' },
       };
       const series = this.#seriesOf('delete', origin, '');
       series.deletion.isRange = true;
       this.#found.add(series);
     } else if (key === '' || key === ANY_KEY) open.isRange = true;
-    else if (key !== NO_KEY && !open.existed.has(key)) {
+    else if (key !== NO_KEY && !open.existed.has(key) && !open.absent.has(key)) {
       const state = stateOf(machine, key);
-      if (state !== null) open.existed.set(key, state);
+      if (state === null) open.absent.add(key);
+      else open.existed.set(key, state);
     }
   }
 
@@ -138,6 +142,10 @@ export class DeletionFinder {
         const group = JSON.stringify([origin.user, origin.command, origin.script, key]);
         this.#trims.push({ group, before: before.length, after: after.length, key, origin });
       }
+    }
+    for (const key of open.absent) {
+      const count = this.#created.get(areaOf(key));
+      if (count !== undefined && stateOf(machine, key) !== null) this.#created.set(areaOf(key), count + 1);
     }
     this.#noteDeleted(machine, open, deleted);
   }
@@ -168,9 +176,16 @@ export class DeletionFinder {
     const { deletion } = series;
     deletion.isRange ||= isRange;
     deletion.prefix = commonPrefix(deletion.prefix, prefix);
-    for (const [key, state] of deleted) addKey(deletion, key, state);
+    for (const [key, state] of deleted) {
+      addKey(deletion, key, state);
+      const area = areaOf(key);
+      const count = this.#created.get(area) ?? 0;
+      series.created += count - (series.areas.get(area) ?? count);
+      series.areas.set(area, count);
+      this.#created.set(area, count);
+    }
     // A busy application deletes keys all the time, but creates about as many.
-    const hasShrunk = deletion.keys >= MASS && series.keyCount - machine.keyCount >= deletion.keys / 2;
+    const hasShrunk = deletion.keys >= MASS && series.created <= deletion.keys / 2;
     if (deletion.isRange || deletion.elements > 0 || deleted.length >= MASS || hasShrunk)
       this.#found.add(series);
   }
@@ -213,21 +228,23 @@ export class DeletionFinder {
     if (deletion.keys >= MASS || deletion.elements > 0) this.#found.add(series);
   }
 
-  #seriesOf(kind: Kind, { script, keyCount, ...origin }: Origin, prefix: string): Series {
+  #seriesOf(kind: Kind, { script, ...origin }: Origin, prefix: string): Series {
     const { timeMs, user, command } = origin;
     // Steady deletions elsewhere in the store must not hide where a series starts.
-    const area = /^(?:redis\/\d+\/)?(?:[^\d/:]*[/:])?/.exec(prefix)?.[0];
-    const id = JSON.stringify([kind, user, command, script, area]);
+    const id = JSON.stringify([kind, user, command, script, areaOf(prefix)]);
     let series = this.#series.get(id);
     if (series === undefined || timeMs - series.lastMs > PAUSE_MS) {
       const deletion = { ...origin, prefix, isRange: false, keys: 0, elements: 0 };
-      series = { deletion, keyCount, lastMs: timeMs, dueMs: 0 };
+      series = { deletion, created: 0, areas: new Map(), lastMs: timeMs, dueMs: 0 };
       this.#series.set(id, series);
     }
     series.lastMs = timeMs;
     return series;
   }
 }
+
+/** The area of a key is its Redis database and the first part of its name, unless that has a digit, as an ID does. */
+const areaOf = (key: string): string => /^(?:redis\/\d+\/)?(?:[^\d/:]*[/:])?/.exec(key)?.[0] ?? '';
 
 function addKey(deletion: Deletion, key: string, { length }: KeyState): void {
   deletion.keys++;
@@ -248,9 +265,9 @@ function stateOf(machine: KvStateMachine, key: string): KeyState | null {
 }
 
 function originOf(machine: KvStateMachine, transaction: Transaction): Origin {
-  const { op, version, keyCount } = transaction;
+  const { op, version } = transaction;
   const user = userOf(op, transaction.batch, machine.access);
-  return { timeMs: timeOf(machine), version, keyCount, user, command: commandOf(op), script: scriptOf(op) };
+  return { timeMs: timeOf(machine), version, user, command: commandOf(op), script: scriptOf(op) };
 }
 
 /** Clients send a script with EVAL once and then with EVALSHA, which is the same command here. */
