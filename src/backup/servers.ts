@@ -1,6 +1,7 @@
 /** Selects the servers from which backups are read, and connects to them. */
-import { addressText } from '../client/address.ts';
+import { addressText, type ServerAddress } from '../client/address.ts';
 import type { Client, ClusterServer, ConnectOptions } from '../client/index.ts';
+import { KvClient } from '../client/kv-client.ts';
 import { KvraftError, messageOf } from '../common/errors.ts';
 import { StorageError } from './storage/storage.ts';
 import type { BackupTarget } from './target.ts';
@@ -17,7 +18,7 @@ export interface Connector {
   connect(signal: AbortSignal): Promise<Client>;
   /** Connects to this server only. */
   connectTo(
-    server: ClusterServer,
+    server: ServerAddress,
     options: Pick<ConnectOptions, 'clusterId' | 'connectTimeout' | 'signal'>,
   ): Promise<Client>;
   /** Whether an error of `connect` means that the servers are down, as opposed to refusing the client. */
@@ -37,28 +38,43 @@ export async function reconnecting(
   connector: Connector,
   defaultSignal: AbortSignal,
 ): Promise<Reconnect> {
-  let members: readonly ClusterServer[] = [];
+  let members: readonly ServerAddress[] = [];
   let { clusterId } = first;
   const learnMembers = async (client: Client, signal: AbortSignal): Promise<void> => {
     members = (await client.status({ signal })).servers;
     clusterId = client.clusterId;
+    // A client can stay connected while all members are replaced.
+    const { servers } = KvClient.partsOf(client).core;
+    const { onMembers } = servers;
+    servers.onMembers = () => {
+      onMembers();
+      if (client.clusterId === clusterId) members = servers.members;
+    };
   };
   // Fail at once if the cluster requires other credentials. The command retries after all other errors.
   await learnMembers(first, defaultSignal).catch((error: unknown) => {
     if (error instanceof KvraftError && error.code === 'UNAUTHENTICATED') throw error;
   });
   await first.close();
-  // The configured servers may be down or replaced while the rest of the cluster works.
-  const connectToMember = async (error: unknown, signal: AbortSignal): Promise<Client> => {
-    if (!connector.isUnavailable(error)) throw error;
+  /** True while only the members have answered, so that no further connection waits for the configured servers first. */
+  let hasMoved = false;
+  const connectToMember = async (signal: AbortSignal): Promise<Client | null> => {
     for (const server of members) {
       const client = await tryServer(server, clusterId, connector, signal);
+      hasMoved = client !== null;
       if (client !== null) return client;
     }
-    throw error;
+    return null;
   };
+  const connectAsConfigured = (signal: AbortSignal): Promise<Client> =>
+    connector.connect(signal).catch(async (error: unknown) => {
+      // The configured servers may be down or replaced while the rest of the cluster works.
+      const client = connector.isUnavailable(error) ? await connectToMember(signal) : null;
+      if (client === null) throw error;
+      return client;
+    });
   return async (signal = defaultSignal) => {
-    const client = await connector.connect(signal).catch((error: unknown) => connectToMember(error, signal));
+    const client = (hasMoved ? await connectToMember(signal) : null) ?? (await connectAsConfigured(signal));
     await learnMembers(client, signal).catch(async (error: unknown) => {
       await client.close();
       throw error;
@@ -68,7 +84,7 @@ export async function reconnecting(
 }
 
 const tryServer = (
-  server: ClusterServer,
+  server: ServerAddress,
   clusterId: string,
   connector: Connector,
   signal: AbortSignal,

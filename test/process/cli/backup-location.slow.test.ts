@@ -8,8 +8,9 @@ import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { decodeObject, encodeObject } from '#dist/backup/archive/object-format.js';
 import { compress } from '#dist/state/backup/format.js';
 import { chunksOf } from '../../support/backup-world.ts';
-import { Command, kvraft, type Program } from '../../support/command.ts';
+import { Command, commandIn, kvraft, type Program } from '../../support/command.ts';
 import { restorable, startBackup, succeeds } from '../../support/continuous-backup.ts';
+import { freePorts } from '../../support/ports.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { redisCluster } from '../../support/redis-data.ts';
 
@@ -176,4 +177,24 @@ test('a recovery does not give up the writes that the backup holds, without --ig
   await succeeds(...advice.split(' '), '--config', empty.configFile);
   assert.equal(await succeeds('get', 'paid', '--config', empty.configFile), 'yes');
   assert.match((await run('recover', '1', '--dry-run')).stdout, /has all writes|change no key/);
+});
+
+test('a continuous backup takes snapshots after its only server has been replaced', async (t) => {
+  const { cluster, location, ok } = await withLocation(t);
+  const backup = startBackup(cluster, location, '--every', '8s', '--timeout', '2s');
+  await restorable(location, 1);
+  const [clientPort, logPort] = (await freePorts(2)).map(String) as [string, string];
+  await ok('member', 'add', '1', '127.0.0.1', '--client-port', clientPort, '--log-port', logPort);
+  const cwd = join(cluster.folder, 'new');
+  mkdirSync(cwd);
+  cluster.adopt(commandIn({ cwd }, 'server', '1', '--join', `127.0.0.1:${cluster.address(0).LogPort}`));
+  await until('server 1 votes', async () => (await cluster.status(0))?.voters.length === 2);
+  await ok('member', 'remove', '0');
+  await cluster.kill('SIGKILL', 0);
+  const put = await succeeds('put', 'orders', '2', '--servers', `127.0.0.1:${clientPort}`, '--json');
+  const { version } = JSON.parse(put) as { version: number };
+  const isSaved = async () =>
+    (await restorable(location, version)).timeline.snapshots.at(-1)?.version === version;
+  await until('a snapshot has the write', isSaved);
+  await stop(backup);
 });
