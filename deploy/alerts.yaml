@@ -209,7 +209,7 @@ groups:
           summary: The scheduled backup is {{ $value | humanizeDuration }} overdue
           description: >-
             Check that `kvraft backup --every` is running, and read its log. If it has been retired, run `kvraft
-            backup --discontinue`.
+            backup discontinue`.
 
       - alert: KvraftBackupLagging
         expr: min(kvraft_backup_lag_seconds{job="kvraft"} > 0) > 120
@@ -219,7 +219,7 @@ groups:
           summary: The continuous backup is {{ $value | humanizeDuration }} behind
           description: >-
             Newer writes cannot be restored. Check that `kvraft backup --continuous` is running, and read its log.
-            If it has been retired, run `kvraft backup --discontinue`.
+            If it has been retired, run `kvraft backup discontinue`.
 
       - alert: KvraftQuotaNearlyUsed
         expr: >-

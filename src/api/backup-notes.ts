@@ -5,7 +5,8 @@ export const BACKUP_TOPICS = ['period', 'garbage', 'verification'] as const;
 export const NOTE_CHARS_MAX = 1_024;
 
 /**
- * - `period`: the wall-clock time from which a continuous backup can restore every state, and its location.
+ * - `period`: the wall-clock time from which a continuous backup can restore every state, and its location, which for a
+ *   directory includes the machine, as in `ssh://host/path/`.
  * - `garbage`: the number of objects that could not be deleted, and why.
  * - `verification`: the interval of the verifications, and why the latest has failed, or an empty text.
  */

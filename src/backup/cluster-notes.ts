@@ -5,6 +5,7 @@ import {
   type BackupReport,
   type RestoreOrigin,
 } from '../api/backup-notes.ts';
+import type { Flush } from '../api/redis/flushes.ts';
 import { feature } from '../api/rpc/rpc-handshake.ts';
 import { parseReply } from '../api/rpc/rpc-replies.ts';
 import type { Client } from '../client/index.ts';
@@ -14,13 +15,14 @@ import { ask } from './promised.ts';
 
 const REQUEST_MS_MAX = 15_000;
 
-/** The fields of a server's status that concern backups. Earlier versions lack some. */
+/** The fields of a server's status that concern backups and restores. Earlier versions lack some. */
 export interface BackupFacts {
   readonly version?: number;
   readonly formerClusterIds?: readonly string[];
   readonly restoredFrom?: RestoreOrigin;
   readonly lastBackupAt?: number | null;
   readonly backupReport?: BackupReport;
+  readonly redisFlushes?: readonly Flush[];
 }
 
 const takesNotes = (client: Client): boolean =>

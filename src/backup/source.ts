@@ -6,7 +6,7 @@ import { decrypted, loadIdentities } from './encryption.ts';
 import type { Inventory } from './inventory.ts';
 import { ambiguous } from './lineage.ts';
 import { BackupFile } from './reader.ts';
-import { isDirectory, openLocation, openStorage, parseS3Url } from './storage/location.ts';
+import { isDirectory, isUrl, openLocation, openStorage } from './storage/location.ts';
 import type { Chunks, Storage } from './storage/storage.ts';
 
 /** A backup to read. */
@@ -61,7 +61,7 @@ export async function withSource<T>(
             error instanceof KvraftError &&
             bytesRead === 0 &&
             ['NOT_FOUND', 'INVALID_ARGUMENT'].includes(error.code);
-          if (isAbsent && !isSelected && parseS3Url(location) !== null)
+          if (isAbsent && !isSelected && isUrl(location))
             error.message += '; for the newest backup under a path, end it with a slash';
           throw error;
         },
@@ -97,12 +97,12 @@ export async function withSource<T>(
       : useStream(label ?? storage.prefix + name, () => storage.read(name));
   };
   try {
-    if (isPointInTime && parseS3Url(location) === null && !isDirectory(location))
+    if (isPointInTime && !isUrl(location) && !isDirectory(location))
       throw invalid(
         `${options.skipEntry === undefined ? '--to and --from-cluster need' : '--skip-entry needs'} the directory of a continuous backup, and ${location} is not a directory`,
       );
     if (isPointInTime) return await useDirectory(await openStorage(location, signal));
-    if (options.isRepeatable && parseS3Url(location) === null && !isDirectory(location))
+    if (options.isRepeatable && !isUrl(location) && !isDirectory(location))
       return await withSourceFile(location, signal, ({ path, name }) => useStored(path, name));
     return await (location === '-' ? useStream('standard input', () => process.stdin) : useStored(location));
   } finally {
@@ -137,5 +137,5 @@ function newestIn(
 const withoutBackup = ({ prefix }: Storage): KvraftError =>
   new KvraftError(
     'NOT_FOUND',
-    `${prefix || '.'} has no scheduled backup that contains keys: specify one of those that kvraft backup --list shows`,
+    `${prefix || '.'} has no scheduled backup that contains keys: specify one of those that kvraft backup list shows`,
   );

@@ -9,7 +9,7 @@ import {
   type RedisKey,
   type Send,
 } from '../api/collections/commands.ts';
-import { readParts, type Row, type Source } from '../api/collections/read.ts';
+import { readPages, readParts, withTimesOf, type Row, type Source } from '../api/collections/read.ts';
 import { CollectionWriter } from '../api/collections/write.ts';
 import { KvraftError } from '../common/errors.ts';
 import type { Client, Fence } from './index.ts';
@@ -85,11 +85,21 @@ export function comparable(type: Source['type'], row: Row): Row {
   return type === 'stream' && row[0] === 'pending' ? row.with(4, '') : row;
 }
 
+/** Whether an earlier state of a hash has only fields whose time has passed by the Unix time `nowMs`. A copy of it would delete its destination. */
+export async function hasExpiredWhole(source: Source, nowMs: number): Promise<boolean> {
+  if (source.type !== 'hash') return false;
+  for await (const page of readPages(source))
+    if ((await withTimesOf(source, page)).some(([, , atMs = Infinity]) => Number(atMs) > nowMs)) return false;
+  return true;
+}
+
 interface Destination extends RedisKey {
   readonly write: Send;
   readonly replaces: boolean;
   /** Called right before the last request. */
   readonly ttlMs: () => number | null;
+  /** Leaves out the expiry times of a hash's fields. */
+  readonly persistsFields?: boolean;
 }
 
 /** Resolves with false if the source no longer exists, or the destination exists and is not to be replaced. */
@@ -97,7 +107,8 @@ export async function copyCollection(source: Source, to: Destination): Promise<b
   const writer = new CollectionWriter(to.write, to, source.type);
   let isReadingMore = false;
   try {
-    for await (const { rows, hasMore } of readParts(source)) {
+    for await (const { rows: read, hasMore } of readParts(source)) {
+      const rows = to.persistsFields === true ? read.map((row) => row.slice(0, 2)) : read;
       isReadingMore = false;
       if (!hasMore) return await writer.finishWith(rows, to.ttlMs, to.replaces);
       await writer.add(rows);

@@ -213,6 +213,8 @@ const FEATURES = {
   functions: 6,
   /** SCRIPT SHOW; `os.clock`, WAIT and WAITAOF in scripts; and a script that declares writes is refused above `maxmemory`. */
   newerScripting: 6,
+  /** The state records the latest flushes of Redis databases. */
+  flushRecords: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

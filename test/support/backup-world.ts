@@ -171,6 +171,7 @@ export class MemoryCluster {
       },
       note: async (note) => void this.notes.set(note.topic, note),
       descent: async (sinceMs) => ({ clusterId, ancestors: [], sinceMs, ...this.origin }),
+      ownHost: async () => 'fd00::20',
       [Symbol.asyncDispose]: async () => undefined,
     };
   }

@@ -213,6 +213,10 @@ test('the cluster learns from when it can be restored, and what cannot be delete
   await run(8);
   assert.deepEqual(world.notes.get('garbage'), { topic: 'garbage', number: 1, text: 'it is locked' });
   assert.equal(world.notes.get('period')?.number, (await world.location.periods())[0]!.start.timeMs);
+  assert.match(
+    world.notes.get('period')?.text ?? '',
+    process.platform === 'linux' ? /^ssh:\/\/\[fd00::20\]\/.*backup\/$/ : /backup$/,
+  );
   assert.ok(world.location.names.length < 16);
   world.location.isLocked = () => false;
   await run(1);

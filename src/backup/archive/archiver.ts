@@ -8,7 +8,7 @@ import type { Reporter } from '../../common/reporter.ts';
 import { collect, leftoversText } from '../collector.ts';
 import { readInventory } from '../inventory.ts';
 import { EncryptionDropped, type LocationWriter } from '../location-writer.ts';
-import { absoluteLocation } from '../storage/location.ts';
+import { publicLocation } from '../storage/location.ts';
 import { StorageError } from '../storage/storage.ts';
 import type { Feed } from './cluster-feed.ts';
 import { TimelineWriter } from './timeline-writer.ts';
@@ -55,6 +55,8 @@ export interface ArchiverOptions {
 /** The timeline that is being written. Times are on the cluster's clock. */
 interface Current {
   readonly writer: TimelineWriter;
+  /** See `Feed.ownHost`. */
+  readonly host: string | null;
   /** Whether a complete snapshot precedes the stored log. */
   isRestorable: boolean;
   reportedMs: number;
@@ -272,11 +274,14 @@ export class Archiver {
     return this.#use(feed, randomId(), { index, term, timeMs, version: state?.version ?? 0 });
   }
 
-  #use({ clusterId }: Feed, timeline: string, stored: Mark): Current {
+  async #use(feed: Feed, timeline: string, stored: Mark): Promise<Current> {
+    const { clusterId } = feed;
+    const host = await feed.ownHost();
     const writer = new TimelineWriter(this.#options.writer, { clusterId, timeline }, stored);
     const maintained = { timeMs: 0, bytes: 0, delayMs: 0 };
     return (this.#current = {
       writer,
+      host,
       isRestorable: false,
       reportedMs: 0,
       reportedIndex: 0,
@@ -401,7 +406,7 @@ export class Archiver {
     });
   }
 
-  async #collect({ writer: { id, end }, notes }: Current): Promise<void> {
+  async #collect({ writer: { id, end }, host, notes }: Current): Promise<void> {
     const { writer, keepMs, signal, reporter } = this.#options;
     // One wrong clock, the cluster's or this machine's, must not expire everything.
     const nowMs = Math.min(end.timeMs + performance.now() - this.#readMs, Date.now());
@@ -418,7 +423,11 @@ export class Archiver {
       ({ name, index }) => index >= (start?.index ?? 0) && !expired.has(name),
     );
     if (first !== undefined)
-      notes.set('period', { topic: 'period', number: first.timeMs, text: absoluteLocation(writer.storage) });
+      notes.set('period', {
+        topic: 'period',
+        number: first.timeMs,
+        text: publicLocation(writer.storage, host),
+      });
   }
 
   /** Reports each kind of failure at most once a minute. */

@@ -1,6 +1,9 @@
+import { hostname } from 'node:os';
 import type { BackupNote } from '../../api/backup-notes.ts';
 import { feature } from '../../api/rpc/rpc-handshake.ts';
 import { parseReply, type RpcLogPage, type RpcSnapshot } from '../../api/rpc/rpc-replies.ts';
+import { isLoopback } from '../../base/loopback.ts';
+import { ownAddressTowards } from '../../base/own-host.ts';
 import { BackupReader } from '../../client/backup-reader.ts';
 import type { Client } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
@@ -25,6 +28,8 @@ export interface Feed extends AsyncDisposable {
   report(progress: ArchiveProgress): Promise<void>;
   note(note: BackupNote): Promise<void>;
   descent(nowMs: number): Promise<Descent>;
+  /** The address of this machine in the cluster's network, or null if the whole cluster runs on it. */
+  ownHost(): Promise<string | null>;
 }
 
 export function requireContinuousBackups(client: Client): void {
@@ -90,6 +95,14 @@ export class ClusterFeed implements Feed {
 
   descent(nowMs: number): Promise<Descent> {
     return descentOf(this.#context.client, this.#context.signal, nowMs);
+  }
+
+  async ownHost(): Promise<string | null> {
+    const [member] = KvClient.partsOf(this.#context.client).core.servers.members;
+    if (member === undefined || isLoopback(member.host)) return null;
+    const address = await ownAddressTowards(member.host, member.port).catch(hostname);
+    // Debian resolves a machine's own name to a loopback address.
+    return isLoopback(address) ? member.host : address;
   }
 
   [Symbol.asyncDispose](): Promise<void> {

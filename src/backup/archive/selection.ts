@@ -93,7 +93,7 @@ export function timelinesOf(
     const which = cluster === '' ? '' : ` of cluster ${cluster}`;
     throw new KvraftError(
       'NOT_FOUND',
-      `${prefix || '.'} has no continuous backup${which}: see kvraft backup --list`,
+      `${prefix || '.'} has no continuous backup${which}: see kvraft backup list`,
     );
   }
   return timelines;

@@ -1,10 +1,13 @@
-import type { Send } from '../../api/collections/commands.ts';
+/** Compares the keys of an earlier state with those of a cluster, and writes them. */
+import { redisKeyOf, type RedisKey, type Send } from '../../api/collections/commands.ts';
 import { isOvertaken } from '../../api/collections/read.ts';
+import { textOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
-import { copyCollection, digestOf, redisOf } from '../../client/collections.ts';
-import type { SavedKey, SavedKeys } from './saved-keys.ts';
+import { copyCollection, digestOf, hasExpiredWhole, redisOf } from '../../client/collections.ts';
+import { QueueCheck, type Finding } from './queue-check.ts';
+import type { KeySource, SavedKey } from './saved-keys.ts';
 
 /** The ways to handle an existing key whose value differs from the backup. */
 export const existingChoices = ['keep', 'replace'] as const;
@@ -26,48 +29,63 @@ export interface Comparison {
   readonly changed: KeyGroup;
   /** The number of keys that have expired since the backup. */
   readonly expired: number;
+  readonly check: QueueCheck;
 }
 
 const EXAMPLES_MAX = 10;
 
 /** Compares the selected keys with the keys in the cluster. */
-export async function compare(client: Client, keys: SavedKeys, signal: AbortSignal): Promise<Comparison> {
+export async function compare(client: Client, keys: KeySource, signal: AbortSignal): Promise<Comparison> {
   const empty = (): KeyGroup => ({ count: 0, examples: [] });
   const groups = { missing: empty(), same: empty(), changed: empty() };
+  const check = new QueueCheck();
   for await (const saved of keys.batches()) {
-    for (const [{ key }, how] of await inCluster(client, saved, signal)) {
+    for (const [{ key, collection }, how] of await inCluster(client, saved, signal)) {
       if (groups[how].count++ < EXAMPLES_MAX) groups[how].examples.push(key);
+      check.add(key, collection?.type, how);
     }
   }
-  return { ...groups, expired: keys.expired };
+  return { ...groups, expired: keys.expired, check };
 }
 
-/** Restores missing keys, and also changed keys if `existing` is `replace`. Returns the number of keys written. */
-export async function restorePrefix(
+interface Pass {
+  readonly existing: Existing;
+  readonly signal: AbortSignal;
+  /** The other keys are only compared. */
+  readonly writes: (key: SavedKey) => boolean;
+  /** Receives the number of keys that each batch has written. */
+  readonly onWritten: (keys: number) => void;
+}
+
+/** Restores missing keys, and also changed keys if `existing` is `replace`. In the result, a key that another client created first has changed. */
+export async function writeKeys(
   client: Client,
-  keys: SavedKeys,
-  existing: Existing,
-  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (keys: number) => void },
-): Promise<number> {
-  let written = 0;
+  keys: KeySource,
+  { existing, signal, writes, onWritten }: Pass,
+): Promise<QueueCheck> {
+  const check = new QueueCheck();
   const writer = KvClient.bringingBack(client);
   for await (const saved of keys.batches()) {
-    const toWrite = (await inCluster(client, saved, signal)).filter(
-      ([, how]) => how === 'missing' || (existing === 'replace' && how === 'changed'),
-    );
+    const compared = await inCluster(client, saved, signal);
     // The client sends calls from the same event-loop iteration together.
-    const results = await Promise.all(toWrite.map(([key]) => write(writer, key, existing, signal)));
-    written += results.filter(Boolean).length;
-    onProgress(written);
+    const results = await Promise.all(
+      compared.map(async ([key, how]) => {
+        const isWanted = how === 'missing' || (existing === 'replace' && how === 'changed');
+        return isWanted && writes(key) ? write(writer, key, existing, signal) : null;
+      }),
+    );
+    for (const [at, [{ key, collection }, how]] of compared.entries())
+      check.add(key, collection?.type, results[at] === false ? 'changed' : how);
+    onWritten(results.filter(Boolean).length);
   }
-  return written;
+  return check;
 }
 
 async function inCluster(
   client: Client,
   saved: readonly SavedKey[],
   signal: AbortSignal,
-): Promise<(readonly [SavedKey, 'missing' | 'same' | 'changed'])[]> {
+): Promise<(readonly [SavedKey, Finding])[]> {
   const entries = await client.getMany(
     saved.map(({ key }) => key),
     { signal },
@@ -80,7 +98,11 @@ async function inCluster(
   return Promise.all(compared);
 }
 
-async function isSame({ flags, value, collection }: SavedKey, entry: Entry, send: Send): Promise<boolean> {
+async function isSame(
+  { key, flags, value, collection }: SavedKey,
+  entry: Entry,
+  send: Send,
+): Promise<boolean> {
   if (
     flags !== entry.flags ||
     collection?.type !== entry.collection ||
@@ -88,13 +110,17 @@ async function isSame({ flags, value, collection }: SavedKey, entry: Entry, send
   )
     return false;
   if (collection === undefined) return true;
-  const current = await digestOf({ ...collection, send }).catch((error: unknown) => {
-    if (!isOvertaken(error)) throw error;
-  });
-  return current === (await digestOf(collection));
+  try {
+    return (await digestOf({ ...collection, ...destinationOf(key), send })) === (await digestOf(collection));
+  } catch (error) {
+    if (isOvertaken(error)) return false;
+    throw error;
+  }
 }
 
-/** Returns false if the key was not written because another client created it first. */
+const destinationOf = (key: Buffer): RedisKey => redisKeyOf(textOf(key)) as RedisKey;
+
+/** Returns false if the key was not written, because another client created it first or all its fields have expired. */
 async function write(
   client: Client,
   { key, value, flags, ttlMs, collection }: SavedKey,
@@ -102,7 +128,8 @@ async function write(
   signal: AbortSignal,
 ): Promise<boolean> {
   if (collection !== undefined) {
-    const to = { ...collection, write: redisOf(client, signal).write, ttlMs };
+    if (existing === 'replace' && (await hasExpiredWhole(collection, Date.now()))) return false;
+    const to = { ...destinationOf(key), write: redisOf(client, signal).write, ttlMs };
     return copyCollection(collection, { ...to, replaces: existing === 'replace' });
   }
   const ttl = ttlMs();

@@ -5,71 +5,38 @@ import { mayRepeat } from '../../client/restorer.ts';
 import { databaseCount } from '../../client/databases.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { ask } from '../promised.ts';
-import { compare, restorePrefix, type Comparison, type Existing } from './prefix-keys.ts';
+import { planMerge, runMerge, type MergePlan, type MergeRules } from './merge.ts';
+import type { Comparison } from './prefix-keys.ts';
 import { SavedKeys, type Selection } from './saved-keys.ts';
 import type { BackupSource } from '../source.ts';
 import { versionFloorOf, type RestoreEffects, type Restoring } from './context.ts';
 import { warnOfLostProtection } from './protection.ts';
 
-export interface PrefixRestore extends RestoreEffects {
+export interface PrefixRestore extends RestoreEffects, Pick<MergePlan, 'found' | 'conflict'> {
   readonly kind: 'prefix' | 'prefix-preview';
-  readonly found: Comparison;
 }
 
-/** What a restore with `--prefix` is going to do. */
-interface Plan {
-  readonly selection: Selection;
-  readonly existing: Existing | undefined;
-  readonly found: Comparison;
-  /** True if values differ and `--existing` is missing. Nothing is written then. */
-  readonly isUndecided: boolean;
-  /** The number of keys to write. */
-  readonly total: number;
-  readonly versionsAbove: number | null;
-}
-
-/** Checks every selected key and prints the warnings, without writing anything. */
-export async function planSome(
+/** Checks every selected key and prints the warnings before it writes anything. */
+export async function restoreSome(
   restoring: Restoring,
   selection: Selection,
-  existing: Existing | undefined,
-): Promise<Plan> {
+  rules: MergeRules & { readonly dryRun?: true },
+): Promise<PrefixRestore> {
   const { client, signal, source, warn } = restoring;
-  const keys = new SavedKeys(await source.open(), selection, await databaseCount(client, { signal }));
-  const found = await compare(client, keys, signal);
+  const databases = await databaseCount(client, { signal });
+  const open = async (): Promise<SavedKeys> => new SavedKeys(await source.open(), selection, databases);
+  const merge = { ...rules, ...restoring, open, isInPlace: selection.into === undefined };
+  const keys = await open();
+  const plan = await planMerge(merge, keys);
+  const { found, conflict, total } = plan;
   const { missing, same, changed } = found;
   if (missing.count + same.count + changed.count === 0) throw nothingSelected(source, selection, keys);
-  const isUndecided = changed.count > 0 && existing === undefined;
-  const total = isUndecided ? 0 : missing.count + (existing === 'replace' ? changed.count : 0);
-  if (existing === 'keep' && missing.count > 0 && changed.count > 0) warn(mixing(found));
-  if (!isUndecided) await warnOfLostProtection(restoring, false);
+  if (rules.existing === 'keep' && total > 0 && changed.count > 0) warn(mixing(found));
+  if (conflict === null) await warnOfLostProtection(restoring, false);
   const versionsAbove = total === 0 ? null : await neededVersionFloor(restoring);
-  return { selection, existing, found, isUndecided, total, versionsAbove };
-}
-
-export function previewSome({ found, total, versionsAbove }: Plan): PrefixRestore {
-  return { kind: 'prefix-preview', restored: total, versionsAbove, found };
-}
-
-export async function restoreSome(restoring: Restoring, plan: Plan): Promise<PrefixRestore> {
-  const { client, signal, source, progress } = restoring;
-  const { selection, existing = 'keep', found, total, versionsAbove } = plan;
-  if (plan.isUndecided) throw undecided(found);
+  if (rules.dryRun) return { kind: 'prefix-preview', restored: total, versionsAbove, found, conflict };
   if (versionsAbove !== null) await raiseVersions(restoring, versionsAbove);
-  let restored = 0;
-  const onProgress = (keys: number): void => {
-    restored = keys;
-    progress.update(keys, total);
-  };
-  try {
-    if (total > 0) {
-      const keys = new SavedKeys(await source.open(), selection, await databaseCount(client, { signal }));
-      restored = await restorePrefix(client, keys, existing, { signal, onProgress });
-    }
-  } catch (error) {
-    throw partialRestoreError(error, restored, total);
-  }
-  return { kind: 'prefix', restored, versionsAbove, found };
+  return { kind: 'prefix', restored: await runMerge(merge, plan), versionsAbove, found, conflict };
 }
 
 function nothingSelected(
@@ -84,17 +51,8 @@ function nothingSelected(
 }
 
 const mixing = ({ missing, changed }: Comparison): string =>
-  `--existing keep mixes ${counted(missing.count, 'key')} from the backup with ${counted(changed.count, 'newer key')}, such as ` +
-  `${JSON.stringify(String(changed.examples[0]))}. If they belong together, as in a job queue, clients can overwrite or miss the ` +
-  'restored keys. To keep them apart, use --into with an unused prefix or Redis database';
-
-function partialRestoreError(error: unknown, written: number, total: number): unknown {
-  if (!(error instanceof KvraftError)) return error;
-  const message =
-    `${error.message}; at least ${written} of ${counted(total, 'key')} were restored: ` +
-    'run the same command again to restore the rest';
-  return new KvraftError(error.code, message, { outcome: 'unknown', cause: error });
-}
+  `this mixes ${counted(missing.count, 'key')} from the backup with ${counted(changed.count, 'newer key')}, such as ` +
+  `${JSON.stringify(String(changed.examples[0]))}. If they belong together, restore them elsewhere instead, with --into or --into-db`;
 
 /**
  * This cluster's versions must be above those of the backup's cluster, so that clients never see a version or
@@ -114,12 +72,4 @@ async function raiseVersions({ client, signal }: Restoring, above: number): Prom
     const message = `${error.message}; the backup is from another cluster, so this cluster's versions must be raised first: nothing was restored`;
     throw new KvraftError(error.code, message, { outcome: error.outcome, cause: error });
   }
-}
-
-function undecided({ missing, same, changed }: Comparison): KvraftError {
-  const message =
-    `of the keys in the backup, ${missing.count} are missing, ${same.count} are unchanged and ${changed.count} now have a different value, such as ` +
-    `${JSON.stringify(String(changed.examples[0]))}: nothing was restored; use --existing keep to keep the current values, ` +
-    '--existing replace to overwrite them, or --into to restore the keys under an unused prefix';
-  return new KvraftError('EXISTS', message);
 }

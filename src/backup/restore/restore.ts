@@ -3,6 +3,7 @@ import { KvraftError } from '../../common/errors.ts';
 import type { RequestPosition } from '../../common/fatal-request.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { PointSelection } from '../archive/selection.ts';
+import type { MergeRules } from './merge.ts';
 import type { Existing } from './prefix-keys.ts';
 import { withSource } from '../source.ts';
 import { verifyBackup, type VerifiedBackup } from '../verify.ts';
@@ -14,7 +15,7 @@ import {
   type FullPreview,
   type FullRestore,
 } from './full.ts';
-import { planSome, previewSome, restoreSome, type PrefixRestore } from './prefix.ts';
+import { restoreSome, type PrefixRestore } from './prefix.ts';
 
 export interface RestoreRequest extends PointSelection {
   /** Restores only the keys with this prefix. Default: the whole backup. */
@@ -22,6 +23,7 @@ export interface RestoreRequest extends PointSelection {
   /** Replaces `prefix` in the restored keys. */
   readonly into?: string;
   readonly existing?: Existing;
+  readonly allowMixing?: true;
   readonly dryRun?: true;
   readonly ignoreStateHash?: true;
   /** The requests that the replay of a continuous backup leaves out. */
@@ -31,13 +33,17 @@ export interface RestoreRequest extends PointSelection {
 }
 
 type Outcome = FullPreview | FullRestore | PrefixRestore;
-export type RestoreResult = Outcome & { readonly backup: VerifiedBackup };
+export type RestoreResult = Outcome & {
+  readonly location: string;
+  /** The time of the restored state, or null if it is unknown. */
+  readonly takenAt: string | null;
+};
 
 /** Verifies the backup at `location`, and restores it or a part of it. */
 export async function restoreBackup(
   client: Client,
   location: string,
-  options: RestoreRequest & { readonly reporter: Reporter; readonly signal: AbortSignal },
+  options: RestoreRequest & MergeRules & { readonly reporter: Reporter; readonly signal: AbortSignal },
 ): Promise<RestoreResult> {
   const { reporter, signal } = options;
   // As notices, these warnings are also available as JSON.
@@ -54,7 +60,8 @@ export async function restoreBackup(
     const progress = reporter.progress('restoring', 'keys');
     try {
       return {
-        backup,
+        location: backup.name,
+        takenAt: backup.head.takenAt,
         ...(await restore({ client, signal, source, backup, progress, info, warn }, options)),
       };
     } finally {
@@ -63,18 +70,15 @@ export async function restoreBackup(
   });
 }
 
-async function restore(
-  restoring: Restoring,
-  { prefix, into, existing, dryRun }: RestoreRequest,
-): Promise<Outcome> {
-  if (prefix === undefined) return dryRun ? previewWhole(restoring) : restoreWhole(restoring);
-  const plan = await planSome(restoring, { prefix, into }, existing);
-  return dryRun ? previewSome(plan) : restoreSome(restoring, plan);
+function restore(restoring: Restoring, request: RestoreRequest & MergeRules): Promise<Outcome> {
+  const { prefix, into, dryRun } = request;
+  if (prefix !== undefined) return restoreSome(restoring, { prefix, into }, request);
+  return dryRun ? previewWhole(restoring) : restoreWhole(restoring);
 }
 
 /** Restoring an empty state would only discard the history, from which a flush can still be undone. */
 const withoutKeys = ({ name }: VerifiedBackup): KvraftError =>
   new KvraftError(
     'NOT_FOUND',
-    `${name} has no keys: select an earlier state with --to or --from-cluster; kvraft backup --list and --deletions help to find it`,
+    `${name} has no keys: select an earlier state with --to or --from-cluster; kvraft backup list and kvraft backup deletions help to find it`,
   );

@@ -18,7 +18,7 @@ export interface Selection {
   readonly into?: string | undefined;
 }
 
-/** A key from the backup. */
+/** A key of an earlier state. */
 export interface SavedKey {
   /** Its name in the cluster. */
   readonly key: Buffer;
@@ -26,16 +26,22 @@ export interface SavedKey {
   readonly flags: number;
   /** The TTL that it gets if it is written now, or null if it does not expire. */
   readonly ttlMs: () => number | null;
-  /** If present, `value` is only a description. */
+  /** Where its elements are read. If present, `value` is only a description. */
   readonly collection: Source | undefined;
 }
 
+/** One pass over the selected keys of an earlier state, in their order. */
+export interface KeySource {
+  /** The number of selected keys so far whose TTL has run out since. They are in no batch. */
+  readonly expired: number;
+  batches(): AsyncGenerator<SavedKey[], undefined>;
+}
+
 /** A batch ends at either limit. The bytes include the pages of collections. */
-const BATCH = { keys: 500, bytes: 1024 * 1024 } as const;
+export const BATCH = { keys: 500, bytes: 1024 * 1024 } as const;
 
 /** One pass over a backup. Its private members take keys with one byte per character. */
-export class SavedKeys {
-  /** The number of selected keys so far whose TTL has run out since the backup. They are in no batch. */
+export class SavedKeys implements KeySource {
   expired = 0;
   /** The first Redis database in which the name of a key that is not selected has the prefix. */
   matchingDatabase: number | null = null;

@@ -20,6 +20,7 @@ import {
   recipientOption,
   recipientsFileOption,
 } from './options.ts';
+import { findOwnBackup } from './own-backup.ts';
 import { keepBackingUp } from '../../backup/schedule.ts';
 import { requireContinuousBackups } from '../../backup/archive/cluster-feed.ts';
 import { sendNote } from '../../backup/cluster-notes.ts';
@@ -28,7 +29,7 @@ import { readInventory } from '../../backup/inventory.ts';
 import { isFirstBackupPending, keepVerifying } from '../../backup/verification.ts';
 import { verifyApart } from './verifier.ts';
 import { reconnecting, type Reconnect } from '../../backup/servers.ts';
-import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
+import { isDirectory, isUrl, openStorage, parseS3Url } from '../../backup/storage/location.ts';
 import { backUpCluster, type TakenBackup } from '../../backup/take.ts';
 import { directoryTarget, targetOf, type BackupTarget } from '../../backup/target.ts';
 
@@ -47,6 +48,8 @@ interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly unencrypted?: true;
 }
 
+const EXIT_CODES = { ...clientExitCodes, 3: 'the backup is damaged (verify)' };
+
 const KEEP = 48;
 const DAY_MS = 24 * 60 * 60 * 1_000;
 const CONTINUOUS_KEEP_DAYS = 7;
@@ -54,13 +57,15 @@ const CONTINUOUS_KEEP_DAYS = 7;
 const UPLOAD_MS = { min: 1_000, max: 60_000 };
 
 export function registerBackup(program: Command, session: ClientSession): void {
-  session
-    .addOptions(
-      withExitCodes(program.command('backup'), { ...clientExitCodes, 3: 'the backup is damaged (--verify)' }),
-    )
+  const backup = session
+    .addOptions(withExitCodes(program.command('backup'), EXIT_CODES))
+    .enablePositionalOptions()
     .summary('back up the cluster')
     .description('write a consistent backup of the whole cluster, once, on a schedule or continuously')
-    .argument('[file]', 'file, directory or s3://bucket/path, or - for standard output')
+    .argument(
+      '[file]',
+      'file, directory or s3://bucket/path, or - for standard output; write ./list for a file named like a command',
+    )
     .addOption(
       new Option('--continuous', 'keep running and store every write, for kvraft restore --to').conflicts([
         'list',
@@ -69,29 +74,16 @@ export function registerBackup(program: Command, session: ClientSession): void {
         'stale',
       ]),
     )
+    // These options are the earlier forms of the subcommands.
+    .addOption(new Option('--deletions').conflicts(['list', 'verify', 'every']).hideHelp())
+    .addOption(sinceOption().hideHelp())
+    .addOption(new Option('--list').conflicts(['verify', 'every']).hideHelp())
     .addOption(
-      new Option('--deletions', 'list the flushes and mass deletions in a continuous backup').conflicts([
-        'list',
-        'verify',
-        'every',
-      ]),
+      new Option('--discontinue')
+        .conflicts(['continuous', 'list', 'verify', 'deletions', 'every'])
+        .hideHelp(),
     )
-    .addOption(
-      pointOption('--since', 'with --deletions: where to start (default: an hour before the backup ends)'),
-    )
-    .addOption(
-      new Option(
-        '--list',
-        'list the backups and restorable periods in a directory or under s3://bucket/path',
-      ).conflicts(['verify', 'every']),
-    )
-    .addOption(
-      new Option(
-        '--discontinue',
-        'stop reporting the lag of a continuous or scheduled backup that has been retired',
-      ).conflicts(['continuous', 'list', 'verify', 'deletions', 'every']),
-    )
-    .option('--verify', 'verify an existing backup and describe it, without contacting a cluster')
+    .addOption(new Option('--verify').hideHelp())
     .addOption(
       durationOption(
         '--every <duration>',
@@ -120,7 +112,7 @@ export function registerBackup(program: Command, session: ClientSession): void {
     .addOption(recipientsFileOption())
     .option('--unencrypted', 'write plaintext, although the earlier backups are encrypted')
     .addOption(identityOption())
-    .addOption(fromClusterOption())
+    .addOption(fromClusterOption().hideHelp())
     .addOption(staleOption())
     .option('-q, --quiet', 'print only errors and warnings')
     .addOption(jsonOption())
@@ -153,11 +145,68 @@ export function registerBackup(program: Command, session: ClientSession): void {
         (isService ? serve : takeOnce)(file, { session, client, command, signal, options, encryption });
       return session.run(command, action, { waitsForCluster: isService, isLoginOptional: isService });
     });
+  registerVerbs(backup, session);
+}
+
+const sinceOption = (): Option =>
+  pointOption('--since', 'where to start (default: an hour before the backup ends)');
+
+function registerVerbs(backup: Command, session: ClientSession): void {
+  const verb = (name: string, description: string): Command =>
+    session.addOptions(withExitCodes(backup.command(name), EXIT_CODES)).description(description);
+  const reading = (name: string, description: string, read: typeof list, ...more: Option[]): void => {
+    const command = verb(name, description)
+      .argument(
+        '[location]',
+        "a path, ssh://host/path or s3://bucket/path (default: the cluster's continuous backup)",
+      )
+      .option('-q, --quiet', 'print only errors and warnings')
+      .action(async (location: string | undefined, options: InspectOptions) =>
+        read(location ?? (await ownLocation(command)), options),
+      );
+    for (const option of [...more, jsonOption()]) command.addOption(option);
+  };
+  reading('list', 'list the backups and restorable periods in a location', list);
+  reading(
+    'verify',
+    'verify an existing backup and describe it',
+    verify,
+    identityOption(),
+    fromClusterOption(),
+  );
+  reading(
+    'deletions',
+    'list the flushes and mass deletions in a continuous backup',
+    listDeletions,
+    ...[sinceOption(), identityOption(), fromClusterOption()],
+  );
+  verb(
+    'discontinue',
+    'stop reporting the lag of a continuous or scheduled backup that has been retired',
+  ).action((_: unknown, command: Command) => session.run(command, discontinue));
+  backup.hook('preSubcommand', (_, command) => {
+    if (backup.options.some((option) => backup.getOptionValueSource(option.attributeName()) === 'cli'))
+      throw invalid(
+        `put the options after ${command.name()}; for a file with this name, write ./${command.name()}`,
+      );
+  });
+}
+
+/** A backup is needed most while its cluster is down, so a failure to reach that is reported only if no location is remembered. */
+async function ownLocation(command: Command): Promise<string> {
+  const { signal } = new AbortController();
+  try {
+    await using client = await connectorOf(command).connect(signal);
+    return await findOwnBackup(client, command.opts(), signal);
+  } catch (error) {
+    return findOwnBackup(null, command.opts(), signal).catch(() => Promise.reject(error));
+  }
 }
 
 function checkOptions(file: string, options: BackupOptions): void {
   const { verify, every, continuous, keep, keepDays, json, since, deletions } = options;
-  const isS3 = parseS3Url(file) !== null;
+  // Only the options that read accept a directory of another machine.
+  const isS3 = (verify ?? deletions ?? options.list) ? isUrl(file) : parseS3Url(file) !== null;
   const refuseIf = (isFaulty: boolean | undefined, message: string): void => {
     if (isFaulty) throw invalid(message);
   };

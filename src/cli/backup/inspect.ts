@@ -1,4 +1,4 @@
-/** The options of `kvraft backup` that read backups, and need no cluster. */
+/** The subcommands of `kvraft backup` that read backups. */
 import { bytesOf, decodeUtf8 } from '../../base/byte-strings.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
@@ -15,7 +15,7 @@ import { ownerOf } from '../../backup/catalog.ts';
 import { bytesText, describeBackup } from './describe.ts';
 import { loadIdentities } from '../../backup/encryption.ts';
 import { withSource } from '../../backup/source.ts';
-import { isDirectory, openStorage, parseS3Url } from '../../backup/storage/location.ts';
+import { isDirectory, isUrl, openStorage } from '../../backup/storage/location.ts';
 import { verifyBackup } from '../../backup/verify.ts';
 
 export interface InspectOptions {
@@ -49,7 +49,7 @@ export async function verify(file: string, options: InspectOptions): Promise<voi
       verifyBackup,
     );
   // A single file needs no cleanup, and reading a pipe cannot be cancelled.
-  const found = await (parseS3Url(file) !== null || isDirectory(file) ? interruptibly(read) : read());
+  const found = await (isUrl(file) || isDirectory(file) ? interruptibly(read) : read());
   if (options.json)
     console.log(
       JSON.stringify({ ...found.head, ...found.totals, fileBytes: found.fileBytes, location: found.name }),

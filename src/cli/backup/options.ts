@@ -1,7 +1,9 @@
-/** The options of `kvraft backup` and `kvraft restore` that select encryption keys and points in time. */
+/** The options of `kvraft backup`, `restore` and `undo` that select encryption keys, points in time and destinations. */
 import { InvalidArgumentError, Option } from 'commander';
+import type { Moment } from '../../client/index.ts';
 import { isPosition } from '../../common/fatal-request.ts';
 import { parseMoment } from '../keys/arguments.ts';
+import { parseDatabase } from '../keys/key-naming.ts';
 import type { Point } from '../../backup/archive/selection.ts';
 
 const repeatable = (flags: string, description: string, variable: string): Option =>
@@ -31,7 +33,10 @@ function parsePoint(text: string): Point {
     throw new InvalidArgumentError(
       'write a clock time with a colon, as in 14:05Z, a Unix time after an @, and a duration with its unit',
     );
-  const moment = parseMoment(text);
+  return pointOf(parseMoment(text));
+}
+
+export function pointOf(moment: Moment): Point {
   if (typeof moment === 'number') return { by: 'version', value: moment };
   return {
     by: 'timeMs',
@@ -55,3 +60,9 @@ export const skipEntryOption = (): Option =>
 
 export const fromClusterOption = (): Option =>
   new Option('--from-cluster <id>', 'select a cluster, if the continuous backup has several');
+
+export const intoDatabaseOption = (description: string): Option =>
+  new Option('--into-db <number>', description).argParser(parseDatabase);
+
+export const allowMixingOption = (): Option =>
+  new Option('--allow-mixing', 'bring back missing keys although that can strand the jobs of a queue');

@@ -2,14 +2,22 @@ import { Option, type Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { invalid } from '../../common/errors.ts';
 import { jsonOption } from '../keys/arguments.ts';
-import { databaseOption, KeyNaming, parseDatabase, type DatabaseOptions } from '../keys/key-naming.ts';
+import { databaseOption, KeyNaming, type DatabaseOptions } from '../keys/key-naming.ts';
 import { warningOfEvictions } from '../keys/evictions.ts';
-import { createReporter } from '../program/reporter.ts';
 import type { ClientAction, ClientSession } from '../connection/session.ts';
 import { clientExitCodes, withExitCodes } from '../program/help.ts';
-import { fromClusterOption, identityOption, pointOption, skipEntryOption } from './options.ts';
+import { adviceOf } from './conflict-advice.ts';
+import {
+  allowMixingOption,
+  fromClusterOption,
+  identityOption,
+  intoDatabaseOption,
+  pointOption,
+  skipEntryOption,
+} from './options.ts';
+import { findOwnBackup } from './own-backup.ts';
 import { existingChoices } from '../../backup/restore/prefix-keys.ts';
-import { reportJson, reportText } from './restore-report.ts';
+import { printResult, reporterFor } from './restore-report.ts';
 import { discardRestore } from '../../backup/restore/full.ts';
 import { restoreBackup, type RestoreRequest } from '../../backup/restore/restore.ts';
 
@@ -20,6 +28,13 @@ interface RestoreOptions extends RestoreRequest, DatabaseOptions {
   readonly quiet?: true;
 }
 
+const WORDING = {
+  choices:
+    'use --existing keep to keep the current values, --existing replace to overwrite them, or --into to restore the keys under an unused prefix',
+  intoOther: (database: number, other: string): string =>
+    `use --db ${database} --into-db ${other}, with any --prefix as Redis clients name it`,
+};
+
 export function registerRestore(program: Command, session: ClientSession): void {
   session
     .addOptions(withExitCodes(program.command('restore'), { ...clientExitCodes, 3: 'the backup is damaged' }))
@@ -27,7 +42,7 @@ export function registerRestore(program: Command, session: ClientSession): void 
     .description('restore a backup into an empty cluster, or restore the keys with one prefix')
     .argument(
       '[file]',
-      'backup file or s3://bucket/path, a directory for its newest backup, or - for standard input',
+      "a file, directory, ssh://host/path or s3://bucket/path, or - for standard input (default: the cluster's continuous backup)",
     )
     .option(
       '--prefix <prefix>',
@@ -39,13 +54,14 @@ export function registerRestore(program: Command, session: ClientSession): void 
         'restore only this Redis database; --prefix and --into then apply to the names in it',
       ).conflicts('discard'),
     )
-    .option('--into-db <number>', 'with --db: restore the keys into this database', parseDatabase)
+    .addOption(intoDatabaseOption('with --db: restore the keys into this database'))
     .addOption(
       new Option(
         '--existing <what>',
         'with --prefix: whether to keep or replace values that differ from the backup',
       ).choices(existingChoices),
     )
+    .addOption(allowMixingOption())
     .addOption(
       pointOption(
         '--to',
@@ -75,28 +91,33 @@ export function registerRestore(program: Command, session: ClientSession): void 
       const naming = new KeyNaming(typed.intoDb ?? typed.db);
       checkOptions(file, options);
       const action: ClientAction = async (client, signal) => {
-        if (file === undefined) return discard(client, signal);
-        const { json, quiet, dryRun } = options;
-        const reporter = createReporter({ json, quiet: quiet ?? json });
-        const notice = (message: string): void => reporter.notice(naming.inMessage(message));
-        const request = { ...options, reporter: { ...reporter, notice }, signal };
-        const restore = () => restoreBackup(client, file, request);
-        // A full restore suspends eviction, and the cluster answers nothing else until it is complete.
-        const restoring = options.prefix === undefined ? restore() : warningOfEvictions(client, restore);
-        const result = await restoring.catch((error: unknown) => {
-          throw naming.inError(error);
-        });
-        if (json) await session.write(`${reportJson(result, options, naming)}\n`);
-        else if (!dryRun) reporter.info(reportText(result, options, naming));
-        else if (!quiet) await session.write(`${reportText(result, options, naming)}\n`);
+        if (options.discard) return discard(client, signal);
+        const location = file ?? (await findOwnBackup(client, command.opts(), signal));
+        const { json, quiet } = options;
+        const reporter = reporterFor(naming, { json, quiet: quiet ?? json });
+        const advise = adviceOf(client, signal, WORDING);
+        const restore = () => restoreBackup(client, location, { ...options, reporter, signal, advise });
+        const result = await (options.dryRun ? restore() : warningOfEvictions(client, restore)).catch(
+          (error: unknown) => {
+            throw naming.inError(error);
+          },
+        );
+        await printResult(
+          session,
+          result,
+          { ...options, decidedBy: '--existing keep, --existing replace or --into' },
+          naming,
+        );
       };
       // The credentials may be those of the old cluster, whose users are not restored yet.
       return session.run(command, action, { isLoginOptional: true });
     });
 }
 
+type Destination = Pick<RestoreOptions, 'db' | 'intoDb' | 'prefix' | 'into'>;
+
 /** Converts `--db` and `--into-db` to prefixes of the store. */
-function withStoredPrefixes(options: RestoreOptions): RestoreOptions {
+export function withStoredPrefixes<Options extends Destination>(options: Options): Options {
   const { db, intoDb, prefix = '', into } = options;
   if (db === undefined) {
     if (intoDb !== undefined) throw invalid('--into-db requires --db');
@@ -117,7 +138,6 @@ function checkOptions(file: string | undefined, { prefix, into, existing, discar
   };
   if (discard && (file !== undefined || prefix !== undefined))
     refuse('--discard cannot be combined with a file or --prefix');
-  if (!discard && file === undefined) refuse('specify the backup file to restore');
   if (existing !== undefined && prefix === undefined)
     refuse('--existing requires --prefix, because a full restore needs an empty cluster');
   if (into !== undefined && prefix === undefined)

@@ -2,18 +2,42 @@
 import { ageText } from '../../base/age-text.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
-import type { Comparison, Existing, KeyGroup } from '../../backup/restore/prefix-keys.ts';
+import type { Comparison, KeyGroup } from '../../backup/restore/prefix-keys.ts';
 import type { RestoreRequest, RestoreResult } from '../../backup/restore/restore.ts';
-import type { VerifiedBackup } from '../../backup/verify.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import type { ClientSession } from '../connection/session.ts';
 import type { KeyNaming } from '../keys/key-naming.ts';
+import { createReporter } from '../program/reporter.ts';
 
-export function reportText(
+interface Shown extends Pick<RestoreRequest, 'into' | 'existing' | 'dryRun'> {
+  readonly json?: true;
+  readonly quiet?: true;
+  /** The options that decide what happens to keys with a different value. */
+  readonly decidedBy: string;
+}
+
+/** Its notices name keys as the user does. */
+export function reporterFor(naming: KeyNaming, options: Parameters<typeof createReporter>[0]): Reporter {
+  const reporter = createReporter(options);
+  return { ...reporter, notice: (message) => reporter.notice(naming.inMessage(message)) };
+}
+
+export async function printResult(
+  session: ClientSession,
   result: RestoreResult,
-  { into, existing }: RestoreRequest,
+  shown: Shown,
   naming: KeyNaming,
-): string {
+): Promise<void> {
+  const { json, quiet, dryRun } = shown;
+  if (json) await session.write(`${reportJson(result, shown, naming)}\n`);
+  else if (quiet) return;
+  else if (dryRun) await session.write(`${reportText(result, shown, naming)}\n`);
+  else console.error(reportText(result, shown, naming));
+}
+
+function reportText(result: RestoreResult, { into, existing, decidedBy }: Shown, naming: KeyNaming): string {
   const { versionsAbove } = result;
-  const keys = keysAsOf(result.restored, result.backup);
+  const keys = keysAsOf(result.restored, result.takenAt);
   const above = versionsAbove === null ? '' : `; new versions are above ${versionsAbove}`;
   const wouldRaise = `would raise versions above ${versionsAbove}`;
   switch (result.kind) {
@@ -34,26 +58,30 @@ export function reportText(
     }
     case 'prefix-preview':
       return [
-        ...comparisonLines(named(result.found, naming), existing),
+        ...comparisonLines(named(result.found, naming), existing ?? `need ${decidedBy} for`),
         ...(versionsAbove === null ? [] : [`${wouldRaise}, which ends all watches and clears the history`]),
         `would restore ${keys}`,
+        ...(result.conflict === null ? [] : [`would refuse: ${naming.inMessage(result.conflict)}`]),
       ].join('\n');
   }
 }
 
-export function reportJson(result: RestoreResult, { dryRun }: RestoreRequest, naming: KeyNaming): string {
-  const { backup, restored, versionsAbove } = result;
+function reportJson(result: RestoreResult, { dryRun }: Shown, naming: KeyNaming): string {
+  const { location, takenAt, restored, versionsAbove } = result;
   return JSON.stringify({
     dryRun: dryRun === true,
-    location: backup.name,
-    takenAt: backup.head.takenAt,
+    location,
+    takenAt,
     restored,
     versionsAbove,
     ...(result.kind === 'full-preview' && {
       users: result.users,
       enablesAuthentication: result.enablesAuthentication,
     }),
-    ...('found' in result && comparisonJson(named(result.found, naming))),
+    ...('found' in result && {
+      ...comparisonJson(named(result.found, naming)),
+      conflict: result.conflict && naming.inMessage(result.conflict),
+    }),
   });
 }
 
@@ -72,8 +100,8 @@ function named(found: Comparison, naming: KeyNaming): Comparison {
 }
 
 /** For example, "3 keys as of 5 minutes ago". */
-const keysAsOf = (keys: number, { head }: VerifiedBackup): string =>
-  `${counted(keys, 'key')} as of ${ageText(Date.now() - Date.parse(head.takenAt))} ago`;
+const keysAsOf = (keys: number, takenAt: string | null): string =>
+  counted(keys, 'key') + (takenAt === null ? '' : ` as of ${ageText(Date.now() - Date.parse(takenAt))} ago`);
 
 function comparisonJson({ missing, changed, same, expired }: Comparison): object {
   return {
@@ -86,11 +114,7 @@ function comparisonJson({ missing, changed, same, expired }: Comparison): object
 }
 
 /** The lines of a dry run with `--prefix`. */
-function comparisonLines(
-  { missing, changed, same, expired }: Comparison,
-  existing: Existing | undefined,
-): string[] {
-  const verb = existing === undefined ? 'need --existing keep, --existing replace or --into for' : existing;
+function comparisonLines({ missing, changed, same, expired }: Comparison, verb: string): string[] {
   return [
     ...groupLines(missing, `would create ${counted(missing.count, 'key')}:`),
     ...groupLines(changed, `would ${verb} ${counted(changed.count, 'key')} with a different value:`),

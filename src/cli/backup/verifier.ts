@@ -10,7 +10,7 @@ import { lastMessageIn } from '../program/child-errors.ts';
 const OUTPUT_CHARS_MAX = 4_096;
 const NICENESS = 10;
 
-/** Returns why `kvraft backup --verify` has failed, or an empty string. */
+/** Returns why `kvraft backup verify` has failed, or an empty string. */
 export async function verifyApart(
   location: string,
   clusterId: string,
@@ -18,7 +18,7 @@ export async function verifyApart(
   signal: AbortSignal,
 ): Promise<string> {
   const options = [
-    '--verify',
+    'verify',
     '--quiet',
     '--from-cluster',
     clusterId,

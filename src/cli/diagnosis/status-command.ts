@@ -6,6 +6,7 @@ import { factsOf } from '../../server/status/facts.ts';
 import { unreachableLeader } from '../../server/status/member-status.ts';
 import type { Observation, ServerStatus } from '../../server/status/status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
+import { noteBackupLocation } from '../backup/own-backup.ts';
 import { coloured } from '../terminal/colours.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { withExitCodes } from '../program/help.ts';
@@ -51,6 +52,7 @@ export function registerStatus(program: Command): void {
       const observation = settled ?? (await observe(options));
       const { servers: rows, monitors } = observation;
       const problems = findProblems(observation);
+      const backupLocation = noteBackupLocation(factsOf(observation).newest ?? {}, options);
       if (options.json)
         console.log(JSON.stringify({ servers: rows, ...(monitors.length > 0 && { monitors }), problems }));
       else
@@ -59,6 +61,7 @@ export function registerStatus(program: Command): void {
             formatStatus(rows),
             ...formatRelease(rows),
             ...formatBackup(observation),
+            ...(backupLocation === null ? [] : [`the backup is in ${backupLocation}`]),
             ...formatTlsClients(rows),
             ...formatMonitors(monitors),
             '',

@@ -6,7 +6,7 @@ import { hasCode } from '../../common/errors.ts';
 export async function warningOfEvictions<T>(client: Client, copy: () => Promise<T>): Promise<T> {
   const before = await evictingQuotas(client);
   const result = await copy();
-  for (const [prefix, { keys, bytes, eviction }] of before.size === 0 ? [] : await evictingQuotas(client)) {
+  for (const [prefix, { keys, bytes, eviction }] of await evictingQuotas(client)) {
     const isAbove = [keys, bytes].some(({ used, max }) => used > (max ?? Infinity));
     if (isAbove || eviction?.evicted !== (before.get(prefix)?.eviction?.evicted ?? 0))
       console.error(
@@ -18,7 +18,11 @@ export async function warningOfEvictions<T>(client: Client, copy: () => Promise<
 
 async function evictingQuotas(client: Client): Promise<Map<string, QuotaInfo>> {
   const quotas = await client.quotas.list().catch((error: unknown) => {
-    if (hasCode(error, 'UNSUPPORTED_VERSION')) return [];
+    // A full restore refuses this request until it is complete, and can then have replaced the users.
+    if (
+      (['UNSUPPORTED_VERSION', 'RESTORING', 'UNAUTHENTICATED'] as const).some((code) => hasCode(error, code))
+    )
+      return [];
     throw error;
   });
   const evicting = quotas.filter(({ eviction }) => eviction !== undefined);

@@ -11,6 +11,9 @@ import { redisOf } from '../../client/collections.ts';
 
 export const RESTORE_HINT = 'use kvraft restore --to with a continuous backup';
 
+/** The TTL of an earlier value whose time has passed. */
+export const PASSED_TTL_MS = 1;
+
 /** Without `at`, returns the current version. A duration would name a later one with each request. The user must be allowed to read some keys with the prefix. */
 export async function versionAt(
   client: Client,

@@ -2,21 +2,19 @@
 import type { Send } from '../../api/collections/commands.ts';
 import type { Source } from '../../api/collections/read.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
-import { includesRange, rangeOf, type KeyRange } from '../../api/transaction.ts';
-import { bytesOf, textOf } from '../../base/byte-strings.ts';
+import { bytesOf } from '../../base/byte-strings.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Client, Entry, KeyEntry, Range, StoredValue } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { KvraftError } from '../../common/errors.ts';
-import { copyCollection, redisOf } from '../../client/collections.ts';
-import { lossOf, sourceOf, versionAt } from './past.ts';
+import { copyCollection, hasExpiredWhole, redisOf } from '../../client/collections.ts';
+import { partsWithHistory } from './past-keys.ts';
+import { lossOf, PASSED_TTL_MS, sourceOf, versionAt } from './past.ts';
 
 /** The maximum number of writes in flight. */
 const WRITES_MAX = 100;
 /** The maximum number of keys listed in an error message. */
 const NAMED_MAX = 3;
-/** The TTL of an earlier value whose time has passed. */
-const PASSED_TTL_MS = 1;
 
 export interface UndoRules {
   /** Leave every key that exists now as it is. */
@@ -33,7 +31,12 @@ export interface Undo extends UndoRules {
 
 /** What to do with one key. */
 export type Reversal = { readonly key: Uint8Array; readonly now: KeyEntry | null } & (
-  | { readonly action: 'restore'; readonly before: StoredValue; readonly ttlMs: number }
+  | {
+      readonly action: 'restore';
+      readonly before: StoredValue;
+      readonly ttlMs: number;
+      readonly persistsFields: boolean;
+    }
   | { readonly action: 'unavailable'; readonly reason: string }
   | { readonly action: 'delete' | 'keep' | 'expired' }
 );
@@ -64,9 +67,15 @@ export async function reversalOf(
   const type = before?.value.collection ?? now?.collection;
   const reason = type === undefined ? null : await lossOf(sourceOf(client, key, type, undo.signal, undo.at));
   if (reason !== null) return { key, now, action: 'unavailable', reason };
-  return before === null
-    ? { key, now, action: 'delete' }
-    : { key, now, action: 'restore', before: before.value, ttlMs };
+  if (before === null) return { key, now, action: 'delete' };
+  const restore = { key, now, action: 'restore', before: before.value } as const;
+  const isHash = before.value.collection === 'hash';
+  if (!isHash || !(await hasExpiredWhole(sourceOf(client, key, 'hash', undo.signal, undo.at), Date.now())))
+    return { ...restore, ttlMs, persistsFields: false };
+  // A hash expires with its last field.
+  return undo.expiredTtl === undefined
+    ? { key, now, action: 'expired' }
+    : { ...restore, ttlMs: undo.expiredTtl, persistsFields: true };
 }
 
 /** Fails if the key has changed since it was read. Resolves with the new version if a value other than a collection was written. */
@@ -97,7 +106,7 @@ export async function revert(
 async function revertCollection(
   client: Client,
   source: Source,
-  { key, now, ttlMs }: Extract<Reversal, { action: 'restore' }>,
+  { key, now, ttlMs, persistsFields }: Extract<Reversal, { action: 'restore' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const endMs = performance.now() + ttlMs;
@@ -108,7 +117,8 @@ async function revertCollection(
     (commands.some(([name]) => name === 'RENAME') ? fenced : plain).write(database, commands);
   const leftMs = (): number | null => (ttlMs === Infinity ? null : endMs - performance.now());
   try {
-    if (await copyCollection(source, { ...source, write, replaces: now !== null, ttlMs: leftMs })) return;
+    const to = { ...source, write, replaces: now !== null, ttlMs: leftMs, persistsFields };
+    if (await copyCollection(source, to)) return;
   } catch (error) {
     if (!(error instanceof KvraftError && error.code === 'FENCED')) throw error;
   }
@@ -120,6 +130,8 @@ export const nameOf = (key: Uint8Array): string => `"${lineText(key).replaceAll(
 
 export interface PrefixUndo extends Undo {
   readonly prefix: string;
+  /** A key that has changed after this version is a conflict. Default: the version at which the undo starts. */
+  readonly checkedAt?: number;
 }
 
 export interface Undone {
@@ -139,8 +151,8 @@ export async function undoPrefix(
   undo: PrefixUndo,
   perform: (reversal: Reversal) => Promise<unknown>,
 ): Promise<Undone> {
-  const { prefix, at, signal } = undo;
-  const { parts, skipped } = await partsWithHistory(client, undo);
+  const { prefix, at, checkedAt, signal } = undo;
+  const { parts, skipped } = await partsWithHistory(client, prefix, signal);
   const version = await versionAt(client, prefix, undefined, signal);
   const counts = { restore: 0, delete: 0, keep: 0, expired: 0, unavailable: 0 };
   const conflicts: string[] = [];
@@ -158,7 +170,10 @@ export async function undoPrefix(
   const pending = (async function* () {
     for (const { start, end } of parts) {
       const bounds = { start: bytesOf(start), ...(end !== null && { end: bytesOf(end) }), signal };
-      yield* changes(client.range({ ...bounds, at }), client.range(bounds));
+      yield* changes(
+        client.range({ ...bounds, at }),
+        client.range({ ...bounds, ...(checkedAt !== undefined && { at: checkedAt }) }),
+      );
     }
   })();
   const work = async (): Promise<void> => {
@@ -172,32 +187,6 @@ export async function undoPrefix(
   const names = `${conflicts.slice(0, NAMED_MAX).join(', ')}${conflicts.length > NAMED_MAX ? ', …' : ''}`;
   const message = `another client changed ${conflicts.length} of the keys during the undo, so these were not reverted: ${names}`;
   throw new KvraftError('VERSION_MISMATCH', message);
-}
-
-/** Divides the keys with the prefix into the ranges that have a history, and the prefixes between them that have none. */
-async function partsWithHistory(
-  client: Client,
-  { prefix, signal }: PrefixUndo,
-): Promise<{ readonly parts: KeyRange[]; readonly skipped: Uint8Array[] }> {
-  const [parts, skipped]: [KeyRange[], Uint8Array[]] = [[], []];
-  const whole = rangeOf(textOf(Buffer.from(prefix)));
-  let rest = whole;
-  // Quotas are listed in the order of their prefixes.
-  for (const quota of await client.quotas.list({ signal })) {
-    if (quota.history !== false) continue;
-    const gap = rangeOf(textOf(Buffer.from(quota.prefix)));
-    if (includesRange(gap, whole))
-      throw new KvraftError(
-        'COMPACTED',
-        'these keys cannot be reverted, because a quota turns their history off',
-      );
-    if (!includesRange(rest, gap)) continue;
-    parts.push({ start: rest.start, end: gap.start });
-    skipped.push(bytesOf(gap.start));
-    if (gap.end === rest.end) return { parts, skipped };
-    rest = { start: gap.end as string, end: rest.end };
-  }
-  return { parts: [...parts, rest], skipped };
 }
 
 /** Yields the keys that differ between two ranges. */

@@ -1,5 +1,5 @@
 import type { Load } from './load-commands.ts';
-import { dataCommands, type LoadDataCommand } from '../keys/data-commands.ts';
+import { dataCommands, type LoadDataCommand } from '../shell/data-commands.ts';
 
 /** Loads a client command with a session of its own. In the shell, commands share one session instead. */
 export const ofClient =

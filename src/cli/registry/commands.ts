@@ -1,5 +1,5 @@
 import { accessCommands, backupCommands, clientTools, keyCommands, ofClient } from './client-commands.ts';
-import { dataCommands } from '../keys/data-commands.ts';
+import { dataCommands } from '../shell/data-commands.ts';
 import { commandsOf, type LoadCommands } from './load-commands.ts';
 
 /** All commands of the full package. */

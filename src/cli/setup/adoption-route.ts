@@ -9,7 +9,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { AdminClient } from '../../operations/admin/admin-client.ts';
 import { singleFileOf } from '../../operations/config/layout.ts';
 import { runningServers, type LocalServer } from '../../operations/install/running-servers.ts';
-import { isOwnHost } from '../../operations/install/system.ts';
+import { isOwnHost } from '../../base/own-host.ts';
 import { refused } from '../../operations/refused.ts';
 import { needsSecret, type AdoptionAnswer, type AdoptionMessage } from '../../operations/secure/adopt.ts';
 import type { Environment } from '../../server/config/fields.ts';

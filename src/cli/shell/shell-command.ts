@@ -7,7 +7,7 @@ import { asksForJson, reportError } from '../program/errors.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { noticePatterns } from '../program/patterns.ts';
 import { cleanArguments } from '../program/typed-input.ts';
-import { dataCommands } from '../keys/data-commands.ts';
+import { dataCommands } from './data-commands.ts';
 import { addConnectionOptions, connectBy, oneShotSession } from '../connection/one-shot-session.ts';
 import { isHidden } from '../../api/export/own-keys.ts';
 import { databaseOption, KeyNaming, type DatabaseOptions } from '../keys/key-naming.ts';

@@ -3,6 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, isAbsolute, join, normalize, relative } from 'node:path';
 import { shellWord } from '../../base/shell-word.ts';
 import { isMoved } from '../../server/members/moved-data.ts';
+import { isOwnHost } from '../../base/own-host.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { parseConfig, serverDirectory } from '../../server/config/config.ts';
 import { DEFAULT_PATH } from '../../server/config/settings.ts';
@@ -13,7 +14,7 @@ import { unitVariables, type Installation } from './installation.ts';
 import { hasOtherCa, hasOtherSecret, isOutdated } from './installed-files.ts';
 import { checkPorts } from './ports.ts';
 import { isSameFile } from './processes.ts';
-import { isOwnHost, mountPoints, propertiesOf, userNamed } from './system.ts';
+import { mountPoints, propertiesOf, userNamed } from './system.ts';
 import { checkProgram, hiddenPart } from './unit-program.ts';
 import type { Setup } from './unit-setup.ts';
 

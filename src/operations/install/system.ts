@@ -1,8 +1,6 @@
 /** The programs of the operating system that `kvraft install` uses. */
 import { spawnSync } from 'node:child_process';
-import { lookup } from 'node:dns/promises';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
-import { networkInterfaces } from 'node:os';
 import type { FileOwner } from '../../base/replace-file.ts';
 import { poll } from '../../base/retry.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
@@ -87,13 +85,6 @@ export function asUser({ uid, gid }: FileOwner, action: () => void): void {
 export function userNamed(name: string): FileOwner | null {
   const [, , uid, gid] = outputOf('getent', 'passwd', name)?.split(':') ?? [];
   return uid === undefined ? null : { uid: Number(uid), gid: Number(gid) };
-}
-
-export async function isOwnHost(host: string): Promise<boolean> {
-  const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
-  const found = await lookup(host, { all: true }).catch(() => []);
-  // Debian gives the machine's own name a loopback address that no interface lists.
-  return found.some(({ address }) => own.includes(address) || address.startsWith('127.'));
 }
 
 export const mountPoints = (): string[] =>

@@ -1,8 +1,7 @@
 /** Compares the survivor with the cluster's continuous backup, which can hold acknowledged writes that the survivor has missed. */
-import { isAbsolute } from 'node:path';
 import { markText, periodsOf, type Mark, type Timeline } from '../../backup/archive/timelines.ts';
 import { readInventory } from '../../backup/inventory.ts';
-import { isDirectory, openStorage } from '../../backup/storage/location.ts';
+import { localDirectoryOf, openStorage } from '../../backup/storage/location.ts';
 import { isSystemError } from '../../common/errors.ts';
 import type { Survivor } from '../../server/recovery/survivor.ts';
 import { shellWord } from '../../base/shell-word.ts';
@@ -24,9 +23,10 @@ export async function checkBackup(
   const word = location === '' ? '<location>' : shellWord(location);
   const restore = `restore it into empty servers instead, with kvraft restore ${word} --from-cluster ${clusterId}`;
   const listed = async (): Promise<readonly Timeline[]> => {
-    // A bucket is contacted only on request, because this machine may lack the variables that locate it.
-    if (backup === undefined && !(isAbsolute(location) && isDirectory(location))) return [];
-    return (await readInventory(await openStorage(location, new AbortController().signal))).timelines;
+    // A bucket or another machine is contacted only on request, because this one may lack the credentials.
+    const readable = backup ?? (await localDirectoryOf(location));
+    if (readable === null) return [];
+    return (await readInventory(await openStorage(readable, new AbortController().signal))).timelines;
   };
   const timelines = await listed().catch((error: unknown) => {
     if (backup === undefined && isSystemError(error)) return [];
@@ -38,7 +38,7 @@ export async function checkBackup(
     if (backup !== undefined) throw refused(`${backup} has no continuous backup of cluster ${clusterId}`);
     return [
       `The cluster has a continuous backup, which was not compared with this server: use --backup ${word} if this machine can read it.`,
-      `If kvraft backup --list ${word} ends seconds or more after this log, it has newer writes: to keep them, ${restore}.`,
+      `If kvraft backup list ${word} ends seconds or more after this log, it has newer writes: to keep them, ${restore}.`,
     ];
   }
   // The end of a deposed leader's log can have other entries than those that were committed.

@@ -17,6 +17,7 @@ const names = [
   'memberMemory',
   'nearlyFull',
   'redisCompaction',
+  'redisFlushes',
   'redisImport',
   'reservedDatabases',
   'restore',

@@ -90,6 +90,7 @@ export class KvStateMachine implements StateMachine<Reply> {
   readonly redis: Pick<
     RedisExecutor,
     | 'read'
+    | 'flushes'
     | 'has'
     | 'peek'
     | 'scriptOf'

@@ -146,8 +146,8 @@ export class Database {
   scripts: (readonly [string, string, ...string[]])[] | null = null;
   /** Null until the request uses SCAN. */
   cursors: RequestCursors | null = null;
-  /** Runs once the request's writes are committed. */
-  readonly afterCommit: (() => void)[] = [];
+  /** Runs once the request's writes are committed, with the store's version before them. */
+  readonly afterCommit: ((versionBefore: number) => void)[] = [];
   /** Set by a blocking command that found nothing. It is ignored in MULTI blocks and scripts. */
   blocked: Blocked | null = null;
   /** Every permission check, for the audit log; null on a server without one. */
@@ -395,8 +395,8 @@ export class Database {
     return true;
   }
 
-  /** Deletes all keys of the selected database. With more than `singlyMax` of them, it uses a range tombstone. */
-  flush(singlyMax = FLUSHED_SINGLY_MAX): void {
+  /** Deletes all keys of the selected database, and returns their number. With more than `singlyMax`, it uses a range tombstone. */
+  flush(singlyMax = FLUSHED_SINGLY_MAX): number {
     const { prefix, size } = this;
     this.context.state.observer?.hidden(rangeOf(prefix));
     const keys: string[] = [];
@@ -406,6 +406,7 @@ export class Database {
     } else this.scan('', '', (key) => keys.push(key) > 0);
     for (const key of keys) this.delete(key, null);
     this.#sizes?.delete(this.index);
+    return size;
   }
 
   /** Whether a key of the store is in one of the `flushed` databases. */

@@ -1,4 +1,5 @@
 /** Runs Redis requests: those in the log on the transaction, and read-only ones on the current state. */
+import type { Flush } from '../../api/redis/flushes.ts';
 import { bytesOf } from '../../base/byte-strings.ts';
 import { KvraftError } from '../../common/errors.ts';
 import { releaseOf, supports } from '../../common/releases.ts';
@@ -319,6 +320,11 @@ export class RedisExecutor {
     return this.#parts.state.libraries;
   }
 
+  /** The latest flushes, oldest first, or null if none is recorded. */
+  get flushes(): readonly Flush[] | null {
+    return this.#parts.state.flushes.value;
+  }
+
   get scriptCount(): number {
     return scriptCount(this.#parts.state);
   }
@@ -487,6 +493,7 @@ export class RedisExecutor {
       if (slot.record !== old) txn.replace(slot.key, old, slot.record);
     }
     const hasWaivers = db !== null && supports(db.context.release, 'quotaWaivers');
+    const { baseVersion } = txn;
     const result = txn.commit(success, hasWaivers ? db.quota.rule : 'enforced');
     if (state.movedIds.size > 0) state.movedIds.clear();
     if (db === null || result.status !== 'ok') return result;
@@ -496,7 +503,7 @@ export class RedisExecutor {
     if (db.changedRows !== null) for (const [name, text] of db.changedRows) state.setRow(name, text);
     if (db.changedCatalog !== null) state.libraries.replace(db.changedCatalog);
     if (db.cursors !== null) state.cursors.keep(db.cursors.fields);
-    for (const action of db.afterCommit) action();
+    for (const action of db.afterCommit) action(baseVersion);
     return result;
   }
 

@@ -5,7 +5,8 @@ import type { KeySpace } from '../keys/key-space.ts';
 import { FLUSHED_SINGLY_MAX, type Database } from './database.ts';
 import { COST } from './work.ts';
 
-export function flushAll(db: Database): void {
+/** Returns the number of deleted keys. */
+export function flushAll(db: Database): number {
   const { state } = db.context;
   const hasFurther = db.databases > DEFAULT_DATABASES;
   const stored = state.databasesToVisit(db.databases);
@@ -15,7 +16,8 @@ export function flushAll(db: Database): void {
   // Many small databases can have more keys than one request is allowed to delete.
   const isLarge =
     hasFurther && stored.reduce((sum, index) => sum + (state.keyCount(index) ?? 0), 0) > FLUSHED_SINGLY_MAX;
-  for (const index of indexes) db.within(index, () => db.flush(isLarge ? 0 : FLUSHED_SINGLY_MAX));
+  const flush = (): number => db.flush(isLarge ? 0 : FLUSHED_SINGLY_MAX);
+  return indexes.reduce((keys, index) => keys + db.within(index, flush), 0);
 }
 
 /** Adds the databases that only the request itself has written to. */

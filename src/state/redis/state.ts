@@ -2,6 +2,7 @@
  * What the state machine keeps for Redis besides the keys. Nothing is kept, counted or hashed until the first Redis request or key
  * reaches the log, so a cluster that does not use the port pays almost nothing.
  */
+import type { Flush } from '../../api/redis/flushes.ts';
 import { bytesOf, textOf } from '../../base/byte-strings.ts';
 import type { SavedState, StateKey, StateStorage } from '../../replication/store/store.ts';
 import type { KeyRange } from '../../api/access-change.ts';
@@ -70,6 +71,7 @@ export class RedisState implements DatabaseObserver {
   #epochMs = 0;
   #removalDueMs = 0;
   readonly #reserved: MetadataEntry<number>;
+  readonly flushes: MetadataEntry<readonly Flush[]>;
   /** The default databases, and the further ones that have records. Empty until `turnOn`. */
   readonly #databases = new Map<number, DatabaseCounters>();
   /** The version at which a key was last created, by the key's hash. WATCH needs it for a key that came and went. */
@@ -93,6 +95,7 @@ export class RedisState implements DatabaseObserver {
     this.#storage = storage;
     this.#hash = hash;
     this.#reserved = new MetadataEntry(storage, hash, 'reservedDatabases');
+    this.flushes = new MetadataEntry(storage, hash, 'redisFlushes');
     this.pages = new PageStore(storage, hash, options);
     this.libraries = new Libraries(storage, hash);
     this.pubsub = new PubSub(storage, hash);
@@ -253,6 +256,7 @@ export class RedisState implements DatabaseObserver {
   load(): void {
     this.scripts.clear();
     this.#reserved.load();
+    this.flushes.load();
     this.libraries.load();
     this.pubsub.load();
     this.cursors.load();

@@ -4,15 +4,19 @@
  */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { commandIn } from '../../support/command.ts';
 import { restorable } from '../../support/continuous-backup.ts';
 import { plantBug, POISON, supervise, untilStopped } from '../../support/faults/fatal-requests.ts';
+import { platforms } from '../../support/platforms.ts';
+import { freePorts } from '../../support/ports.ts';
 import { blocksOf, readDocument } from '../../support/printed-session.ts';
 import { executableOf, until } from '../../support/processes.ts';
+import { withoutBullMq } from '../../support/queue-application.ts';
 import { root } from '../../support/root.ts';
 import { asAdmin, SecureCluster } from '../../support/secure-cluster.ts';
 
@@ -26,6 +30,7 @@ interface Stage {
 interface Scenario {
   /** Selects the primary-backup engine. */
   readonly monitors?: number;
+  readonly usesBullMq?: true;
   readonly play: (stage: Stage) => Promise<void>;
 }
 
@@ -45,22 +50,32 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     },
   },
   'A database was flushed': {
+    usesBullMq: true,
     async play({ cluster, runBlock }) {
       const stored = await backUpContinuously(cluster);
-      const jobs = () => run(cluster, 'kvraft redis LRANGE bull:mail:wait 0 -1');
-      await run(cluster, 'kvraft redis RPUSH bull:mail:wait old');
-      const examples = { ...IN_DIRECTORY, 4711: String((await cluster.servers.converged()).version) };
-      await run(cluster, 'kvraft redis FLUSHALL');
-      await runBlock(examples);
-      assert.match(await jobs(), /old/);
-      await run(cluster, 'kvraft redis FLUSHALL');
+      const redis = (command: string) => run(cluster, `kvraft redis ${command}`);
+      await using mail = new MailApplication(cluster);
+      await redis('MSET sess:a old sess:b old');
+      await mail.add('old');
+      const { version } = await cluster.servers.converged();
+      await redis('FLUSHALL');
+      assert.match(await runBlock(), /FLUSHALL by ada[^]*would create/);
+      await runBlock();
+
+      await redis('FLUSHALL');
+      await redis('SET sess:b new');
+      await mail.add('new');
+      await mail.work('new');
       await stored();
-      assert.match(await runBlock(examples), new RegExp(` ${examples[4711]} +ada +FLUSHALL`));
-      assert.match(await jobs(), /old/);
-      await run(cluster, 'kvraft redis LSET bull:mail:wait 0 new');
-      await runBlock(examples);
-      assert.match(await jobs(), /new/);
-      assert.match(await run(cluster, 'kvraft get redis/9/bull:mail:wait'), /old/);
+      await run(cluster, 'kvraft compact --yes');
+      assert.match(await runBlock(), /from the cluster's backup/);
+      assert.match(await redis('MGET sess:a sess:b'), /old[^]*new/);
+      await Promise.all([runBlock(), mail.add('during')]);
+      await run(cluster, 'node requeue.mjs');
+      await mail.work('during', 'new', 'old');
+
+      assert.match(await runBlock({ 4711: String(version) }), new RegExp(` ${version} +ada +FLUSHALL`));
+      assert.match(await redis('--db 8 HGET bull:mail:1 name'), /old/);
     },
   },
   'A server is lost': {
@@ -153,6 +168,64 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   },
 };
 
+interface BullMq {
+  readonly Queue: new (
+    name: string,
+    options: object,
+  ) => { add(name: string, data: object, options: object): Promise<unknown>; close(): Promise<void> };
+  readonly Worker: new (
+    name: string,
+    run: (job: { name: string }) => Promise<unknown>,
+    options: object,
+  ) => { close(): Promise<void> };
+}
+
+/** A queue whose jobs mostly have generated IDs. It also saves the manual's script, with what that imports. */
+class MailApplication {
+  static readonly #KINDS = [{}, {}, { priority: 1 }, { delay: 100 }];
+  readonly #library = createRequire(join(platforms, 'package.json'))('bullmq') as BullMq;
+  readonly #options: object;
+  readonly #queue: InstanceType<BullMq['Queue']>;
+  readonly #processed: string[] = [];
+  #worker: InstanceType<BullMq['Worker']> | undefined;
+
+  constructor({ servers, ca }: SecureCluster) {
+    const { RedisPort: port } = servers.address(0) as { RedisPort?: number };
+    const login = { username: asAdmin.KVRAFT_USER, password: asAdmin.KVRAFT_PASSWORD };
+    const connection = { host: '127.0.0.1', port, tls: { ca: readFileSync(ca, 'utf8') }, ...login };
+    this.#options = { connection };
+    this.#queue = new this.#library.Queue('mail', this.#options);
+    symlinkSync(join(platforms, 'node_modules'), join(servers.folder, 'node_modules'));
+    writeFileSync(
+      join(servers.folder, 'connection.mjs'),
+      `export const connection = ${JSON.stringify(connection)};`,
+    );
+    writeFileSync(join(servers.folder, 'requeue.mjs'), blocksOf(manual, 'js')[0] ?? '');
+  }
+
+  /** Adds a job of each kind, and one with an ID of its own. */
+  async add(name: string): Promise<void> {
+    for (const options of [...MailApplication.#KINDS, { jobId: name }])
+      await this.#queue.add(name, {}, options);
+  }
+
+  /** Leaves a worker running, and waits until it has run each job with these names exactly once. */
+  async work(...names: string[]): Promise<void> {
+    this.#worker ??= new this.#library.Worker(
+      'mail',
+      async ({ name }) => this.#processed.push(name),
+      this.#options,
+    );
+    const expected = names.flatMap((name) => Array<string>(MailApplication.#KINDS.length + 1).fill(name));
+    await until('the jobs have run', async () => this.#processed.length >= expected.length);
+    assert.deepEqual(this.#processed.toSorted(), expected);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([this.#worker?.close(), this.#queue.close()]);
+  }
+}
+
 async function createTokens(cluster: SecureCluster): Promise<{ admin: string; guest: string }> {
   await using db = await cluster.connect(0);
   await db.access.setUser('guest', { roles: [] });
@@ -162,7 +235,7 @@ async function createTokens(cluster: SecureCluster): Promise<{ admin: string; gu
   };
 }
 
-const IN_DIRECTORY = { 's3://bucket/kvraft/': 'archive' };
+const IN_DIRECTORY = { 'ssh://10.0.0.20/var/lib/kvraft-backups/': 'archive' };
 
 /** Starts a backup as a user with only the backup permission. Returns a function that waits until it has caught up. */
 async function backUpContinuously(cluster: SecureCluster): Promise<() => Promise<unknown>> {
@@ -215,9 +288,13 @@ test('every section with commands has a scenario', () => {
   assert.doesNotMatch(manual, /^ +```/m, 'an indented block would not be run');
 });
 
-for (const [heading, { monitors, play }] of Object.entries(scenarios)) {
-  test(heading, { skip: process.platform !== 'linux' && 'needs script from util-linux' }, async () => {
-    await using cluster = await SecureCluster.create(monitors);
+for (const [heading, { monitors, usesBullMq, play }] of Object.entries(scenarios)) {
+  const skip =
+    (process.platform !== 'linux' && 'needs script from util-linux') ||
+    (usesBullMq === true && withoutBullMq);
+  test(heading, { skip }, async () => {
+    const ports = usesBullMq && (await freePorts(3));
+    await using cluster = await SecureCluster.create(monitors, ports && ((id) => ({ RedisPort: ports[id] })));
     installCommand(join(cluster.servers.folder, 'bin'));
     await cluster.start();
     await run(cluster, 'kvraft put users/ada Ada');

@@ -227,7 +227,7 @@ const FINALE: Readonly<Record<string, Procedure>> = {
           .code,
         0,
       );
-    await cluster.site.run(procedure(/kvraft restore/, { 's3://bucket/kvraft/': cluster.backups }));
+    await cluster.site.run(procedure(/kvraft restore --timeout/));
     await resume(cluster);
   },
   async 'all machines are lost'(cluster) {
@@ -241,7 +241,7 @@ const FINALE: Readonly<Record<string, Procedure>> = {
     await site.run(
       procedure(/--restore/, Object.fromEntries(IDS.map((id) => [`10.0.0.3${id}`, hosts.get(id) ?? '']))),
     );
-    await site.run(procedure(/kvraft restore/, { 's3://bucket/kvraft/': cluster.backups }));
+    await site.run(procedure(/kvraft restore --timeout/));
     await site.run(installBackup());
     await resume(cluster);
   },

@@ -128,7 +128,7 @@ export const problems = {
       if ((backupLagMs ?? 0) <= BACKUP_LAG_MS_MAX) return null;
       return {
         summary: `the continuous backup is ${ageText(backupLagMs ?? 0)} behind, so newer writes cannot be restored`,
-        nextStep: `check that \`kvraft backup --continuous\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
+        nextStep: `check that \`kvraft backup --continuous\` is running, and read its log; if it has been retired, run ${command('backup discontinue')}`,
       };
     }),
   },
@@ -140,7 +140,7 @@ export const problems = {
       if (schedule == null || nowMs <= backupDueAt(schedule)) return null;
       return {
         summary: `the last scheduled backup is ${ageText(nowMs - schedule.takenAtMs)} old, but their interval is ${ageText(schedule.everyMs)}`,
-        nextStep: `check that \`kvraft backup --every\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
+        nextStep: `check that \`kvraft backup --every\` is running, and read its log; if it has been retired, run ${command('backup discontinue')}`,
       };
     }),
   },
@@ -155,12 +155,12 @@ export const problems = {
         return {
           summary: `the backup failed its verification ${ageText(nowMs - triedAtMs)} ago: ${failure}`,
           nextStep:
-            'correct that cause, and check with `kvraft backup --verify`; if the backup itself is damaged, take one to another location now',
+            'correct that cause, and check with `kvraft backup verify`; if the backup itself is damaged, take one to another location now',
         };
       if (nowMs - triedAtMs <= everyMs + Math.max(everyMs, VERIFICATION_DELAY_MS_MIN)) return null;
       return {
         summary: `the backup was last verified ${ageText(nowMs - triedAtMs)} ago, but the interval is ${ageText(everyMs)}`,
-        nextStep: `check that \`kvraft backup --verify-every\` is running, and read its log; if it has been retired, run ${command('backup --discontinue')}`,
+        nextStep: `check that \`kvraft backup --verify-every\` is running, and read its log; if it has been retired, run ${command('backup discontinue')}`,
       };
     }),
   },

@@ -1,4 +1,5 @@
 /** Redis clients and commands, and live imports. */
+import type { Flush } from '../../../api/redis/flushes.ts';
 import { databasePrefix } from '../../../api/redis/request.ts';
 import { MS_PER_S } from '../../metrics/prometheus-text.ts';
 import { listed, perCluster } from '../facts.ts';
@@ -9,6 +10,8 @@ export interface RedisFields {
   readonly importedDatabases?: readonly number[];
   /** The number of Redis databases. Absent before version 0.6.0. */
   readonly redisDatabases?: number;
+  /** The latest flushes, oldest first. Absent if none is recorded, and for users who are not administrators. */
+  readonly redisFlushes?: readonly Flush[];
 }
 
 export const fields: Fields<RedisFields> = {
@@ -18,6 +21,7 @@ export const fields: Fields<RedisFields> = {
       databases.filter((index) => permissions.mayReadSome(databasePrefix(index))),
   },
   redisDatabases: { read: ({ machine }) => machine.settings.redisDatabases, othersSee: all },
+  redisFlushes: { read: ({ machine }) => machine.redis.flushes ?? undefined },
 };
 
 export const metrics: Metrics = (to, { service, machine }) => {

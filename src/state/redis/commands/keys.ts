@@ -1,4 +1,5 @@
 /** Commands for keys of any type, for whole databases, and the few without keys that blocks and scripts may call. */
+import { withFlush } from '../../../api/redis/flushes.ts';
 import { supports } from '../../../common/releases.ts';
 import {
   arityError,
@@ -71,10 +72,10 @@ export const keyCommands: readonly Command[] = [
   ),
   read('dbsize', 1, 'fast database', NO_KEYS, dbsize),
   write('flushdb', -1, 'slow database @dangerous', 'waived', NO_KEYS, (db, args) =>
-    flush(db, args, flushSelected),
+    flush(db, args, db.index),
   ),
   write('flushall', -1, 'slow database all_databases @dangerous', 'waived', NO_KEYS, (db, args) =>
-    flush(db, args, flushAll),
+    flush(db, args, null),
   ),
   read('select', 2, 'fast selects', NO_KEYS, select),
   read('ping', -1, 'fast', NO_KEYS, ping),
@@ -282,16 +283,19 @@ function scan(db: Database, args: Args): Reply {
   return [cursors !== null && db.isInScript ? cursors.issue(args[1], next, db.index) : next, keys];
 }
 
-function flush(db: Database, args: Args, run: (db: Database) => void): Reply {
+/** Flushes the selected database, or with null, all of them. */
+function flush(db: Database, args: Args, database: number | null): Reply {
   if (args.length > 2) syntaxError();
   if (args.length === 2) choice(args[1], 'sync', 'async');
-  run(db);
+  if (database !== null) db.requireAll('write');
+  const keys = database === null ? flushAll(db) : db.flush();
+  const { state, release, stampMs, epochMs, user } = db.context;
+  if (keys > 0 && supports(release, 'flushRecords'))
+    db.afterCommit.push((versionBefore) => {
+      const record = { versionBefore, timeMs: Math.floor(stampMs + epochMs), database, keys, user };
+      state.flushes.value = withFlush(state.flushes.value ?? [], record);
+    });
   return OK;
-}
-
-function flushSelected(db: Database): void {
-  db.requireAll('write');
-  db.flush();
 }
 
 function ping(_db: Database, args: Args): Reply {

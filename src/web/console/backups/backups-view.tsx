@@ -42,7 +42,7 @@ export function BackupsView() {
         <Command text="kvraft backup --continuous /var/backups/kvraft" />
         <p class="quiet">
           The cluster records when a backup completes, but cannot check that its file still exists. Test a
-          file with <code>kvraft backup --verify</code>.
+          file with <code>kvraft backup verify</code>.
         </p>
       </div>
     </div>

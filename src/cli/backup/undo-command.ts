@@ -1,15 +1,19 @@
 import { Option, type Command } from 'commander';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import { planMerge } from '../../backup/restore/merge.ts';
 import { counted } from '../../base/counted.ts';
 import { lineText } from '../../base/escape.ts';
 import type { Client, Moment } from '../../client/index.ts';
 import { invalid, KvraftError } from '../../common/errors.ts';
 import { printNotice, reportError } from '../program/errors.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
-import { atOption, jsonOption, parseLastingTtl } from './arguments.ts';
-import { runOnKeys, type CommandKeys } from './command-keys.ts';
-import { databaseOption } from './key-naming.ts';
-import { jsonBytes, writeVersion } from './output.ts';
-import { RESTORE_HINT, versionAt, versionBeforeDeletion } from './past.ts';
+import { atOption, jsonOption, parseLastingTtl } from '../keys/arguments.ts';
+import { runOnKeys, type CommandKeys } from '../keys/command-keys.ts';
+import { warningOfEvictions } from '../keys/evictions.ts';
+import { databaseOption } from '../keys/key-naming.ts';
+import { jsonBytes, writeVersion } from '../keys/output.ts';
+import { partsWithHistory, PastKeys } from '../keys/past-keys.ts';
+import { RESTORE_HINT, versionAt, versionBeforeDeletion } from '../keys/past.ts';
 import type { ClientSession } from '../connection/session.ts';
 import {
   nameOf,
@@ -17,19 +21,20 @@ import {
   revert,
   undoPrefix,
   type PastValue,
+  type PrefixUndo,
   type Reversal,
   type Undo,
   type Undone,
   type UndoRules,
-} from './undo.ts';
+} from '../keys/undo.ts';
+import { adviceOf } from './conflict-advice.ts';
+import { allowMixingOption, fromClusterOption, identityOption, intoDatabaseOption } from './options.ts';
+import type { FlushOptions } from './undo-flush.ts';
 
 const PROGRESS_MS = 10_000;
 
-interface UndoOptions extends UndoRules {
-  readonly prefix?: string;
-  readonly to?: Moment;
-  readonly dryRun?: true;
-  readonly json?: true;
+interface UndoOptions extends UndoRules, FlushOptions {
+  readonly flush?: true;
 }
 
 type Run = UndoOptions & { readonly signal: AbortSignal; readonly keys: CommandKeys };
@@ -38,10 +43,17 @@ type PrefixRun = Run & { readonly prefix: string; readonly to: Moment };
 export function registerUndo(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('undo'))
-    .summary('revert a change')
-    .description('revert the last change to a key with a new write; fails if the key is changed concurrently')
+    .summary('revert a change, or undo a flush')
+    .description(
+      'revert a key or a prefix with new writes, or bring back the keys of a flushed Redis database',
+    )
     .argument('[key]')
-    .option('--prefix <prefix>', 'revert all keys with this prefix; requires --to')
+    .addOption(
+      new Option('--flush', 'bring back what the last FLUSHDB or FLUSHALL has deleted').conflicts(
+        'expiredTtl',
+      ),
+    )
+    .option('--prefix <prefix>', 'revert all keys with this prefix; requires --to or --flush')
     .addOption(atOption('--to'))
     .option('--keep-newer', 'only bring back missing keys, and leave existing ones as they are')
     .addOption(
@@ -50,19 +62,58 @@ export function registerUndo(program: Command, session: ClientSession): void {
         'also bring back keys that would have expired, with this TTL or "never"',
       ).argParser((text) => parseLastingTtl(text) ?? Infinity),
     )
+    .addOption(allowMixingOption())
+    .addOption(intoDatabaseOption('with --flush and --db: bring the keys back into this database'))
+    .option(
+      '--backup [location]',
+      "with --flush: read this continuous backup, or the cluster's own, instead of the history",
+    )
+    .addOption(identityOption())
+    .addOption(fromClusterOption())
     .option('--dry-run', 'list what would change, and change nothing')
     .addOption(databaseOption())
     .addOption(jsonOption())
-    .action((key: string | undefined, options: UndoOptions, command: Command) =>
-      runOnKeys(session, command, async (client, signal, keys) => {
-        const { prefix, to } = options;
-        if (key !== undefined && prefix === undefined)
-          return runOnKey(session, client, keys.key(key), { ...options, signal, keys });
-        if (key !== undefined || prefix === undefined || to === undefined)
-          throw invalid('specify either a key, or both --prefix and --to');
-        return runOnPrefix(session, client, { ...options, prefix: keys.prefix(prefix), to, signal, keys });
-      }),
-    );
+    .addHelpText(
+      'after',
+      '\nTo see what an undo of the last flush of database 0 would do:' +
+        '\n  kvraft undo --flush --db 0 --dry-run' +
+        '\n\nTo bring back its queues next to their successors, and to merge its sessions:' +
+        '\n  kvraft undo --flush --db 0 --prefix bull: --into-db 9' +
+        '\n  kvraft undo --flush --db 0 --prefix sess: --keep-newer',
+    )
+    .action((key: string | undefined, options: UndoOptions, command: Command) => {
+      checkOptions(key, options);
+      return runOnKeys(session, command, (client, signal, keys) => {
+        const undo = async (): Promise<number | void> => {
+          const { flush, prefix = '', to } = options;
+          if (flush) return (await import('./undo-flush.ts')).undoFlush(session, client, options, signal);
+          if (key !== undefined)
+            return runOnKey(session, client, keys.key(key), { ...options, signal, keys });
+          return runOnPrefix(session, client, {
+            ...options,
+            prefix: keys.prefix(prefix),
+            to: to as Moment,
+            signal,
+            keys,
+          });
+        };
+        return options.dryRun ? undo() : warningOfEvictions(client, undo);
+      });
+    });
+}
+
+function checkOptions(
+  key: string | undefined,
+  { flush, prefix, to, db, intoDb, backup, fromCluster }: UndoOptions,
+): void {
+  if (flush && key !== undefined) throw invalid('--flush takes no key: select keys with --db and --prefix');
+  if (flush && db === undefined && (prefix ?? intoDb) !== undefined)
+    throw invalid('with --flush, --prefix and --into-db require --db');
+  if (flush) return;
+  if ((intoDb ?? backup ?? fromCluster) !== undefined)
+    throw invalid('--into-db, --backup and --from-cluster require --flush');
+  if (key === undefined ? prefix === undefined || to === undefined : prefix !== undefined)
+    throw invalid('specify either a key, --flush, or both --prefix and --to');
 }
 
 const lineOf = ({ action, key }: Reversal, { json, keys }: Run): string =>
@@ -148,7 +199,11 @@ async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRu
     const time = to instanceof Date ? to.toISOString() : `${to.ago / 1_000} seconds ago`;
     printNotice(`using version ${undo.at}, as of ${time}`, run);
   }
-  const undone = await undoWithProgress(session, client, undo);
+  const checkedAt = run.keepNewer ? await checkQueues(client, undo) : undefined;
+  const undone = await undoWithProgress(session, client, {
+    ...undo,
+    ...(checkedAt !== undefined && { checkedAt }),
+  });
   for (const skipped of undone.skipped)
     printNotice(
       `skipped the prefix ${nameOf(run.keys.nameOf(skipped))}, whose history a quota turns off`,
@@ -161,10 +216,27 @@ async function runOnPrefix(session: ClientSession, client: Client, run: PrefixRu
     throw new KvraftError('WRONG_TYPE', `${count} of the keys cannot be reverted: ${UNAVAILABLE_HINT}`);
 }
 
+/** Refuses to bring back a part of a queue. Returns the version that it has checked, or undefined if no key is a Redis key. */
+async function checkQueues(client: Client, undo: PrefixRun & Undo): Promise<number | undefined> {
+  const { prefix, at, signal, allowMixing, keys } = undo;
+  if (!prefix.startsWith(REDIS_PREFIX) && !REDIS_PREFIX.startsWith(prefix)) return undefined;
+  const checkedAt = await versionAt(client, prefix, undefined, signal);
+  const { parts } = await partsWithHistory(client, prefix, signal);
+  const warn = (warning: string): void => printNotice(`warning: ${keys.inMessage(warning)}`, undo);
+  const advise = adviceOf(client, signal, {
+    intoOther: (database, other) => `run kvraft undo --flush --to ${at} --db ${database} --into-db ${other}`,
+  });
+  const check = { client, signal, warn, advise, allowMixing, existing: 'keep' } as const;
+  const { conflict } = await planMerge(check, new PastKeys(client, { prefix, parts, at, signal }));
+  if (conflict !== null && !undo.dryRun) throw new KvraftError('EXISTS', conflict);
+  if (conflict !== null) warn(`without --dry-run, this would be refused: ${conflict}`);
+  return checkedAt;
+}
+
 async function undoWithProgress(
   session: ClientSession,
   client: Client,
-  undo: PrefixRun & Undo,
+  undo: PrefixRun & PrefixUndo,
 ): Promise<Undone> {
   const inFlight = new Set<Uint8Array>();
   let done = 0;

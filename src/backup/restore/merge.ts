@@ -1,0 +1,114 @@
+/** Brings keys of an earlier state back into a cluster that has other keys. That state is in a backup or in the history. */
+import { counted } from '../../base/counted.ts';
+import type { Client } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
+import type { Progress } from '../../common/reporter.ts';
+import { compare, writeKeys, type Comparison, type Existing } from './prefix-keys.ts';
+import { isQueueType, type QueueCheck } from './queue-check.ts';
+import type { KeySource, SavedKey } from './saved-keys.ts';
+
+/** Newer values that keep a merge from starting: of a queue with this prefix, or with a null `queue`, of any key. */
+export interface Conflict {
+  readonly key: Buffer;
+  readonly queue: Buffer | null;
+}
+
+export interface MergeRules {
+  /** Without it, any key that has a different value is a conflict. */
+  readonly existing?: Existing | undefined;
+  /** Accepts that earlier and newer keys of a queue are mixed. */
+  readonly allowMixing?: true | undefined;
+  /** Returns what the user can do about a conflict, in the options of the command. */
+  readonly advise: (conflict: Conflict) => Promise<string>;
+}
+
+interface MergeCheck extends MergeRules {
+  readonly client: Client;
+  readonly signal: AbortSignal;
+  readonly warn: (warning: string) => void;
+}
+
+export interface Merge extends MergeCheck {
+  readonly progress: Progress;
+  /** False if the keys get other names, which no client is using. */
+  readonly isInPlace: boolean;
+  readonly open: () => Promise<KeySource>;
+}
+
+export interface MergePlan {
+  readonly found: Comparison;
+  /** Why nothing can be written, with advice, or null. */
+  readonly conflict: string | null;
+  /** The number of keys to write. */
+  readonly total: number;
+}
+
+const quoted = (key: Buffer): string => JSON.stringify(String(key));
+
+/** Compares every selected key, and writes nothing. */
+export async function planMerge(merge: MergeCheck, keys: KeySource): Promise<MergePlan> {
+  const { client, signal, existing, allowMixing, advise, warn } = merge;
+  const found = await compare(client, keys, signal);
+  const { missing, same, changed, check } = found;
+  const [key] = changed.examples;
+  const refused = async (facts: string, conflict: Conflict): Promise<MergePlan> => ({
+    ...{ found, total: 0 },
+    conflict: `${facts}: nothing was restored; ${await advise(conflict)}`,
+  });
+  if (existing === 'replace') return { found, conflict: null, total: missing.count + changed.count };
+  const mixed = allowMixing ? null : check.mixed;
+  if (mixed !== null)
+    return refused(
+      `the prefix ${quoted(mixed.prefix)} looks like that of a job queue, and has newer keys, such as ${quoted(mixed.key)}; mixing them with the earlier keys would strand jobs`,
+      { key: mixed.key, queue: mixed.prefix },
+    );
+  if (key !== undefined && existing === undefined)
+    return refused(
+      `of the earlier keys, ${missing.count} are missing, ${same.count} are unchanged and ${changed.count} now have a different value, such as ${quoted(key)}`,
+      { key: check.changedQueue ?? key, queue: null },
+    );
+  if (check.changedQueue !== null)
+    warn(
+      `keeping the newer elements of ${counted(check.queues.changed, 'collection')}, such as ${quoted(check.changedQueue)}; if that is a queue, its earlier jobs come back only with --into-db`,
+    );
+  return { found, conflict: null, total: missing.count };
+}
+
+/** Returns the number of keys written. Throws `EXISTS` for a conflict, also for one that another client causes meanwhile. */
+export async function runMerge(merge: Merge, { found, conflict, total }: MergePlan): Promise<number> {
+  const { client, signal, progress, existing = 'keep' } = merge;
+  if (conflict !== null) throw new KvraftError('EXISTS', conflict);
+  if (total === 0) return 0;
+  let restored = 0;
+  const onWritten = (keys: number): void => progress.update((restored += keys), total);
+  const pass = async (writes: (key: SavedKey) => boolean): Promise<QueueCheck> => {
+    try {
+      return await writeKeys(client, await merge.open(), { existing, signal, writes, onWritten });
+    } catch (error) {
+      throw partialRestoreError(error, restored, total);
+    }
+  };
+  const stopAt = async (key: Buffer, queue: Buffer | null): Promise<void> => {
+    if (merge.allowMixing) return;
+    const message = `another client wrote ${quoted(key)} meanwhile, so earlier jobs of that queue have not come back; ${await merge.advise({ key, queue: queue ?? key })}`;
+    throw new KvraftError('EXISTS', message, { outcome: 'unknown' });
+  };
+  if (!merge.isInPlace || existing === 'replace' || found.check.queues.missing === 0) await pass(() => true);
+  else {
+    // A running worker must not find the ID of a job before the job itself.
+    const { mixed } = await pass(({ collection }) => !isQueueType(collection?.type));
+    if (mixed !== null) await stopAt(mixed.key, mixed.prefix);
+    const { queues, changedQueue } = await pass(({ collection }) => isQueueType(collection?.type));
+    if (changedQueue !== null && queues.changed > found.check.queues.changed)
+      await stopAt(changedQueue, null);
+  }
+  return restored;
+}
+
+function partialRestoreError(error: unknown, written: number, total: number): unknown {
+  if (!(error instanceof KvraftError)) return error;
+  const message =
+    `${error.message}; at least ${written} of ${counted(total, 'key')} were restored: ` +
+    'run the same command again to restore the rest';
+  return new KvraftError(error.code, message, { outcome: 'unknown', cause: error });
+}

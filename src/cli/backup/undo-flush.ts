@@ -1,0 +1,143 @@
+/** `kvraft undo --flush`: a restore whose source is the history, or else the cluster's backup. */
+import type { Flush } from '../../api/redis/flushes.ts';
+import { REDIS_PREFIX } from '../../api/redis/request.ts';
+import { timeText } from '../../backup/archive/timelines.ts';
+import { backupFactsOf } from '../../backup/cluster-notes.ts';
+import { planMerge, runMerge, type MergeRules } from '../../backup/restore/merge.ts';
+import { restoreBackup, type RestoreRequest, type RestoreResult } from '../../backup/restore/restore.ts';
+import { counted } from '../../base/counted.ts';
+import { requireDatabase } from '../../client/databases.ts';
+import type { Client, Moment } from '../../client/index.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import type { ClusterOptions } from '../connection/contexts.ts';
+import type { ClientSession } from '../connection/session.ts';
+import { KeyNaming, type DatabaseOptions } from '../keys/key-naming.ts';
+import { partsWithHistory, PastKeys } from '../keys/past-keys.ts';
+import { versionAt, versionBeforeDeletion } from '../keys/past.ts';
+import { nameOf } from '../keys/undo.ts';
+import { adviceOf } from './conflict-advice.ts';
+import { pointOf } from './options.ts';
+import { findOwnBackup } from './own-backup.ts';
+import { withStoredPrefixes } from './restore-command.ts';
+import { printResult, reporterFor } from './restore-report.ts';
+
+const EARLIER_SHOWN_MAX = 3;
+
+export interface FlushOptions
+  extends
+    DatabaseOptions,
+    ClusterOptions,
+    Pick<RestoreRequest, 'prefix' | 'dryRun' | 'allowMixing' | 'identity' | 'fromCluster'> {
+  readonly to?: Moment;
+  readonly intoDb?: number;
+  readonly keepNewer?: true;
+  /** Reads this backup instead of the history, or with true, the cluster's own. */
+  readonly backup?: string | true;
+  readonly json?: true;
+}
+
+interface Request extends RestoreRequest, Pick<MergeRules, 'advise'> {
+  readonly prefix: string;
+  readonly reporter: Reporter;
+  readonly signal: AbortSignal;
+}
+
+export async function undoFlush(
+  session: ClientSession,
+  client: Client,
+  options: FlushOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const { json, intoDb } = options;
+  if (intoDb !== undefined) await requireDatabase(client, intoDb, { signal });
+  const flush = options.to === undefined ? await findFlush(client, options, signal) : null;
+  const to = options.to ?? (flush as Flush).versionBefore;
+  const db = options.db ?? flush?.database ?? undefined;
+  const { to: _, ...others } = options;
+  const stored = withStoredPrefixes({ ...others, ...(db !== undefined && { db }) });
+  const naming = new KeyNaming(intoDb ?? db);
+  const reporter = reporterFor(naming, { json, quiet: json });
+  const advise = adviceOf(client, signal, {
+    choices: intoDb === undefined ? 'to keep the newer values, add --keep-newer' : 'choose another --into-db',
+    intoOther: (database, other) => `use --db ${options.db ?? database} --into-db ${other}`,
+  });
+  const request = {
+    ...{ prefix: REDIS_PREFIX, ...stored, reporter, signal, advise },
+    ...(options.keepNewer && ({ existing: 'keep' } as const)),
+  };
+  const fromBackup = async (location: string): Promise<RestoreResult> =>
+    restoreBackup(client, location, { ...request, to: pointOf(to) });
+  const restore = async (): Promise<RestoreResult> => {
+    const { backup } = options;
+    if (backup !== undefined)
+      return fromBackup(backup === true ? await findOwnBackup(client, options, signal) : backup);
+    try {
+      return { ...(await fromHistory(client, to, request)), takenAt: flush && timeText(flush.timeMs) };
+    } catch (error) {
+      // The history can also end while it is being read. The backup then continues where it has stopped.
+      if (!(error instanceof KvraftError && ['COMPACTED', 'WRONG_TYPE'].includes(error.code))) throw error;
+      const location = await findOwnBackup(client, options, signal).catch((cause: unknown) => {
+        const message = `the history no longer has these keys, and ${messageOf(cause)}, with --backup`;
+        throw new KvraftError('COMPACTED', message, { outcome: error.outcome, cause });
+      });
+      reporter.info("the history no longer has these keys, so they come from the cluster's backup");
+      return fromBackup(location);
+    }
+  };
+  const result = await restore().catch((error: unknown) => {
+    throw naming.inError(error);
+  });
+  await printResult(session, result, { ...request, decidedBy: '--keep-newer or --into-db' }, naming);
+}
+
+/** The latest flush of the selected database, or of any. It also names the earlier ones. */
+async function findFlush(client: Client, { db, json }: FlushOptions, signal: AbortSignal): Promise<Flush> {
+  // This read makes the connected server catch up, before it reports its own state.
+  await versionAt(client, new KeyNaming(db).base || REDIS_PREFIX, undefined, signal);
+  const { redisFlushes = [] } = await backupFactsOf(client, signal);
+  const [latest, ...earlier] = redisFlushes
+    .filter(({ database }) => db === undefined || database === null || database === db)
+    .reverse();
+  if (latest === undefined)
+    throw new KvraftError(
+      'NOT_FOUND',
+      `no flush${db === undefined ? '' : ` of database ${db}`} is known: from cluster version 6, administrators see the latest ones; otherwise, find the version before it with kvraft history or kvraft backup deletions, and add --to`,
+    );
+  const reporter = reporterFor(new KeyNaming(), { json });
+  reporter.notice(`found ${flushText(latest)}`);
+  for (const flush of earlier.slice(0, EARLIER_SHOWN_MAX))
+    reporter.notice(`before it: ${flushText(flush)}; to undo that one, use ${selectorOf(flush, db)}`);
+  return latest;
+}
+
+const flushText = ({ database, keys, user, timeMs, versionBefore }: Flush): string =>
+  `${database === null ? 'FLUSHALL' : `FLUSHDB of database ${database}`}${user === '' ? '' : ` by ${user}`} at ${timeText(timeMs)}, ` +
+  `which deleted ${counted(keys, 'key')} after version ${versionBefore}`;
+
+const selectorOf = ({ database, versionBefore }: Flush, db: number | undefined): string =>
+  `${db === undefined && database !== null ? `--db ${database} ` : ''}--to ${versionBefore}`;
+
+async function fromHistory(client: Client, to: Moment, request: Request) {
+  const { prefix, into, reporter, signal } = request;
+  const at = await versionBeforeDeletion(client, prefix, to, signal);
+  const { parts, skipped } = await partsWithHistory(client, prefix, signal);
+  reporter.info(`${request.dryRun ? 'reading' : 'restoring'} the history as of version ${at}`);
+  const warn = (warning: string): void => reporter.notice(`warning: ${warning}`);
+  for (const each of skipped)
+    warn(`skipping the prefix ${nameOf(each)}, whose history a quota turns off; --backup includes it`);
+  const progress = reporter.progress('restoring', 'keys');
+  const open = async (): Promise<PastKeys> => new PastKeys(client, { prefix, into, parts, at, signal });
+  const merge = { ...request, client, progress, warn, open, isInPlace: into === undefined };
+  const plan = await planMerge(merge, await open());
+  const { found, conflict, total } = plan;
+  if (found.missing.count + found.same.count + found.changed.count + found.expired === 0)
+    throw new KvraftError('NOT_FOUND', `version ${at} has no keys with the prefix ${JSON.stringify(prefix)}`);
+  const result = { location: 'history', versionsAbove: null, found, conflict };
+  if (request.dryRun) return { ...result, kind: 'prefix-preview', restored: total } as const;
+  return {
+    ...result,
+    kind: 'prefix',
+    restored: await runMerge(merge, plan).finally(() => progress.end()),
+  } as const;
+}
