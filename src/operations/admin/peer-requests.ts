@@ -52,7 +52,7 @@ export const peerRequests: {
     if (response == null)
       throw new KvraftError('UNREACHABLE', 'the server is still starting', { retryable: true });
     if ('survey' in response) return response.survey;
-    if ('refusal' in response) throw new KvraftError(response.code ?? 'INVALID_ARGUMENT', response.refusal);
+    if ('code' in response) throw new KvraftError(response.code, response.refusal ?? '');
     throw new KvraftError(
       'UNSUPPORTED_VERSION',
       'the servers are too old to be adopted: upgrade them first (docs/upgrading.md)',

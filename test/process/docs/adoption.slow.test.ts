@@ -18,7 +18,7 @@ const boot = (site: Site, options = {}): Promise<[Machine, Machine, Machine]> =>
 
 /** Starts a command in /srv, as a unit that someone has written by hand. */
 const serve = (machine: Machine, command: string, variables = ''): Promise<string> =>
-  machine.run(`mkdir -p /srv; cat > /etc/systemd/system/old.service << END
+  machine.run(`cat > /etc/systemd/system/old.service << END
 [Service]
 WorkingDirectory=/srv
 Environment=${variables}
@@ -63,7 +63,7 @@ test('a development server stays closed to other machines', { skip }, async () =
   await using site = new Site('10.0.0.1');
   const [first] = await boot(site);
   await withLogs(site, async () => {
-    await first.run('mkdir /srv; cd /srv; setsid kvraft dev > log 2>&1 &');
+    await first.run('cd /srv; setsid kvraft dev > log 2>&1 &');
     await site.eventually('ssh 10.0.0.10 kvraft put early kept');
     await complete(site, await site.run(ADOPT));
     assert.equal(await first.run('kvraft get early --servers localhost:8000'), 'kept');
@@ -128,7 +128,7 @@ test(
       await inFirst(growth.register);
       for (const [at, machine] of others.entries()) {
         await site.run(
-          `ssh 10.0.0.10 tar -cC /srv/kvraft/cluster cluster-secret | ssh ${machine.address} 'mkdir /srv; tar -xC /srv'`,
+          `ssh 10.0.0.10 tar -cC /srv/kvraft/cluster cluster-secret | ssh ${machine.address} 'tar -xC /srv'`,
         );
         await serve(machine, growth.joinCluster.replace('server 1', `server ${at + 1}`));
       }
