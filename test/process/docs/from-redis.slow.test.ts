@@ -3,11 +3,13 @@
  * something is killed once, and repeated. The cluster then undergoes all procedures of the manual.
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Prng } from '#dist/base/prng.js';
 import { blocks } from '../../support/pages.ts';
+import { platforms } from '../../support/platforms.ts';
+import { until } from '../../support/processes.ts';
 import { withoutBullMq } from '../../support/queue-application.ts';
 import { AgingCluster, BACKUP_HOST } from '../../support/site/aging-cluster.ts';
 import { age, AUDIT_LOG, IDS, seed, type Procedure } from '../../support/site/aging.ts';
@@ -16,10 +18,12 @@ import { Site, whyNoSite } from '../../support/site/site.ts';
 
 const skip = whyNoSite() || withoutBullMq || whyNoDebianRedis();
 const PAGE = 'docs/from-redis.md';
+const RECOVERY = 'docs/recovery.md';
+const WAIT_MS = 120_000;
 const PASSWORD = 'the-old-password';
 
-const [swap = [], cluster3 = [], finish = [], replacement = []] = blocks('sh', PAGE).map((block) =>
-  block.trim().split('\n'),
+const [swap = [], cluster3 = [], finish = [], replacement = [], [preview = ''] = []] = blocks('sh', PAGE).map(
+  (block) => block.trim().split('\n'),
 );
 const [withSentinels = '', withTls = ''] = blocks('js', PAGE);
 
@@ -107,6 +111,27 @@ const JOURNEY: Readonly<Record<string, Procedure>> = {
     cluster.hosts.set(0, (await cluster.site.boot('10.0.0.13')).address);
     await cluster.site.eventually('kvraft put quorum yes');
     await follow(cluster, replacement, prng);
+    await nothingIsLost(cluster);
+  },
+  async 'undo a flush, after the application has written again'(cluster, prng) {
+    const { site } = cluster;
+    await cluster.jobsAreDone();
+    await site.run('kvraft redis FLUSHDB');
+    const before = cluster.printed('added').length;
+    await until(
+      'new jobs reuse the IDs of old ones',
+      async () => cluster.printed('added').length > before + 10,
+      WAIT_MS,
+    );
+    await assert.rejects(cluster.sessionsAreKept());
+    const { stdout, stderr } = await site.try(preview);
+    assert.match(stdout + stderr, /FLUSHDB[^]*--into-db/);
+    const undo = blocks('sh', RECOVERY).find((block) => block.includes('--into-db 9')) ?? '';
+    await follow(cluster, undo.trim().split('\n'), prng);
+    const [requeue = ''] = blocks('js', RECOVERY);
+    writeFileSync(join(site.home, 'requeue.mjs'), requeue.replace("['mail']", "['jobs']"));
+    symlinkSync(join(platforms, 'node_modules'), join(site.home, 'node_modules'));
+    await site.run('node ~/requeue.mjs', 'kvraft-cluster/clients/app');
     await nothingIsLost(cluster);
   },
   async 'enable the audit log'(cluster) {

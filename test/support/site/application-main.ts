@@ -63,6 +63,6 @@ for (let number = 0; ; number++, await sleep(200)) {
     .add(name, {}, { delay: number % 2 === 0 ? 0 : DELAY_MS })
     .then(() => console.log(`added ${name}`), report);
   await sessions
-    .set(`session:${name}`, name, 'EX', 86_400)
-    .then(() => console.log(`saved session:${name}`), report);
+    .set(`sess:${name}`, name, 'EX', 86_400)
+    .then(() => console.log(`saved sess:${name}`), report);
 }
