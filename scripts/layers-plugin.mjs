@@ -138,6 +138,7 @@ export const ORDERS = {
   ],
   operations: [
     'refused.ts',
+    'change.ts',
     'config',
     'admin',
     'serve',

@@ -6,8 +6,7 @@ import { run } from './registry/run.ts';
 export function main(argv: readonly string[]): Promise<void> {
   reexecServer();
   return run(argv, {
-    description: 'A replicated, linearizable key-value store with its own Raft.',
-    firstSteps: 'Start with kvraft dev, or with kvraft init --servers 3 and kvraft cluster.',
+    description: 'A replicated key-value store. Try kvraft dev, or set up with init --secure.',
     loadCommands,
   });
 }

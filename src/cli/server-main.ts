@@ -5,7 +5,6 @@ import { registerServer } from './serve/server-command.ts';
 export function main(argv: readonly string[]): Promise<void> {
   return run(argv, {
     description: '',
-    firstSteps: '',
     loadCommands: async (program, name) => {
       program.enablePositionalOptions();
       if (name === 'pod') (await import('./serve/pod-command.ts')).registerPod(program);

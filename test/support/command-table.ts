@@ -74,6 +74,7 @@ export const invocations: readonly Invocation[] = [
 
   client('role set', 'reader --read k', since2),
   client('role set', 'saver --backup', { since: 4 }),
+  client('role add', 'writer --write k', since2),
   client('role list', '', since2),
   client('user add', 'ada --role admin', { since: 2, input: 'first\n' }),
   client('user password', 'ada', { since: 2, input: 'second\n' }),
@@ -89,10 +90,12 @@ export const invocations: readonly Invocation[] = [
   client('auth status', '', since2),
   client('user remove', 'ada', since2),
   client('role remove', 'reader', since2),
+  client('quota add', 'k --keys 5', since2),
   client('quota set', 'k --keys 10', since2),
   client('quota list', '', since2),
   client('quota remove', 'k', since2),
   client('settings set', 'redisScriptBytesMax 512MiB', { since: 4 }),
+  client('settings get', 'redisScriptBytesMax', { since: 4 }),
   client('settings list', '', { since: 4 }),
   client('settings reset', 'redisScriptBytesMax', { since: 4 }),
 
@@ -152,6 +155,7 @@ export const invocations: readonly Invocation[] = [
 /** The commands that need a home directory, systemd or a cluster from `init --secure`. `test/process/docs/` runs them. */
 export const productionCommands = [
   ...['context add', 'context use', 'context remove', 'install', 'adopt', 'member replace', 'app add'],
+  ...['app list', 'app remove', 'cert list', 'token save'],
   ...['cert renew', 'cert rotate-ca', 'secret rotate', 'token recover'],
 ];
 
@@ -166,3 +170,22 @@ export async function allCommands(): Promise<Map<string, Command>> {
     });
   return new Map(leaves(program, ''));
 }
+
+/** Commands whose output is a log, a stream of data or a dialog, and the tools for testing. */
+const UNSTRUCTURED = [
+  ...['dev', 'cluster', 'server', 'redis-server', 'pod', 'monitor'],
+  ...['export', 'load', 'import redis', 'import etcd', 'edit', 'lock', 'shell', 'completion'],
+  ...['wal dump', 'lab', 'sim', 'soak'],
+];
+
+/** Commands that change no more than the keys that they name, or a backup. */
+const READING = [
+  ...['put', 'get', 'delete', 'ls', 'range', 'watch', 'append', 'incr', 'cas', 'getset', 'getm', 'touch'],
+  ...['history', 'redis', 'backup', 'put-hash', 'check', 'tester'],
+  ...['status', 'slow-requests', 'top', 'du', 'probe', 'check-store'],
+];
+
+export const isReading = (name: string): boolean =>
+  READING.includes(name) || / (?:list|get|status|may|watch)$/.test(name);
+
+export const isChanging = (name: string): boolean => !isReading(name) && !UNSTRUCTURED.includes(name);

@@ -9,7 +9,7 @@ import { counted } from '../../base/counted.ts';
 import { reportNotice } from '../program/errors.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { repeat } from '../../base/retry.ts';
-import { change } from './change.ts';
+import { change, changeCommand } from './change.ts';
 
 const POLL_MS = 1_000;
 
@@ -23,8 +23,8 @@ export function registerAuth(program: Command, session: ClientSession): void {
     .summary('require authentication')
     .description('enable, disable and inspect authentication');
 
-  session
-    .addOptions(auth.command('on').alias('enable'))
+  changeCommand(session, auth, 'on')
+    .alias('enable')
     .description('require all clients to authenticate; you must log in as an administrator')
     .addHelpText(
       'after',
@@ -36,14 +36,14 @@ Create an administrator first, then log in as that user:
 To find clients that still connect anonymously, run kvraft auth watch first.`,
     )
     .action((_options: object, command: Command) =>
-      change(session, command, (access, options) => access.enable(options)),
+      change(session, command, 'require authentication', ({ access }, options) => access.enable(options)),
     );
 
-  session
-    .addOptions(auth.command('off').alias('disable'))
+  changeCommand(session, auth, 'off')
+    .alias('disable')
     .description('disable authentication, which gives every client full access')
     .action((_options: object, command: Command) =>
-      change(session, command, (access, options) => access.disable(options)),
+      change(session, command, 'disable authentication', ({ access }, options) => access.disable(options)),
     );
 
   session

@@ -2,7 +2,8 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { EVICTION_POLICIES } from '../../api/eviction-policies.ts';
 import { defined } from '../../base/defined.ts';
 import { lineText } from '../../base/escape.ts';
-import type { Bytes, QuotaInfo, QuotaOptions, Quotas, QuotaUse } from '../../client/index.ts';
+import type { Bytes, CallOptions, QuotaInfo, QuotaOptions, Quotas, QuotaUse } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { BYTES_RULE, bytesText, parseBytes } from '../../common/input/parse-bytes.ts';
 import { jsonOption } from '../keys/arguments.ts';
 import { runOnKeys } from '../keys/command-keys.ts';
@@ -11,11 +12,16 @@ import { jsonBytes } from '../keys/output.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { printNotice } from '../program/errors.ts';
 import { tableOf } from '../terminal/table.ts';
+import type { ChangeOptions } from '../program/change.ts';
+import { change, changeCommand } from './change.ts';
 
 type Limits = Pick<QuotaOptions, 'keys' | 'bytes' | 'requests' | 'evict' | 'history'>;
 
-const HISTORY_IS_ON =
-  'the history is on again, so values that were deleted earlier can be read: kvraft compact discards them';
+const noticeHistory = (options: ChangeOptions): void =>
+  printNotice(
+    `the history ${options.dryRun ? 'would be' : 'is'} on again, so values that were deleted earlier can be read: kvraft compact discards them`,
+    options,
+  );
 
 export function registerQuota(program: Command, session: ClientSession): void {
   const quota = program
@@ -23,9 +29,42 @@ export function registerQuota(program: Command, session: ClientSession): void {
     .summary('limit usage by prefix')
     .description('limit the keys, bytes and request rate under a key prefix');
 
+  addSet(session, quota, 'add').description('create the quota of a prefix');
+  addSet(session, quota, 'set').description('set the quota of a prefix, replacing its limits');
+
+  changeCommand(session, quota, 'remove')
+    .description('remove the quota of a prefix')
+    .argument('<prefix>')
+    .addOption(databaseOption())
+    .action((prefix: string, given: ChangeOptions, command: Command) =>
+      change(
+        session,
+        command,
+        `remove the quota of ${prefixText(prefix)}`,
+        async ({ quotas }, options, names) => {
+          const old = await quotaOf(quotas, names.prefix(prefix), options);
+          await quotas.remove(names.prefix(prefix), options);
+          if (old?.history === false) noticeHistory(given);
+        },
+      ),
+    );
+
   session
-    .addOptions(quota.command('set'))
-    .description('set the quota of a prefix, replacing its limits')
+    .addOptions(quota.command('list'))
+    .description('list all quotas and their usage')
+    .addOption(databaseOption('list only the quotas within this Redis database'))
+    .addOption(jsonOption())
+    .action(({ json }: { readonly json?: true }, command: Command) =>
+      runOnKeys(session, command, async ({ quotas }, signal, names) => {
+        const all = named(await quotas.list({ signal }), names);
+        if (json) return session.write(`${JSON.stringify({ quotas: all.map(jsonOf) })}\n`);
+        await session.write(tableOf(rowsOf(all)));
+      }),
+    );
+}
+
+function addSet(session: ClientSession, quota: Command, verb: 'add' | 'set'): Command {
+  return changeCommand(session, quota, verb)
     .argument('<prefix>', 'key prefix; an empty prefix matches all keys')
     .option('--keys <number>', 'maximum number of keys', parseNumber)
     .option('--bytes <size>', 'maximum size of keys and values, such as 500MB or 1GiB', parseSize)
@@ -45,51 +84,37 @@ export function registerQuota(program: Command, session: ClientSession): void {
         '\n  kvraft quota set cache: --db 0 --bytes 2GiB --evict' +
         '\n  kvraft quota set secrets/ --no-history',
     )
-    .action((prefix: string, { keys, bytes, requests, evict, history }: Limits, command: Command) =>
-      runOnKeys(session, command, async ({ quotas }, signal, names) => {
-        const limits = defined({ keys, bytes, requests, evict, history });
-        const old = await quotaOf(quotas, names.prefix(prefix), signal);
-        await quotas.set(names.prefix(prefix), { ...limits, signal });
-        await session.write('OK\n');
-        const dropped = old === undefined ? [] : optionsOf(old).filter(([name]) => !(name in limits));
-        const options = dropped.map(([name, value]) => `--${name} ${value}`).join(' ');
-        if (options !== '')
-          printNotice(`the quota no longer has ${options}: to keep that, repeat the command with it`, {});
-        if (history === true && old?.history === false) printNotice(HISTORY_IS_ON, {});
-        await names.hint();
-      }),
-    );
-
-  session
-    .addOptions(quota.command('remove'))
-    .description('remove the quota of a prefix')
-    .argument('<prefix>')
-    .addOption(databaseOption())
-    .action((prefix: string, _options: object, command: Command) =>
-      runOnKeys(session, command, async ({ quotas }, signal, names) => {
-        const old = await quotaOf(quotas, names.prefix(prefix), signal);
-        await quotas.remove(names.prefix(prefix), { signal });
-        await session.write('OK\n');
-        if (old?.history === false) printNotice(HISTORY_IS_ON, {});
-      }),
-    );
-
-  session
-    .addOptions(quota.command('list'))
-    .description('list all quotas and their usage')
-    .addOption(databaseOption('list only the quotas within this Redis database'))
-    .addOption(jsonOption())
-    .action(({ json }: { readonly json?: true }, command: Command) =>
-      runOnKeys(session, command, async ({ quotas }, signal, names) => {
-        const all = named(await quotas.list({ signal }), names);
-        if (json) return session.write(`${JSON.stringify({ quotas: all.map(jsonOf) })}\n`);
-        await session.write(tableOf(rowsOf(all)));
-      }),
+    .action((prefix: string, given: Limits & ChangeOptions, command: Command) =>
+      change(
+        session,
+        command,
+        `${verb} the quota of ${prefixText(prefix)}`,
+        async ({ quotas }, options, names) => {
+          const { keys, bytes, requests, evict, history, dryRun } = given;
+          const limits = defined({ keys, bytes, requests, evict, history });
+          const old = await quotaOf(quotas, names.prefix(prefix), options);
+          if (verb === 'add' && old !== undefined)
+            throw new KvraftError(
+              'EXISTS',
+              'this prefix already has a quota: replace it with kvraft quota set',
+            );
+          await quotas.set(names.prefix(prefix), { ...limits, ...options });
+          const dropped = old === undefined ? [] : optionsOf(old).filter(([name]) => !(name in limits));
+          const flags = dropped.map(([name, value]) => `--${name} ${value}`).join(' ');
+          if (flags !== '')
+            printNotice(
+              `the quota ${dryRun ? 'would no longer have' : 'no longer has'} ${flags}: to keep that, repeat the command with it`,
+              given,
+            );
+          if (history === true && old?.history === false) noticeHistory(given);
+          await names.hint();
+        },
+      ),
     );
 }
 
-async function quotaOf(quotas: Quotas, prefix: Bytes, signal: AbortSignal): Promise<QuotaInfo | undefined> {
-  const all = await quotas.list({ signal });
+async function quotaOf(quotas: Quotas, prefix: Bytes, options: CallOptions): Promise<QuotaInfo | undefined> {
+  const all = await quotas.list(options);
   return all.find((quota) => Buffer.from(quota.prefix).equals(Buffer.from(prefix)));
 }
 

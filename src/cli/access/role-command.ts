@@ -1,13 +1,14 @@
 import type { Command } from 'commander';
 import { lineText } from '../../base/escape.ts';
 import type { Bytes, RangeInfo, RoleInfo } from '../../client/index.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { jsonOption } from '../keys/arguments.ts';
 import { runOnKeys } from '../keys/command-keys.ts';
 import { databaseOption, type KeyNaming } from '../keys/key-naming.ts';
 import { jsonBytes } from '../keys/output.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { tableOf } from '../terminal/table.ts';
-import { change, collect } from './change.ts';
+import { change, changeCommand, collect } from './change.ts';
 
 interface SetOptions {
   readonly read?: readonly string[];
@@ -25,9 +26,39 @@ export function registerRole(program: Command, session: ClientSession): void {
     .summary('manage roles')
     .description('manage roles and their permissions');
 
+  addSet(session, role, 'add').description('create a role');
+  addSet(session, role, 'set').description('create a role, or replace all permissions of an existing role');
+
+  changeCommand(session, role, 'remove')
+    .alias('delete')
+    .description('remove a role and revoke it from all users')
+    .argument('<name>')
+    .action((name: string, _options: object, command: Command) =>
+      change(
+        session,
+        command,
+        `remove the role ${name}, and revoke it from all users`,
+        ({ access }, options) => access.removeRole(name, options),
+      ),
+    );
+
   session
-    .addOptions(role.command('set'))
-    .description('create a role, or replace all permissions of an existing role')
+    .addOptions(role.command('list'))
+    .description('list roles and their permissions; non-administrators see only their own roles')
+    .addOption(databaseOption('show only the permissions within this Redis database'))
+    .addOption(jsonOption())
+    .action(({ json }: { readonly json?: true }, command: Command) =>
+      runOnKeys(session, command, async (client, signal, keys) => {
+        const { roles: all } = await client.access.list({ signal });
+        const roles = keys.database === undefined ? all : all.map((each) => withinDatabase(each, keys));
+        if (json) return session.write(`${JSON.stringify({ roles: roles.map(roleJson) })}\n`);
+        await session.write(roleTable(roles));
+      }),
+    );
+}
+
+function addSet(session: ClientSession, role: Command, verb: 'add' | 'set'): Command {
+  return changeCommand(session, role, verb)
     .argument('<name>')
     .option('--read <prefix>', 'allow reading keys with this prefix; can be repeated', collect)
     .option('--write <prefix>', 'allow reading and writing keys with this prefix', collect)
@@ -66,35 +97,17 @@ Examples:
         { read = [], write = [], manage = [], backup = false, deny = [], allow = [], rule = [] }: SetOptions,
         command: Command,
       ) =>
-        runOnKeys(session, command, async ({ access }, signal, keys) => {
+        change(session, command, `${verb} the role ${name}`, async ({ access }, options, keys) => {
+          if (verb === 'add' && (await access.list(options)).roles.some((each) => each.name === name))
+            throw new KvraftError(
+              'EXISTS',
+              `role ${JSON.stringify(name)} already exists: replace it with kvraft role set`,
+            );
           const stored = (prefixes: readonly string[]): string[] => prefixes.map((each) => keys.prefix(each));
           const grants = { read: stored(read), write: stored(write), manage: stored(manage) };
-          await access.setRole(name, { ...grants, backup, deny, allow, rules: rule, signal });
-          await session.write('OK\n');
+          await access.setRole(name, { ...grants, backup, deny, allow, rules: rule, ...options });
           await keys.hint();
         }),
-    );
-
-  session
-    .addOptions(role.command('remove').alias('delete'))
-    .description('remove a role and revoke it from all users')
-    .argument('<name>')
-    .action((name: string, _options: object, command: Command) =>
-      change(session, command, (access, options) => access.removeRole(name, options)),
-    );
-
-  session
-    .addOptions(role.command('list'))
-    .description('list roles and their permissions; non-administrators see only their own roles')
-    .addOption(databaseOption('show only the permissions within this Redis database'))
-    .addOption(jsonOption())
-    .action(({ json }: { readonly json?: true }, command: Command) =>
-      runOnKeys(session, command, async (client, signal, keys) => {
-        const { roles: all } = await client.access.list({ signal });
-        const roles = keys.database === undefined ? all : all.map((each) => withinDatabase(each, keys));
-        if (json) return session.write(`${JSON.stringify({ roles: roles.map(roleJson) })}\n`);
-        await session.write(roleTable(roles));
-      }),
     );
 }
 

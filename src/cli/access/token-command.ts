@@ -4,12 +4,13 @@ import { jsonOption } from '../keys/arguments.ts';
 import type { ClientSession } from '../connection/session.ts';
 import { durationOption } from '../program/options.ts';
 import { tableOf } from '../terminal/table.ts';
-import { change } from './change.ts';
+import { change, changeCommand, managersOf } from './change.ts';
+import { stopsBefore } from '../../operations/change.ts';
+import { runChange, type ChangeOptions } from '../program/change.ts';
 
-interface CreateOptions {
+interface CreateOptions extends ChangeOptions {
   readonly ttl?: number;
   readonly label?: string;
-  readonly json?: true;
 }
 
 const HOUR_MS = 3_600_000;
@@ -20,29 +21,35 @@ export function registerToken(program: Command, session: ClientSession): void {
     .summary('manage tokens')
     .description('manage tokens, which programs use instead of a password');
 
-  session
-    .addOptions(token.command('create'))
+  changeCommand(session, token, 'create')
+    .alias('add')
     .description('create a token for a user and print it; it cannot be shown again')
     .argument('<user>')
     .addOption(durationOption('--ttl <duration>', 'lifetime, such as 12h or 30d (default: never expires)'))
     .option('--label <text>', 'what the token is for, shown by kvraft token list')
-    .addOption(jsonOption())
-    .action((user: string, { ttl, label, json }: CreateOptions, command: Command) =>
+    .action((user: string, options: CreateOptions, command: Command) =>
       session.run(command, async (client, signal) => {
-        const made = await client.access.createToken(user, { signal, ...defined({ ttl, label }) });
-        await session.write(json ? `${JSON.stringify(made)}\n` : `${made.token}\n`);
+        const { ttl, label, json } = options;
+        const { access } = await managersOf(client, options);
+        const made = await access.createToken(user, { signal, ...defined({ ttl, label }) });
+        await runChange(options, async (mode) => {
+          if (stopsBefore(mode, `create a token for ${user}`)) return {};
+          if (!json) await session.write(`${made.token}\n`);
+          return made;
+        });
       }),
     );
 
-  session
-    .addOptions(token.command('remove').alias('revoke'))
+  changeCommand(session, token, 'remove')
+    .alias('revoke')
     .description('revoke a token immediately')
     .argument('<id>', 'ID from kvraft token list, or the token itself')
-    .action((given: string, _options: object, command: Command) =>
-      change(session, command, (access, options) =>
-        access.removeToken(/^kvraft_([0-9a-z]+)_/.exec(given)?.[1] ?? given, options),
-      ),
-    );
+    .action((given: string, _options: object, command: Command) => {
+      const id = /^kvraft_([0-9a-z]+)_/.exec(given)?.[1] ?? given;
+      return change(session, command, `revoke the token ${id}`, ({ access }, options) =>
+        access.removeToken(id, options),
+      );
+    });
 
   session
     .addOptions(token.command('list'))

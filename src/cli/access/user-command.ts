@@ -13,7 +13,7 @@ import { counted } from '../../base/counted.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { readNewPassword } from '../terminal/secret-input.ts';
 import { tableOf } from '../terminal/table.ts';
-import { change, collect } from './change.ts';
+import { change, changeCommand, collect } from './change.ts';
 
 interface AddOptions {
   readonly role?: readonly string[];
@@ -29,8 +29,7 @@ The password is read from standard input, or prompted for on a terminal:
 export function registerUser(program: Command, session: ClientSession): void {
   const user = program.command('user').summary('manage users').description('manage users');
 
-  session
-    .addOptions(user.command('add'))
+  changeCommand(session, user, 'add')
     .description('create a user')
     .argument('<name>')
     .option('--role <role>', 'role to grant, such as admin; can be repeated', collect)
@@ -38,40 +37,44 @@ export function registerUser(program: Command, session: ClientSession): void {
     .addHelpText('after', `${PASSWORD_HELP} add ada --role admin`)
     .action(async (name: string, { role = [], password }: AddOptions, command: Command) => {
       const given = password ? await readNewPassword(name) : null;
-      return change(session, command, (access, options) =>
+      return change(session, command, `create the user ${name}`, ({ access }, options) =>
         access.setUser(name, { password: given, roles: role, ifAbsent: true, ...options }),
       );
     });
 
-  session
-    .addOptions(user.command('roles'))
+  changeCommand(session, user, 'roles')
     .description("replace a user's roles")
     .argument('<name>')
     .argument('[role...]')
     .action((name: string, roles: string[], _options: object, command: Command) =>
-      change(session, command, (access, options) =>
-        access.setUser(name, { roles, ifPresent: true, ...options }),
+      change(
+        session,
+        command,
+        `give the user ${name} ${roles.length === 0 ? 'no role' : `only the roles ${roles.join(', ')}`}`,
+        ({ access }, options) => access.setUser(name, { roles, ifPresent: true, ...options }),
       ),
     );
 
-  session
-    .addOptions(user.command('password').alias('passwd'))
+  changeCommand(session, user, 'password')
+    .alias('passwd')
     .description("change a user's password; all users can change their own")
     .argument('<name>')
     .addHelpText('after', `${PASSWORD_HELP} password ada`)
     .action(async (name: string, _options: object, command: Command) => {
       const password = await readNewPassword(name);
-      return change(session, command, (access, options) =>
+      return change(session, command, `change the password of ${name}`, ({ access }, options) =>
         access.setUser(name, { password, ifPresent: true, ...options }),
       );
     });
 
-  session
-    .addOptions(user.command('remove').alias('delete'))
+  changeCommand(session, user, 'remove')
+    .alias('delete')
     .description("remove a user and revoke the user's tokens")
     .argument('<name>')
     .action((name: string, _options: object, command: Command) =>
-      change(session, command, (access, options) => access.removeUser(name, options)),
+      change(session, command, `remove the user ${name}, and revoke its tokens`, ({ access }, options) =>
+        access.removeUser(name, options),
+      ),
     );
 
   session
@@ -93,18 +96,22 @@ export function registerUser(program: Command, session: ClientSession): void {
     .argument('<permission>', permissions.join(', '))
     .argument('<key>')
     .addOption(databaseOption())
-    .action((name: string, right: string, key: string, _options: object, command: Command) =>
-      runOnKeys(session, command, async (client, signal, keys) => {
-        const access = await client.access.list({ signal });
-        const hasRules = access.roles.some(({ rules }) => rules !== undefined);
-        const facts = hasRules ? await redisFactsOf(client) : undefined;
-        const isAllowed = permissionsOf(access, name, facts).may(
-          rightOf(right),
-          bytesText(keys.key(key), 'a key'),
-        );
-        await session.write(`${name} may ${isAllowed ? '' : 'not '}${right} ${key}\n`);
-        return isAllowed ? exitCodes.done : exitCodes.failed;
-      }),
+    .addOption(jsonOption())
+    .action(
+      (name: string, right: string, key: string, { json }: { readonly json?: true }, command: Command) =>
+        runOnKeys(session, command, async (client, signal, keys) => {
+          const access = await client.access.list({ signal });
+          const hasRules = access.roles.some(({ rules }) => rules !== undefined);
+          const facts = hasRules ? await redisFactsOf(client) : undefined;
+          const isAllowed = permissionsOf(access, name, facts).may(
+            rightOf(right),
+            bytesText(keys.key(key), 'a key'),
+          );
+          await session.write(
+            `${json ? JSON.stringify({ isAllowed }) : `${name} may ${isAllowed ? '' : 'not '}${right} ${key}`}\n`,
+          );
+          return isAllowed ? exitCodes.done : exitCodes.failed;
+        }),
     );
 }
 

@@ -6,11 +6,11 @@ import type { KnownAddress } from '../../server/status/member-status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { addManagedOptions, altNameOption, daysOption, type ManagedOptions } from '../setup/options.ts';
 import type { ProvisionOptions } from '../../operations/secure/provision.ts';
-import { addClusterOptions, listenOption, parsePort, parseServerId } from '../program/options.ts';
+import { addClusterOptions, jsonOption, listenOption, parsePort, parseServerId } from '../program/options.ts';
 import { changeMembers, reportedAddresses, type ChangeKind } from '../../operations/admin/membership.ts';
 import { checkedHost } from '../../operations/secure/hosts.ts';
 import { adminClientOf } from '../connection/admin.ts';
-import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 
 function addPortOptions(command: Command): Command {
   const listen = listenOption();
@@ -43,7 +43,8 @@ async function provision(
 ): Promise<void> {
   const host = checkedHost(given);
   const { provision: write } = await import('../../operations/secure/provision.ts');
-  await write((await directories()).locate(options), kind, server, host, options);
+  const { locate } = await directories();
+  await runChange(options, (mode) => write(locate(options, mode), kind, server, host, options));
 }
 
 export function registerMember(program: Command): void {
@@ -75,11 +76,11 @@ export function registerMember(program: Command): void {
     .action((server: number, host: string, options: BundleOptions) =>
       provision('replace', server, host, options),
     );
-  addPortOptions(addClusterOptions(member.command('move')))
+  addPortOptions(addChangeOptions(addClusterOptions(member.command('move'))))
     .description('move a server to a new address; ports that you omit stay the same')
     .argument('<id>', 'ID of the server', parseServerId)
     .argument('<host>', 'new host name or address')
-    .action((server: number, host: string, options: ServerOptions & NamedPorts) =>
+    .action((server: number, host: string, options: ServerOptions & ChangeOptions & NamedPorts) =>
       change('move', options, (places) => {
         return { kind: 'move', server, place: movedEndpoints(server, host, options, places) };
       }),
@@ -87,7 +88,7 @@ export function registerMember(program: Command): void {
   addRemove(member.command('remove'));
   addClusterOptions(member.command('list'))
     .description('list all servers and their addresses')
-    .option('--json', 'print the list as JSON')
+    .addOption(jsonOption())
     .action(list);
 }
 
@@ -107,10 +108,10 @@ export function registerTransfer(program: Command): void {
 }
 
 function addTransfer(command: Command): void {
-  addClusterOptions(command)
+  addChangeOptions(addClusterOptions(command))
     .description('transfer leadership to a server; clients wait a few milliseconds at most')
     .argument('<id>', 'ID of a voter', parseServerId)
-    .action((server: number, options: ServerOptions) =>
+    .action((server: number, options: ServerOptions & ChangeOptions) =>
       change('transfer', options, () => ({ kind: 'transfer', server })),
     );
 }
@@ -122,19 +123,26 @@ function addRemove(command: Command): void {
     .action(async (server: number, options: ManagedOptions) => {
       const { ManagedCluster } = await import('../../operations/secure/managed-cluster.ts');
       const { locate, usesDirectory } = await directories();
-      const located = usesDirectory(options) ? locate(options) : null;
-      const cluster = located && (await ManagedCluster.open(located));
-      await change('remove', located?.options ?? options, () => ({ kind: 'remove', server }));
-      await cluster?.refresh();
+      await runChange(options, async (mode) => {
+        const located = usesDirectory(options) ? locate(options, mode) : null;
+        const cluster = located && (await ManagedCluster.open(located));
+        await changeMembers(
+          await adminClientOf(located?.options ?? options),
+          'remove',
+          () => ({ kind: 'remove', server }),
+          mode,
+        );
+        if (!mode.isDryRun) await cluster?.refresh();
+      });
     });
 }
 
-const change = async (
+const change = (
   kind: ChangeKind,
-  options: ServerOptions,
+  options: ServerOptions & ChangeOptions,
   changeOf: (places: readonly KnownAddress[]) => MemberChange,
 ): Promise<void> =>
-  console.log(await changeMembers(await adminClientOf(options), kind, changeOf, stdoutReporter));
+  runChange(options, async (mode) => changeMembers(await adminClientOf(options), kind, changeOf, mode));
 
 async function list(options: ServerOptions & { readonly json?: true }): Promise<void> {
   const admin = await adminClientOf(options);

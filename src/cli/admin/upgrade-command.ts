@@ -8,20 +8,24 @@ import { addClusterOptions } from '../program/options.ts';
 import { absenceExitCode } from '../../operations/admin/status-rows.ts';
 import { finishUpgrade, programOf, releaseLine, upgradeBlockers } from '../../operations/admin/upgrade.ts';
 import { adminClientOf } from '../connection/admin.ts';
-import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
+import type { Reporter } from '../../common/reporter.ts';
+import type { AdminClient } from '../../operations/admin/admin-client.ts';
 
-interface UpgradeOptions extends ServerOptions {
+interface UpgradeOptions extends ServerOptions, ChangeOptions {
   readonly check?: true;
   readonly finish?: true;
 }
 
 export function registerUpgrade(program: Command): void {
-  addClusterOptions(
-    withExitCodes(program.command('upgrade'), {
-      ...basicExitCodes,
-      1: 'the upgrade is blocked',
-      4: 'no server responds, or --finish could not complete',
-    }),
+  addChangeOptions(
+    addClusterOptions(
+      withExitCodes(program.command('upgrade'), {
+        ...basicExitCodes,
+        1: 'the upgrade is blocked',
+        4: 'no server responds, or --finish could not complete',
+      }),
+    ),
   )
     .summary('check or finish upgrade')
     .description(
@@ -32,18 +36,22 @@ export function registerUpgrade(program: Command): void {
     .action(async (options: UpgradeOptions) => {
       if (options.check && options.finish) throw invalid('--check and --finish cannot be used together');
       const admin = await adminClientOf(options);
-      if (options.finish) return finishUpgrade(admin, stdoutReporter);
-      const { rows, monitors } = await admin.status();
-      for (const row of rows) if (row.up) console.log(`server ${row.id} runs kvraft ${programOf(row)}`);
-      for (const line of releaseLine(rows)) console.log(line);
-      const blockers = upgradeBlockers(rows, monitors);
-      if (blockers.length === 0) {
-        const next = rows.every((row) => row.up && row.program === programVersion)
-          ? `all servers run kvraft ${programVersion}`
-          : `ready: upgrade the servers to kvraft ${programVersion} one at a time`;
-        return console.log(next);
-      }
-      for (const blocker of blockers) console.log(`blocked: ${blocker}`);
-      process.exitCode = rows.some(({ up }) => up) ? exitCodes.failed : absenceExitCode(rows);
+      await runChange(options, (change) =>
+        options.finish ? finishUpgrade(admin, change) : check(admin, change.reporter),
+      );
     });
+}
+
+async function check(admin: AdminClient, reporter: Reporter): Promise<object> {
+  const { rows, monitors } = await admin.status();
+  const servers = rows.flatMap((row) => (row.up ? { id: row.id, program: programOf(row) } : []));
+  for (const { id, program } of servers) reporter.info(`server ${id} runs kvraft ${program}`);
+  for (const line of releaseLine(rows)) reporter.info(line);
+  const blockers = upgradeBlockers(rows, monitors);
+  for (const blocker of blockers) reporter.info(`blocked: ${blocker}`);
+  if (blockers.length > 0) process.exitCode = servers.length > 0 ? exitCodes.failed : absenceExitCode(rows);
+  else if (rows.every((row) => row.up && row.program === programVersion))
+    reporter.info(`all servers run kvraft ${programVersion}`);
+  else reporter.info(`ready: upgrade the servers to kvraft ${programVersion} one at a time`);
+  return { servers, blockers };
 }

@@ -61,14 +61,13 @@ export function checkContextName(name: string): void {
     throw invalid('the name of a context consists of letters, digits, dots, hyphens and underscores');
 }
 
-/** Returns the current context, which is the new one if it is the first. */
-export function addContext(name: string, path: string): string {
+/** The contexts with another one, which is the current one if it is the first. */
+export function withContext(name: string, path: string): Contexts {
   checkContextName(name);
   const directory = clientDirectoryAt(path);
   variablesOf({ name, directory });
   const { current, directories } = readContexts();
-  writeContexts({ current: current ?? name, directories: { ...directories, [name]: directory } });
-  return current ?? name;
+  return { current: current ?? name, directories: { ...directories, [name]: directory } };
 }
 
 /** A name with a slash is the path of a directory. Throws for an unknown name. */

@@ -10,7 +10,7 @@ import { hasProgressedSince } from '../../server/host/progress-mark.ts';
 import { openTls } from '../../common/tls/open-tls.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import { imageLayout, joinedId } from '../../operations/config/layout.ts';
-import { configOption, parseServerId } from '../program/options.ts';
+import { configOption, jsonOption, parseServerId } from '../program/options.ts';
 import { ownId } from '../../operations/config/own-id.ts';
 import { explainRefusal } from '../../operations/admin/refusals.ts';
 
@@ -21,6 +21,7 @@ interface ProbeOptions {
   readonly config: string;
   readonly live: boolean;
   readonly local: boolean;
+  readonly json?: true;
 }
 
 /** A health check for process supervisors. It reads the port and the TLS settings from the server's configuration. */
@@ -39,10 +40,14 @@ export function registerProbe(program: Command): void {
       false,
     )
     .option('--local', 'connect on this machine, without looking up the host name of the server', false)
+    .addOption(jsonOption())
     .action(probe);
 }
 
-async function probe(given: number | undefined, { config: file, live, local }: ProbeOptions): Promise<void> {
+async function probe(
+  given: number | undefined,
+  { config: file, live, local, json }: ProbeOptions,
+): Promise<void> {
   const config = readConfig(file, { environment: process.env });
   const { servers, tls } = config;
   const id = given ?? joinedId(imageLayout(process.env)) ?? ownId('server', servers);
@@ -64,6 +69,7 @@ async function probe(given: number | undefined, { config: file, live, local }: P
   const fault = (reason: string): KvraftError =>
     new KvraftError('UNREACHABLE', `server ${id} at ${address.host}:${port}: ${reason}`);
   const health = live ? 'live' : 'ready';
+  const result = json ? JSON.stringify({ server: id, health }) : health;
   const askedMs = Date.now();
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get(options, resolve).once('error', (error) => reject(fault(messageOf(error))));
@@ -73,8 +79,8 @@ async function probe(given: number | undefined, { config: file, live, local }: P
     const tlsAdvice = 'use the tls setting of the configuration';
     throw await explainRefusal(error, { addresses: [address], usesTls: secure !== null, tlsAdvice });
   });
-  if (response === null) return console.log(health);
+  if (response === null) return console.log(result);
   const answer = await text(response);
   if (response.statusCode !== 200) throw fault(answer.trim());
-  console.log(health);
+  console.log(result);
 }

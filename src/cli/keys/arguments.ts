@@ -52,7 +52,7 @@ export function onePrefix(argument: string | undefined, option: string | undefin
 
 export const ttlOption = (): Option =>
   durationOption('--ttl <duration>', 'expire the key after this time, such as 30s, 5m or 1h30m');
-export const jsonOption = (): Option => new Option('--json', 'print the result as JSON');
+export { jsonOption } from '../program/options.ts';
 export const ifVersionOption = (): Option =>
   new Option('--if-version <version>', 'only if the key has this version').argParser(parseVersion);
 /** Parses the `<token>:<lock>` value that `kvraft lock` passes to its command. */

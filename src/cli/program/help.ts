@@ -51,20 +51,18 @@ export function withExitCodes(command: Command, codes: ExitCodeHelp): Command {
 }
 
 /** Installs the help layout. Call it before adding commands, which inherit it. */
-export function configureHelp(program: Command, firstSteps: string): void {
+export function configureHelp(program: Command): void {
   program
     .configureHelp({
       ...helpStyles,
       minWidthToWrap: DESCRIPTION_WIDTH_MIN,
       formatHelp: (command, help) =>
-        command === program
-          ? overview(program, help, firstSteps)
-          : Help.prototype.formatHelp.call(help, command, help),
+        command === program ? overview(program, help) : Help.prototype.formatHelp.call(help, command, help),
     })
     .addHelpText('afterAll', ({ command }) => (command.commands.length > 0 ? '' : exitCodesText(command)));
 }
 
-function overview(program: Command, help: Help, firstSteps: string): string {
+function overview(program: Command, help: Help): string {
   // Commander's built-in `help` command is left out, because the last line explains `--help`.
   const listed = help.visibleCommands(program).filter((command) => command.name() !== 'help');
   const groups = help.groupItems(listed, listed, (command) => command.helpGroup());
@@ -81,7 +79,7 @@ function overview(program: Command, help: Help, firstSteps: string): string {
           .join('  ')}`.trimEnd(),
       );
   }
-  lines.push(firstSteps, 'kvraft <command> --help shows options and exit codes, kvraft -v the version.');
+  lines.push('kvraft <command> --help shows options and exit codes, kvraft -v the version.');
   return `${lines.join('\n')}\n`;
 }
 

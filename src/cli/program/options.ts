@@ -32,6 +32,8 @@ export const addClusterOptions = (command: Command): Command =>
     .option('--cert <file>', 'client certificate, if the servers require one (env: KVRAFT_CERT)')
     .option('--key <file>', 'private key of the client certificate (env: KVRAFT_KEY)');
 
+export const jsonOption = (): Option => new Option('--json', 'print the result as JSON');
+
 /** The `--dialect` option, which applies to servers without a configured dialect. */
 export const dialectOption = (): Option =>
   new Option('--dialect <name>', 'text protocol dialect for ClientPorts without a configured one').choices(

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
+import { invalid } from '../../common/errors.ts';
 import { openClusterKeys } from '../../server/security/cluster-secret.ts';
 import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
 import type { Environment } from '../../server/config/fields.ts';
@@ -16,23 +17,24 @@ import { withTarget, type Recovery } from '../../operations/recover/target.ts';
 import { recover } from '../../operations/recover/recover.ts';
 import { reportError } from '../program/errors.ts';
 import { confirm } from '../terminal/confirm.ts';
-import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 
-interface RecoverOptions extends BackupOptions {
+interface RecoverOptions extends BackupOptions, ChangeOptions {
   readonly config: string;
   readonly yes?: true;
-  readonly dryRun?: true;
   readonly skipEntry?: true;
 }
 
 export function registerRecover(program: Command): void {
-  withExitCodes(program.command('recover'), {
-    ...basicExitCodes,
-    2: 'invalid usage or configuration, or refused; nothing was changed',
-    3: 'the data directory is damaged',
-    4: 'the disk is full, or the server has stopped responding',
-    5: 'the outcome is unknown; repeat the command',
-  })
+  addChangeOptions(
+    withExitCodes(program.command('recover'), {
+      ...basicExitCodes,
+      2: 'invalid usage or configuration, or refused; nothing was changed',
+      3: 'the data directory is damaged',
+      4: 'the disk is full, or the server has stopped responding',
+      5: 'the outcome is unknown; repeat the command',
+    }),
+  )
     .summary('recover a lost quorum')
     .description(
       'after a majority is permanently lost, make a surviving server the only member of a new cluster, ' +
@@ -51,24 +53,28 @@ export function registerRecover(program: Command): void {
     )
     .option('--ignore-backup', 'recover although the continuous backup has newer writes')
     .option('-y, --yes', 'do not ask for confirmation')
-    .option('--dry-run', 'run the checks and show what may be lost, but do not recover')
     .action(async (given: number | undefined, options: RecoverOptions, command: Command) => {
+      if (options.json && !options.yes && !options.dryRun)
+        throw invalid(
+          '--json shows what may be lost only at the end: run with --dry-run first, and then with --yes',
+        );
       const { file, environment } = localServer(
         options.config,
         command.getOptionValueSource('config') === 'default',
       );
       const config = withCurrentMembers(configOf(given, file, environment));
-      const recovery: Recovery = {
-        config,
-        keys: await openClusterKeys(config),
-        isDryRun: options.dryRun === true,
-        reporter: stdoutReporter,
-        confirm: async () => (options.yes ? undefined : confirm('recover', 'recovery')),
-        onFatal: (error) => process.exit(reportError(error, false)),
-      };
-      const local = (): number => given ?? ownId('server', config.servers, environment);
-      if (options.skipEntry) await skipFatalRequests(recovery, given, local);
-      else await withTarget(recovery, local(), (target) => recover(recovery, target, options));
+      await runChange(options, async (change) => {
+        const recovery: Recovery = {
+          config,
+          keys: await openClusterKeys(config),
+          ...change,
+          confirm: async () => (options.yes ? undefined : confirm('recover', 'recovery')),
+          onFatal: (error) => process.exit(reportError(error, options.json === true)),
+        };
+        const local = (): number => given ?? ownId('server', config.servers, environment);
+        if (options.skipEntry) await skipFatalRequests(recovery, given, local);
+        else await withTarget(recovery, local(), (target) => recover(recovery, target, options));
+      });
     });
 }
 

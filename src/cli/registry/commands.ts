@@ -4,6 +4,13 @@ import { commandsOf, type LoadCommands } from './load-commands.ts';
 
 /** All commands of the full package. */
 export const loadCommands: LoadCommands = commandsOf({
+  'From Redis to production (under systemd, start with install --redis):': {
+    'redis-server': async (program) =>
+      (await import('../serve/redis-server-command.ts')).registerRedisServer(program),
+    adopt: async (program) => (await import('../setup/adopt-command.ts')).registerAdopt(program),
+    install: async (program) => (await import('../setup/install-command.ts')).registerInstall(program),
+    status: async (program) => (await import('../diagnosis/status-command.ts')).registerStatus(program),
+  },
   'Keys:': { ...keyCommands, ...clientTools },
   'Backup and migration:': {
     ...backupCommands,
@@ -12,14 +19,10 @@ export const loadCommands: LoadCommands = commandsOf({
   'Cluster:': {
     dev: async (program) => (await import('../serve/dev-command.ts')).registerDev(program),
     init: async (program) => (await import('../setup/init-command.ts')).registerInit(program),
-    adopt: async (program) => (await import('../setup/adopt-command.ts')).registerAdopt(program),
-    install: async (program) => (await import('../setup/install-command.ts')).registerInstall(program),
     cert: async (program) => (await import('../setup/cert-command.ts')).registerCert(program),
     secret: async (program) => (await import('../setup/secret-command.ts')).registerSecret(program),
     cluster: async (program) => (await import('../serve/cluster-command.ts')).registerCluster(program),
     server: async (program) => (await import('../serve/server-command.ts')).registerServer(program),
-    'redis-server': async (program) =>
-      (await import('../serve/redis-server-command.ts')).registerRedisServer(program),
     pod: async (program) => (await import('../serve/pod-command.ts')).registerPod(program),
     upgrade: async (program) => (await import('../admin/upgrade-command.ts')).registerUpgrade(program),
     member: async (program) => (await import('../admin/member-command.ts')).registerMember(program),
@@ -27,17 +30,6 @@ export const loadCommands: LoadCommands = commandsOf({
     remove: async (program) => (await import('../admin/member-command.ts')).registerRemove(program),
     transfer: async (program) => (await import('../admin/member-command.ts')).registerTransfer(program),
     monitor: async (program) => (await import('../serve/monitor-command.ts')).registerMonitor(program),
-  },
-  'Diagnosis:': {
-    status: async (program) => (await import('../diagnosis/status-command.ts')).registerStatus(program),
-    'slow-requests': async (program) =>
-      (await import('../diagnosis/slow-requests-command.ts')).registerSlowRequests(program),
-    top: async (program) => (await import('../diagnosis/top-command.ts')).registerTop(program),
-    du: async (program) => (await import('../space/du-command.ts')).registerDu(program),
-    compact: async (program) => (await import('../space/compact-command.ts')).registerCompact(program),
-    probe: async (program) => (await import('../diagnosis/probe-command.ts')).registerProbe(program),
-    'check-store': async (program) =>
-      (await import('../diagnosis/check-store-command.ts')).registerCheckStore(program),
   },
   'Access control:': {
     app: async (program) => (await import('../setup/app-command.ts')).registerApp(program),
@@ -47,8 +39,18 @@ export const loadCommands: LoadCommands = commandsOf({
       (await import('../recover/token-recovery.ts')).registerTokenRecovery(program);
     },
   },
-  'Tools:': {
+  'Diagnosis and tools:': {
+    'slow-requests': async (program) =>
+      (await import('../diagnosis/slow-requests-command.ts')).registerSlowRequests(program),
+    top: async (program) => (await import('../diagnosis/top-command.ts')).registerTop(program),
+    du: async (program) => (await import('../space/du-command.ts')).registerDu(program),
+    compact: async (program) => (await import('../space/compact-command.ts')).registerCompact(program),
+    probe: async (program) => (await import('../diagnosis/probe-command.ts')).registerProbe(program),
+    'check-store': async (program) =>
+      (await import('../diagnosis/check-store-command.ts')).registerCheckStore(program),
     wal: async (program) => (await import('../diagnosis/wal-command.ts')).registerWal(program),
+  },
+  'Testing:': {
     check: async (program) => (await import('../verify/check-command.ts')).registerCheck(program),
     'put-hash': ofClient(dataCommands['put-hash']),
     tester: async (program) => (await import('../verify/tester-command.ts')).registerTester(program),

@@ -24,11 +24,16 @@ const aliases = new Map([
   ['increment', 'incr'],
 ]);
 
-/** Builds a command loader from these groups and the completion command. */
+/** Builds a command loader from these groups and the completion command, which joins the tools. */
 export function commandsOf(groups: CommandGroups): LoadCommands {
   const completion: Load = async (program) =>
     (await import('../shell/completion-command.ts')).registerCompletion(program, programWith);
-  const all: CommandGroups = { ...groups, 'Tools:': { ...groups['Tools:'], completion } };
+  const all: CommandGroups = Object.fromEntries(
+    Object.entries(groups).map(([heading, group]) => [
+      heading,
+      /tools:$/i.test(heading) ? { ...group, completion } : group,
+    ]),
+  );
   const commands = new Map(Object.values(all).flatMap((group) => Object.entries(group)));
 
   const load: LoadCommands = async (program, name) => {

@@ -21,16 +21,15 @@ const asksVersion = (words: readonly string[]): boolean =>
 
 /** The parts that differ between the full command line and the client-only one. */
 export interface CommandLine {
+  /** The top of the help, which gets a new user started. */
   readonly description: string;
-  /** One line of the help that gets a new user started. */
-  readonly firstSteps: string;
   readonly loadCommands: LoadCommands;
 }
 
 /** Runs a command line. An error is printed to standard error as one line and mapped to an exit code. */
 export async function run(
   argv: readonly string[],
-  { description, firstSteps, loadCommands }: CommandLine,
+  { description, loadCommands }: CommandLine,
 ): Promise<void> {
   prepareSignals();
   escapeConsole();
@@ -49,7 +48,7 @@ export async function run(
       getErrHasColors: () => hasColours(process.stderr),
       outputError: (text, write) => write(printable(process.stderr, coloured(process.stderr, 'red', text))),
     });
-  configureHelp(program, firstSteps);
+  configureHelp(program);
   let asJson = false;
   try {
     await loadCommands(program, words[0] ?? '');

@@ -1,7 +1,6 @@
 import { Option, type Command } from 'commander';
 import { shellWord } from '../../base/shell-word.ts';
 import { invalid } from '../../common/errors.ts';
-import { silentReporter } from '../../common/reporter.ts';
 import { refused } from '../../operations/refused.ts';
 import { adopt, type Adopted, type AdoptOptions } from '../../operations/secure/adopt.ts';
 import {
@@ -11,17 +10,18 @@ import {
 } from '../../operations/secure/cluster-directory.ts';
 import { finishAdoption, type FinishOptions } from '../../operations/secure/finish-adoption.ts';
 import { checkedHost } from '../../operations/secure/hosts.ts';
-import { installStep } from '../../operations/secure/instructions.ts';
+import { installStep, SUDO_ADVICE } from '../../operations/secure/instructions.ts';
 import {
-  addContext,
   checkContextName,
   clientDirectoryAt,
   namesCluster,
   readContexts,
+  withContext,
+  writeContexts,
 } from '../connection/contexts.ts';
 import { connectBy } from '../connection/one-shot-session.ts';
 import { durationOption, parsePort } from '../program/options.ts';
-import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+import { runChange } from '../program/change.ts';
 import { relay, routeTo, type RouteOptions } from './adoption-route.ts';
 import { locate } from './cluster-directory.ts';
 import {
@@ -48,7 +48,7 @@ Examples:
 
 export function registerAdopt(program: Command): void {
   const command = addManagedOptions(program.command('adopt'))
-    .summary('make a running server a production cluster')
+    .summary('adopt a running server')
     .description(
       'write the directory of a secure cluster for a server or cluster that is running; its data, users and clients stay as they are',
     )
@@ -75,8 +75,6 @@ export function registerAdopt(program: Command): void {
     .addOption(daysOption())
     .option('--finish', 'require TLS and a user of its own from every client')
     .option('--force', 'with --finish, shut out the clients that have not moved')
-    .option('--dry-run', 'show what would change, and change nothing')
-    .option('--json', 'print the result as JSON')
     .addOption(
       durationOption('--timeout <duration>', 'timeout for each request', '10s').env('KVRAFT_TIMEOUT'),
     )
@@ -90,38 +88,32 @@ async function run(given: readonly string[], options: Options, command: Command)
   if (options.finish && given.length > 0) throw invalid('--finish takes no hosts');
   if (options.finish) return finish(options, command);
   if (options.force) throw invalid('--force requires --finish');
-  const { dir: root = DEFAULT_DIRECTORY, name, json, dryRun } = options;
+  const { dir: root = DEFAULT_DIRECTORY, name } = options;
   const hosts = given.map(checkedHost);
   checkContextName(name);
   const taken = readContexts().directories[name];
   if (taken !== undefined && taken !== clientDirectoryAt(clientDirectory(root, 'admin')))
     throw refused(`the context ${name} belongs to ${taken}: choose another name with --name`);
-  const result = await adopt(
-    hosts,
-    { ...options, dir: root },
-    await routeTo(hosts[0], options),
-    json ? silentReporter : stdoutReporter,
-  );
-  const isCurrent = !dryRun && addContext(name, root) === name && !namesCluster({}, process.env);
-  if (json) console.log(JSON.stringify({ directory: root, context: name, ...result }));
-  else
-    console.log(
-      dryRun
-        ? planText(root, result)
-        : stepsText(root, result, isCurrent ? '' : ` --context ${shellWord(name)}`),
-    );
+  const route = await routeTo(hosts[0], options);
+  await runChange(options, async ({ isDryRun, reporter }) => {
+    const result = await adopt(hosts, { ...options, dir: root }, route, reporter);
+    if (isDryRun) reporter.info(planText(root, result));
+    else {
+      const contexts = withContext(name, root);
+      writeContexts(contexts);
+      const isCurrent = contexts.current === name && !namesCluster({}, process.env);
+      reporter.info(stepsText(root, result, isCurrent ? '' : ` --context ${shellWord(name)}`));
+    }
+    return { directory: root, context: name, ...result };
+  });
 }
 
-async function finish(options: Options, command: Command): Promise<void> {
-  const located = locate(options);
-  const lines: string[] = [];
-  const reporter = options.json
-    ? { ...silentReporter, info: (line: string) => void lines.push(line) }
-    : located.reporter;
-  command.setOptionValue('context', located.options.context);
-  await finishAdoption({ ...located, reporter }, options, () => connectBy(command));
-  if (options.json) console.log(JSON.stringify({ steps: lines }));
-}
+const finish = (options: Options, command: Command): Promise<void> =>
+  runChange(options, (change) => {
+    const located = locate(options, change);
+    command.setOptionValue('context', located.options.context);
+    return finishAdoption(located, options, () => connectBy(command));
+  });
 
 const planText = (root: string, { servers, users, notes }: Adopted): string =>
   [
@@ -141,6 +133,7 @@ Install the servers one after the other, and the backup on any machine. Each run
 ${servers.map(({ id, host }) => `  ${installStep(serverDirectory(root, id), host)}`).join('\n')}
   ${installStep(clientDirectory(root, 'backup'), '<host>')}
   kvraft status --wait 1h${context}
+${SUDO_ADVICE}
 
 ${notes.join('\n')}
 Later, give the clients TLS and the user ${app} from ${clientDirectory(root, 'app')}, or their own from kvraft app add (docs/from-redis.md).`;

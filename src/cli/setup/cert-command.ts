@@ -3,18 +3,22 @@ import { basicExitCodes, withExitCodes } from '../program/help.ts';
 import type { RenewalOptions } from '../../operations/secure/renewal.ts';
 import type { IssueOptions } from '../../operations/secure/cluster-directory.ts';
 import {
+  addListOptions,
   addManagedOptions,
   altNameOption,
   daysOption,
   directoryOption,
   type ManagedOptions,
 } from './options.ts';
+import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
+import { tableOf } from '../terminal/table.ts';
 
 /** The action loads the X.509 library. */
 const renewal =
   (name: 'renewAll' | 'rotateAuthority') => async (options: ManagedOptions & RenewalOptions) => {
     const { locate } = await import('./cluster-directory.ts');
-    await (await import('../../operations/secure/renewal.ts'))[name](locate(options), options);
+    const { [name]: renew } = await import('../../operations/secure/renewal.ts');
+    await runChange(options, (change) => renew(locate(options, change), options));
   };
 
 export function registerCert(program: Command): void {
@@ -25,9 +29,13 @@ export function registerCert(program: Command): void {
       'issue and renew certificates with the CA that kvraft init --secure created, or replace that CA',
     );
   const subcommand = (name: string): Command =>
-    withExitCodes(cert.command(name), basicExitCodes)
+    addChangeOptions(withExitCodes(cert.command(name), basicExitCodes))
       .addOption(directoryOption('directory that kvraft init --secure wrote'))
       .addOption(daysOption());
+
+  addListOptions(cert.command('list'))
+    .description('list the CAs and the certificates of servers and clients, with their expiry')
+    .action(list);
 
   addManagedOptions(cert.command('renew'))
     .description('renew the certificates of all servers and clients, without a restart')
@@ -50,16 +58,31 @@ export function registerCert(program: Command): void {
     .argument('<host>', 'host of the server, as in config.json')
     .option('--new', 'write the directory of a new server on this host')
     .addOption(altNameOption())
-    .action(async (host: string, options: IssueOptions & { readonly new?: true }) => {
+    .action(async (host: string, options: IssueOptions & ChangeOptions & { readonly new?: true }) => {
       const { addServer, renewServers } = await import('../../operations/secure/certificates.ts');
-      console.log(await (options.new ? addServer : renewServers)(host, options));
+      await runChange(options, (change) => (options.new ? addServer : renewServers)(host, options, change));
     });
 
   subcommand('client')
     .description("issue or renew a client's certificate, for servers that require one")
     .argument('<user>', 'user that the certificate logs in as')
-    .action(async (user: string, options: IssueOptions) => {
+    .action(async (user: string, options: IssueOptions & ChangeOptions) => {
       const { issueClient } = await import('../../operations/secure/certificates.ts');
-      console.log(await issueClient(user, options));
+      await runChange(options, (change) => issueClient(user, options, change));
     });
+}
+
+async function list(options: ManagedOptions): Promise<void> {
+  const { locate, READING } = await import('./cluster-directory.ts');
+  const { listCertificates } = await import('../../operations/secure/inventory.ts');
+  const certificates = await listCertificates(locate(options, READING));
+  if (options.json) return console.log(JSON.stringify({ certificates }));
+  const rows = certificates.map(({ kind, name, hosts, expiresAt, source }) => [
+    kind,
+    name,
+    `${new Date(expiresAt).toISOString().slice(0, 10)}${expiresAt < Date.now() ? ' (expired)' : ''}`,
+    source,
+    hosts.join(' ') || '-',
+  ]);
+  console.log(tableOf([['kind', 'name', 'expires', 'read from', 'hosts'], ...rows]).trimEnd());
 }

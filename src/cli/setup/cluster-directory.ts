@@ -1,6 +1,7 @@
 /** Finds the directory that `kvraft init --secure` wrote. */
 import { existsSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
+import { silentReporter } from '../../common/reporter.ts';
 import { findContext, namedContext, namesCluster } from '../connection/contexts.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { announceCluster } from '../connection/name-cluster.ts';
@@ -9,8 +10,11 @@ import { clientDirectory } from '../../operations/secure/cluster-directory.ts';
 import { refused } from '../../operations/refused.ts';
 import type { LocatedCluster } from '../../operations/secure/managed-cluster.ts';
 import { adminClientOf } from '../connection/admin.ts';
-import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+import type { Change } from '../../operations/change.ts';
 import { DEFAULT_DIRECTORY, type ManagedOptions } from './options.ts';
+
+/** For a command that only reads, and so leaves the directory as it is. */
+export const READING: Change = { isDryRun: true, reporter: silentReporter };
 
 const isRoot = (path: string): boolean => existsSync(join(path, 'clients')) && bundleIds(path).length > 0;
 
@@ -37,7 +41,10 @@ function checkContext(root: string, options: ManagedOptions): void {
 }
 
 /** The cluster's directory, and the options that reach its cluster: by default, as its administrator. */
-export function locate(options: ManagedOptions): LocatedCluster & { readonly options: ServerOptions } {
+export function locate(
+  options: ManagedOptions,
+  change: Change,
+): LocatedCluster & { readonly options: ServerOptions } {
   const root = findRoot(options);
   if (root === null || !isRoot(root))
     throw refused(
@@ -51,7 +58,7 @@ export function locate(options: ManagedOptions): LocatedCluster & { readonly opt
     throw refused("this command uses the administrator's credentials instead of --config: omit it");
   const shown = relative('.', root).startsWith('..') ? resolve(root) : relative('.', root) || '.';
   const located = hasOwnLogin ? options : { ...options, context: resolve(clientDirectory(root, 'admin')) };
-  return { root: shown, options: located, connect: () => adminClientOf(located), reporter: stdoutReporter };
+  return { root: shown, options: located, connect: () => adminClientOf(located), ...change };
 }
 
 /** Whether `member add` and `member remove` keep a cluster's directory up to date. With other options they work as without one. */

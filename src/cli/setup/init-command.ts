@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { invalid } from '../../common/errors.ts';
@@ -5,17 +6,19 @@ import type { ClusterConfig } from '../../server/config/config.ts';
 import { localServers, plainServers, withSentinel } from '../../server/config/plain-config.ts';
 import { counted } from '../../base/counted.ts';
 import { basicExitCodes, withExitCodes } from '../program/help.ts';
-import { createConfig, SECRET_FILE } from '../../operations/config/new-config.ts';
+import { alreadyExists, createConfig, SECRET_FILE } from '../../operations/config/new-config.ts';
 import { configOption } from '../program/options.ts';
 import { configText } from '../../operations/config/printed-commands.ts';
 import { checkedHost, checkReachable } from '../../operations/secure/hosts.ts';
 import type { IssueOptions } from '../../operations/secure/cluster-directory.ts';
 import { altNameOption, daysOption, directoryOption } from './options.ts';
+import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
+import { stopsBefore } from '../../operations/change.ts';
 
 const SECURE_OPTIONS = ['dir', 'altName', 'days', 'restore'];
 const PLAIN_OPTIONS = ['config', 'force'];
 
-interface InitOptions extends IssueOptions {
+interface InitOptions extends IssueOptions, ChangeOptions {
   readonly secure?: true;
   readonly restore?: true;
   readonly config: string;
@@ -25,7 +28,7 @@ interface InitOptions extends IssueOptions {
 }
 
 export function registerInit(program: Command): void {
-  withExitCodes(program.command('init'), basicExitCodes)
+  addChangeOptions(withExitCodes(program.command('init'), basicExitCodes))
     .summary('write a config.json')
     .description(
       'write a config.json for one or more servers, and a secret with which the servers authenticate each other',
@@ -64,14 +67,17 @@ export function registerInit(program: Command): void {
           const { provisionAll } = await import('../../operations/secure/provision.ts');
           const { locate } = await import('./cluster-directory.ts');
           const isNamed = command.getOptionValueSource('dir') === 'cli';
-          return console.log(
-            await provisionAll(locate(isNamed ? { dir: options.dir } : {}), entries, options),
-          );
+          const named = { ...(isNamed && { dir: options.dir }), ...(options.json && { json: options.json }) };
+          return runChange(options, (change) => provisionAll(locate(named, change), entries, options));
         }
         const { createCluster } = await import('../../operations/secure/create-cluster.ts');
-        return console.log(await createCluster(entries, options));
+        return runChange(options, (change) => createCluster(entries, options, change));
       }
-      console.log(nextSteps(file, createConfig(file, entries, force)));
+      await runChange(options, (change) => {
+        if (change.isDryRun && !force && existsSync(file)) throw alreadyExists(file);
+        if (!stopsBefore(change, `write ${file}`))
+          change.reporter.info(nextSteps(file, createConfig(file, entries, force)));
+      });
     });
 }
 

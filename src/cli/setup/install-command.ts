@@ -5,9 +5,9 @@ import { parseServerId } from '../program/options.ts';
 import { readBundle } from '../../operations/install/bundle.ts';
 import { install, installedBundles, type InstallOptions } from '../../operations/install/install.ts';
 import type { SwapOptions } from '../../operations/redis-server/swap.ts';
-import { stdoutReporter } from '../terminal/stdout-reporter.ts';
+import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 
-interface Options extends InstallOptions, SwapOptions {
+interface Options extends InstallOptions, SwapOptions, ChangeOptions {
   readonly id?: number;
   readonly redis?: string | true;
 }
@@ -15,7 +15,9 @@ interface Options extends InstallOptions, SwapOptions {
 const BUNDLE_BYTES_MAX = 16 * 1024 * 1024;
 
 export function registerInstall(program: Command): void {
-  withExitCodes(program.command('install'), { ...basicExitCodes, 4: '--rebuild found no quorum' })
+  addChangeOptions(
+    withExitCodes(program.command('install'), { ...basicExitCodes, 4: '--rebuild found no quorum' }),
+  )
     .summary('set up a systemd unit')
     .description(
       'install a server or the backup on this machine: create its user, files and systemd unit, and start it; or replace Redis in its own unit',
@@ -34,7 +36,6 @@ export function registerInstall(program: Command): void {
     )
     .option('--skip-unsupported', "with --redis: load Redis's data without what kvraft cannot represent")
     .option('--rebuild', "move the server's data aside, and fetch everything from the other servers")
-    .option('--dry-run', 'show what would change, and change nothing')
     .addHelpText(
       'after',
       '\nExamples:\n  sudo kvraft install --redis\n  tar -c kvraft-cluster/server-0 | ssh 10.0.0.10 sudo kvraft install -',
@@ -44,16 +45,16 @@ export function registerInstall(program: Command): void {
       if (redis !== undefined) {
         if (source !== undefined) throw invalid('--redis takes no bundle');
         const { swapRedis } = await import('../../operations/redis-server/swap.ts');
-        return swapRedis(redis === true ? undefined : redis, options, stdoutReporter);
+        return runChange(options, ({ reporter }) =>
+          swapRedis(redis === true ? undefined : redis, options, reporter),
+        );
       }
       if (options.skipUnsupported) throw invalid('--skip-unsupported needs --redis');
       if (source === undefined && options.data !== undefined) throw invalid('--data needs a bundle');
-      for (const each of source === undefined ? installedBundles(options) : [source])
-        await install(
-          readBundle(each === '-' ? await readInput() : each, options.id),
-          options,
-          stdoutReporter,
-        );
+      await runChange(options, async ({ reporter }) => {
+        for (const each of source === undefined ? installedBundles(options) : [source])
+          await install(readBundle(each === '-' ? await readInput() : each, options.id), options, reporter);
+      });
     });
 }
 

@@ -1,13 +1,14 @@
 /** The options of the commands that use a cluster's directory. This file does not load the X.509 library. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { addClusterOptions } from '../program/options.ts';
+import { addChangeOptions, type ChangeOptions } from '../program/change.ts';
+import { addClusterOptions, jsonOption } from '../program/options.ts';
 import { checkedAltName } from '../../operations/secure/hosts.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 
 export const DEFAULT_DIRECTORY = 'kvraft-cluster';
 const DEFAULT_DAYS = 365;
 
-export interface ManagedOptions extends ServerOptions {
+export interface ManagedOptions extends ServerOptions, ChangeOptions {
   readonly dir?: string;
 }
 
@@ -20,9 +21,13 @@ export const clusterDirectoryOption = (): Option =>
     `directory that kvraft init --secure wrote (default: ${DEFAULT_DIRECTORY}, or that of the context)`,
   );
 
-/** Adds the options of a command that changes a running cluster together with its directory. */
+/** Adds the options of a command that reads a running cluster together with its directory. */
+export const addListOptions = (command: Command): Command =>
+  addClusterOptions(command).addOption(clusterDirectoryOption()).addOption(jsonOption());
+
+/** Adds the options of a command that changes both. */
 export const addManagedOptions = (command: Command): Command =>
-  addClusterOptions(command).addOption(clusterDirectoryOption());
+  addChangeOptions(addClusterOptions(command).addOption(clusterDirectoryOption()));
 
 export const altNameOption = (): Option =>
   new Option(

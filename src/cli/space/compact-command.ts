@@ -8,6 +8,7 @@ import { durationOption, parseCount } from '../program/options.ts';
 import { addAdminOptions, clientPortsOf, type AdminOptions } from '../connection/client-ports.ts';
 import { confirm } from '../terminal/confirm.ts';
 import { diskTable, missingText } from './disk-table.ts';
+import { addChangeOptions } from '../program/change.ts';
 
 const PROGRESS_MS = 5_000;
 const PROGRESS = 'still compacting: the servers take turns, and one whose disk is full first waits for space';
@@ -21,12 +22,14 @@ interface CompactOptions extends AdminOptions {
 }
 
 export function registerCompact(program: Command): void {
-  addAdminOptions(
-    withExitCodes(program.command('compact'), {
-      ...basicExitCodes,
-      1: 'the history was not compacted, or a server did not free all that it could',
-      4: 'no server responds',
-    }),
+  addChangeOptions(
+    addAdminOptions(
+      withExitCodes(program.command('compact'), {
+        ...basicExitCodes,
+        1: 'the history was not compacted, or a server did not free all that it could',
+        4: 'no server responds',
+      }),
+    ),
   )
     .summary('free disk space')
     .description(
@@ -39,9 +42,7 @@ export function registerCompact(program: Command): void {
         .conflicts('keep'),
     )
     .addOption(new Option('--keep-history', 'only remove garbage').conflicts(['keep', 'to']))
-    .option('--dry-run', 'show what would be lost, and change nothing')
     .option('-y, --yes', 'do not ask for confirmation')
-    .option('--json', 'print the result as JSON')
     .action(compact);
 }
 

@@ -1,9 +1,9 @@
 /** Adds, moves and removes servers, and transfers the leadership. */
 import { invalid, KvraftError } from '../../common/errors.ts';
-import { portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
+import { isSameEndpoints, portOf, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import { takenBy, type MemberChange } from '../../replication/replica/members/changes.ts';
 import { absenceOf, type KnownAddress } from '../../server/status/member-status.ts';
-import type { Reporter } from '../../common/reporter.ts';
+import { stopsBefore, type Change } from '../change.ts';
 import type { AdminClient } from './admin-client.ts';
 import { memberAddresses, type StatusRow } from './status-rows.ts';
 
@@ -20,13 +20,14 @@ const alternatives = {
 
 export type ChangeKind = keyof typeof alternatives;
 
-/** Reports the risks of a change as notices, applies the change, and returns the next steps. */
+/** Reports the risks of a change as notices, applies the change, and reports the next steps. */
 export async function changeMembers(
   admin: AdminClient,
   kind: ChangeKind,
   changeOf: (places: readonly KnownAddress[]) => MemberChange,
-  reporter: Reporter,
-): Promise<string> {
+  mode: Change,
+): Promise<void> {
+  const { isDryRun, reporter } = mode;
   if (admin.members.engine === 'primary-backup')
     throw invalid(`the primary-backup engine has no voters: ${alternatives[kind]}`);
   const rows = await admin.respondingServers();
@@ -34,13 +35,31 @@ export async function changeMembers(
   const places = kind === 'remove' ? memberAddresses(rows) : reportedAddresses(rows);
   const change = changeOf(places);
   if ('place' in change) checkPorts(change.server, change.place, places);
+  if (isDryRun) checkMember(change, places, rows.flatMap((row) => (row.up ? [row.voters] : []))[0] ?? []);
   const reportCost = (cost: string): void => {
     if (kind !== 'transfer') reporter.notice(cost);
   };
-  const lines = await admin.ask('cluster-change', { change, isTrial: false }, reportCost);
-  lines.slice(0, -1).forEach(reportCost);
-  return lines.at(-1) ?? '';
+  const lines = await admin.ask('cluster-change', { change, isTrial: isDryRun }, reportCost);
+  (isDryRun ? lines : lines.slice(0, -1)).forEach(reportCost);
+  if (!stopsBefore(mode, changeText(change))) reporter.info(lines.at(-1) ?? '');
 }
+
+/** For a dry run, which does not reach the leader: throws for a server to which the change cannot apply. */
+export function checkMember(change: MemberChange, places: readonly KnownAddress[], voters: readonly number[]): void {
+  const { kind, server } = change;
+  const known = places.find(({ id }) => id === server);
+  const isElsewhere = 'place' in change && known?.at != null && !isSameEndpoints(known.at, change.place);
+  if (kind === 'add' && isElsewhere) throw invalid(`server ${server} is already a member`);
+  if (kind !== 'add' && known === undefined && places.length > 0) throw invalid(`the cluster has no server ${server}`);
+  if (kind === 'transfer' && !voters.includes(server)) throw invalid(`server ${server} is not a voter`);
+  if ((kind === 'remove' || isElsewhere) && voters.join() === `${server}`) throw invalid(`server ${server} is the only voter`);
+}
+
+/** An imperative phrase. */
+export const changeText = (change: MemberChange): string =>
+  change.kind === 'transfer'
+    ? `make server ${change.server} the leader`
+    : `${change.kind} server ${change.server}${'place' in change ? ` ${change.kind === 'add' ? 'at' : 'to'} ${change.place.host}` : ''}`;
 
 /** The member addresses. Throws with the reason if no server reports them. */
 export function reportedAddresses(rows: readonly StatusRow[]): readonly KnownAddress[] {

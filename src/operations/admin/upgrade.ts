@@ -3,7 +3,7 @@ import { programVersion } from '../../common/program-version.ts';
 import { absenceOf, unlistedLeader, unreachableLeader } from '../../server/status/member-status.ts';
 import { describeLag } from '../../server/status/lag.ts';
 import { KvraftError } from '../../common/errors.ts';
-import type { Reporter } from '../../common/reporter.ts';
+import { stopsBefore, type Change } from '../change.ts';
 import { leaderOf, type MonitorRow, type StatusRow } from './status-rows.ts';
 import type { AdminClient } from './admin-client.ts';
 
@@ -65,13 +65,23 @@ export function releaseLine(servers: readonly StatusRow[]): string[] {
 }
 
 /** Raises the cluster version. The monitors of the primary-backup engine form a separate cluster, which comes first. */
-export async function finishUpgrade(admin: AdminClient, reporter: Reporter): Promise<void> {
+export async function finishUpgrade(admin: AdminClient, change: Change): Promise<void> {
   const { rows, monitors } = await admin.status();
   const leader = leaderOf(rows);
   if (leader?.up === true && leader.program === undefined) {
     const message = `the leader runs kvraft ${programOf(leader)}, which is too old to finish an upgrade: first upgrade all servers to ${versionFor(RELEASE)}`;
     throw new KvraftError('UNSUPPORTED_VERSION', message);
   }
+  if (change.isDryRun) {
+    const older = rows.flatMap((row) =>
+      row.up && row.program !== programVersion ? `server ${row.id} runs kvraft ${programOf(row)}` : [],
+    );
+    for (const obstacle of [...upgradeBlockers(rows, monitors), ...older]) change.reporter.warn(obstacle);
+  }
+  if (
+    stopsBefore(change, `raise the cluster version to ${RELEASE}, after which servers cannot be downgraded`)
+  )
+    return;
   for (const ofMonitors of monitors.length > 0 ? [true, false] : [false]) {
     const what = ofMonitors ? 'the monitor cluster' : 'the cluster';
     const response = await admin.ask('cluster-finish-upgrade', { ofMonitors });
@@ -84,6 +94,6 @@ export async function finishUpgrade(admin: AdminClient, reporter: Reporter): Pro
       const message = `${what} version is still ${response.release}: waiting for ${waiting}`;
       throw new KvraftError('TIMEOUT', message, { retryable: true });
     }
-    reporter.info(`${what} version is ${response.release}: the upgrade is finished`);
+    change.reporter.info(`${what} version is ${response.release}: the upgrade is finished`);
   }
 }

@@ -16,6 +16,9 @@ export const modeOf = (name: string): number =>
 
 export { configFileText, newSecret, SECRET_FILE };
 
+export const alreadyExists = (file: string): Error =>
+  invalid(`${file} already exists: use --force to overwrite it`);
+
 /** Writes a configuration for servers without TLS or users, and their secret. */
 export function createConfig(
   file: string,
@@ -25,7 +28,7 @@ export function createConfig(
   const text = configFileText(servers);
   const config = parseConfig(text, file);
   if (overwrites) writeOutput(file, text);
-  else if (!create(file, text)) throw invalid(`${file} already exists: use --force to overwrite it`);
+  else if (!create(file, text)) throw alreadyExists(file);
   // An existing secret is kept, because running servers may be using it.
   create(join(dirname(file), SECRET_FILE), newSecret(), PRIVATE_FILE);
   return config;

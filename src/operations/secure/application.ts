@@ -1,5 +1,5 @@
-/** Gives an application a role, a user, a token and a directory. It can be repeated after an interruption. */
-import { existsSync, mkdirSync } from 'node:fs';
+/** Gives an application a role, a user, a token and a directory, or takes them away. Both can be repeated after an interruption. */
+import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { databasePrefix } from '../../api/redis/request.ts';
 import { assert } from '../../base/assert.ts';
@@ -13,6 +13,8 @@ import { clientDirectory, clientFiles, DENIED_COMMANDS, replace } from './cluste
 import { connectionSettings } from './instructions.ts';
 import { ManagedCluster, type LocatedCluster } from './managed-cluster.ts';
 import { refused } from '../refused.ts';
+import { stopsBefore } from '../change.ts';
+import { applicationsIn, hasOwnRole } from './inventory.ts';
 
 export interface AppOptions {
   readonly db?: number;
@@ -36,6 +38,10 @@ export async function addApplication(
   const access = await client.access.list();
   const saved = existsSync(join(directory, 'token')) ? readText(directory, 'token').trim() : null;
   const token = tokenFor(name, scopes, access, saved);
+  if (
+    stopsBefore(located, `create the user ${name}, which can use ${keysText(options)}`, `write ${directory}`)
+  )
+    return;
   // The directory comes first, so that a repeated command finds the token that it may already have added.
   mkdirSync(directory, { recursive: true, mode: PRIVATE_DIRECTORY });
   const files = clientFiles(token, cluster.servers, readText(newestBundle(cluster.root), 'ca.pem'));
@@ -55,6 +61,33 @@ export async function addApplication(
     );
   cluster.reporter.info(
     `In that directory, the application connects as follows.\n\n${connectionSettings(cluster.servers, { user: name, db, prefix })}`,
+  );
+}
+
+/** Keeps the application's keys, and a role that other users have too. The directory goes last, so that a repeated command finds it. */
+export async function removeApplication(
+  located: LocatedCluster,
+  name: string,
+  connect: () => Promise<Client>,
+): Promise<void> {
+  const { root, reporter } = await ManagedCluster.open(located);
+  await using client = await connect();
+  const access = await client.access.list();
+  const application = applicationsIn(root, access).find((each) => each.name === name);
+  if (application === undefined)
+    throw refused(
+      `${name} is not an application in ${root}: see kvraft app list; for another user, run kvraft user remove`,
+    );
+  const { directory, user } = application;
+  const role = user ?? name;
+  const removesRole = hasOwnRole(access.roles, role) && access.users.every((each) => each.name === user || !each.roles.includes(role));
+  const parts = [...(user === null ? [] : [`the user ${user} with its tokens`]), ...(removesRole ? [`the role ${role}`] : []), directory];
+  if (stopsBefore(located, ...parts.map((part) => `remove ${part}`))) return;
+  if (user !== null) await client.access.removeUser(user);
+  if (removesRole) await client.access.removeRole(role);
+  rmSync(directory, { recursive: true });
+  reporter.info(
+    `Removed ${parts.join(', ')}. The application's keys stay: kvraft delete --prefix removes them.`,
   );
 }
 

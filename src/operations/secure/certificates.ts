@@ -1,4 +1,4 @@
-/** `kvraft cert`. Each function returns the instructions for the user. */
+/** `kvraft cert`. Each function reports the instructions for the user. */
 import type { KeyObject } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,6 +28,7 @@ import {
 import { checkedHost, checkReachable } from './hosts.ts';
 import { installStep } from './instructions.ts';
 import type { Files } from '../config/new-config.ts';
+import { stopsBefore, type Change } from '../change.ts';
 
 /** The limit of X.509. */
 const COMMON_NAME_CHARS_MAX = 64;
@@ -36,7 +37,8 @@ const COMMON_NAME_CHARS_MAX = 64;
 export async function renewServers(
   given: string,
   { dir: root, altName = [], days }: IssueOptions,
-): Promise<string> {
+  change: Change,
+): Promise<void> {
   const host = checkedHost(given);
   const authority = new Authorities(root).issuer;
   const { servers, shared } = readNewestServer(root);
@@ -47,7 +49,8 @@ export async function renewServers(
       `no server in ${root} has the host ${host}, only ${hosts}: to add a server, use --new; to replace one, use kvraft member replace <id> ${host}`,
     );
   }
-  const steps: string[] = [];
+  if (stopsBefore(change, ...found.map(({ id }) => `renew ${join(serverDirectory(root, id), 'server.pem')}`)))
+    return;
   for (const server of found) {
     const directory = serverDirectory(root, server.id);
     const file = join(directory, 'server.pem');
@@ -57,16 +60,16 @@ export async function renewServers(
       const certificate = await serverCertificate(authority, server, key, { altNames, days });
       replaceKeys(directory, { 'server.pem': certificate }, nextVersion(root));
     } else writeNew(directory, await serverFiles(authority, server, servers, shared, { altNames, days }));
-    steps.push(`${issued(file)} Install it:`, `  ${installStep(directory, host)}`);
+    change.reporter.info(`${issued(file)} Install it:\n  ${installStep(directory, host)}`);
   }
-  return steps.join('\n');
 }
 
 /** Writes the directory of a further server, with the configuration and the secret of the newest one. */
 export async function addServer(
   given: string,
   { dir: root, altName = [], days }: IssueOptions,
-): Promise<string> {
+  change: Change,
+): Promise<void> {
   const host = checkedHost(given);
   const authority = new Authorities(root).issuer;
   const { servers: earlier, shared } = readNewestServer(root);
@@ -77,6 +80,7 @@ export async function addServer(
   const { servers } = parseConfig(text, `the configuration with ${host}`);
   const server = { id: entry.Id, hostname: host };
   const directory = serverDirectory(root, server.id);
+  if (stopsBefore(change, `create ${directory}`)) return;
   const options = { altNames: altName, days };
   writeNew(
     directory,
@@ -86,22 +90,28 @@ export async function addServer(
     name.endsWith('Port') ? `--${name.slice(0, -'Port'.length).toLowerCase()}-port ${port}` : [],
   );
   const config = shellWord(join(newestBundle(root, server.id), 'config.json'));
-  return [
+  const steps = [
     `Created ${directory}. Add the server to the cluster:`,
     `  kvraft member add ${server.id} ${host} ${ports.join(' ')} --config ${config}`,
     'Then install it:',
     `  ${installStep(directory, host)}`,
-  ].join('\n');
+  ];
+  change.reporter.info(steps.join('\n'));
 }
 
 /** Issues or renews the certificate with which a client logs in as a user. */
-export async function issueClient(user: string, { dir: root, days }: IssueOptions): Promise<string> {
+export async function issueClient(
+  user: string,
+  { dir: root, days }: IssueOptions,
+  change: Change,
+): Promise<void> {
   if (checkedName(user, 'user').length > COMMON_NAME_CHARS_MAX || /[/\\]|^\.\.?$/.test(user))
     throw invalid(
       `the user of a certificate needs a name of up to ${COMMON_NAME_CHARS_MAX} characters that can be the name of a directory`,
     );
   const authorities = new Authorities(root);
   const directory = clientDirectory(root, user);
+  if (stopsBefore(change, `issue ${join(directory, 'client.pem')}`)) return;
   const key = keyIn(directory, 'client.key');
   replace(
     directory,
@@ -109,7 +119,9 @@ export async function issueClient(user: string, { dir: root, days }: IssueOption
     await authorities.clientIssuer.issue({ commonName: user, hosts: [], key, days }),
   );
   if (!existsSync(join(directory, 'ca.pem'))) writeNew(directory, { 'ca.pem': authorities.trusted });
-  return `${issued(join(directory, 'client.pem'))} With client.key, it logs in as ${user} at servers that set tls.clientCertAuth.`;
+  change.reporter.info(
+    `${issued(join(directory, 'client.pem'))} With client.key, it logs in as ${user} at servers that set tls.clientCertAuth.`,
+  );
 }
 
 const issued = (file: string): string =>

@@ -1,5 +1,6 @@
 /** `kvraft init --secure`. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
+import { counted } from '../../base/counted.ts';
 import { invalid } from '../../common/errors.ts';
 import { makeToken } from '../../common/token.ts';
 import { parseConfig } from '../../server/config/config.ts';
@@ -19,16 +20,19 @@ import {
 } from './cluster-directory.ts';
 import { FIRST_USERS, firstClientFiles, usersText } from './first-users.ts';
 import { firstSteps } from './instructions.ts';
+import { stopsBefore, type Change } from '../change.ts';
 
-/** Writes the directory, and returns the instructions for the user. Writes nothing if an argument is invalid. */
+/** Writes the directory, and reports the instructions for the user. Writes nothing if an argument is invalid. */
 export async function createCluster(
   entries: readonly PlainServer[],
   { dir: root, altName: altNames = [], days }: IssueOptions,
-): Promise<string> {
+  change: Change,
+): Promise<void> {
   const complete = entries.map(withAllPorts);
   const text = configFileText(complete, SECURE_SETTINGS);
   const { servers } = parseConfig(text, 'config.json');
   checkUnused(root);
+  if (stopsBefore(change, `create ${root} for ${counted(servers.length, 'server')}`)) return;
   const authority = await Authority.create();
   const users = FIRST_USERS.map((user) => {
     const { text: secret, id: token, hash } = makeToken();
@@ -49,7 +53,7 @@ export async function createCluster(
       firstClientFiles(name, secret, servers, authority.certificateText, version),
     );
   for (const [directory, files] of directories) writeNew(directory, files);
-  return firstSteps(root, servers);
+  change.reporter.info(firstSteps(root, servers));
 }
 
 function checkUnused(root: string): void {

@@ -28,6 +28,7 @@ import { poll } from '../../base/retry.ts';
 import type { Fields } from '../admin/admin-link.ts';
 import type { ClientPorts } from '../admin/client-ports.ts';
 import { refused } from '../refused.ts';
+import type { Change } from '../change.ts';
 
 /** A server reloads its files within a second. */
 const RELOAD_MS_MAX = 15_000;
@@ -37,11 +38,10 @@ const POLL_MS = 250;
 export type KeyPart = 'certificate' | 'ca' | 'secret';
 
 /** A cluster's directory, and the means to reach its servers. */
-export interface LocatedCluster {
+export interface LocatedCluster extends Change {
   readonly root: string;
   /** Discovers the members again with each call. */
   readonly connect: () => Promise<AdminClient>;
-  readonly reporter: Reporter;
 }
 
 export class ManagedCluster {
@@ -83,7 +83,7 @@ export class ManagedCluster {
     }
     await Promise.all(cluster.servers.map((server) => cluster.#report(server)));
     cluster.#checkDirectory();
-    cluster.#writeMembers();
+    if (!located.isDryRun) cluster.#writeMembers();
     return cluster;
   }
 

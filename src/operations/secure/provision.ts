@@ -13,7 +13,7 @@ import { RECORD_FILE } from '../../server/members/cluster-record.ts';
 import { movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import type { KnownAddress } from '../../server/status/member-status.ts';
 import { isOfClosedServer } from '../admin/refusals.ts';
-import { checkPorts } from '../admin/membership.ts';
+import { changeText, checkMember, checkPorts } from '../admin/membership.ts';
 import { configFileText, newSecret, SECRET_FILE, type Files } from '../config/new-config.ts';
 import { Authorities } from './authorities.ts';
 import { readCertificate } from './authority.ts';
@@ -35,6 +35,7 @@ import { checkReachable, LOOPBACK_HOSTS } from './hosts.ts';
 import { installStep } from './instructions.ts';
 import { ManagedCluster, type LocatedCluster } from './managed-cluster.ts';
 import { refused } from '../refused.ts';
+import { stopsBefore } from '../change.ts';
 
 export interface ProvisionOptions extends NamedPorts {
   readonly copy?: true;
@@ -127,9 +128,11 @@ export async function provision(
     ),
   );
   checkPorts(id, change.place, places);
+  if (located.isDryRun) checkMember(change, places, voters);
   const { text } = await admin.ask('server-configuration', {});
-  const lines = await admin.ask('cluster-change', { change, isTrial: false });
-  for (const cost of lines.slice(0, -1)) reporter.info(cost);
+  const lines = await admin.ask('cluster-change', { change, isTrial: located.isDryRun });
+  for (const cost of located.isDryRun ? lines : lines.slice(0, -1)) reporter.info(cost);
+  if (stopsBefore(located, changeText(change), `write ${serverDirectory(root, id)}`)) return;
   await cluster.refresh();
   const server = cluster.servers.find((each) => each.id === id && each.hostname === host);
   if (server === undefined)
@@ -172,7 +175,7 @@ export async function provisionAll(
   located: LocatedCluster,
   entries: readonly PlainServer[],
   options: ProvisionOptions,
-): Promise<string> {
+): Promise<void> {
   const { root } = located;
   const { servers } = parseConfig(configFileText(entries.map(withAllPorts)), 'config.json');
   const running = await whatRuns(located);
@@ -183,14 +186,22 @@ export async function provisionAll(
     'config.json': withServers(portable(readText(newestBundle(root), 'config.json')), servers),
     [SECRET_FILE]: newSecret(),
   };
+  if (
+    stopsBefore(
+      located,
+      ...servers.map(({ id }) => `write ${serverDirectory(root, id)}, with a new cluster secret`),
+    )
+  )
+    return;
   for (const server of servers) await write(server, servers, files);
   writeMembers(root, bundleIds(root), servers);
-  return [
+  const steps = [
     `Wrote the servers' directories in ${root}. Install them on machines without data:`,
     ...servers.map(({ id, hostname }) => `  ${installStep(serverDirectory(root, id), hostname)}`),
     'The servers then admit only the administrator, until a restore brings back the data and the users:',
     '  kvraft restore <location>',
     'Then give the new addresses to the clients, and to the backup:',
     `  ${installStep(clientDirectory(root, 'backup'), '<host>')}`,
-  ].join('\n');
+  ];
+  located.reporter.info(steps.join('\n'));
 }

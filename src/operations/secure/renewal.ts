@@ -13,6 +13,8 @@ import { clientDirectories, newestBundle, nextVersion, readText, replaceKeys } f
 import { clientDirectory, replace, serverCertificate, serverDirectory } from './cluster-directory.ts';
 import { installStep } from './instructions.ts';
 import { ManagedCluster, type LocatedCluster } from './managed-cluster.ts';
+import { stopsBefore } from '../change.ts';
+import { idsOf, listed } from '../../server/status/facts.ts';
 
 export interface RenewalOptions {
   readonly days: number;
@@ -49,10 +51,13 @@ async function issue(
   replaceKeys(directory, { 'server.key': keyText(key), 'server.pem': certificate }, nextVersion(root));
 }
 
+const certifiedClients = (root: string): string[] =>
+  clientDirectories(root).filter((each) => existsSync(join(each, 'client.key')));
+
 /** Issues the certificates of clients again. Returns their directories. */
 async function issueClients(root: string, days: number): Promise<string[]> {
   const issuer = new Authorities(root).clientIssuer;
-  const directories = clientDirectories(root).filter((each) => existsSync(join(each, 'client.key')));
+  const directories = certifiedClients(root);
   for (const directory of directories) {
     const key = readKey(join(directory, 'client.key'));
     replace(
@@ -73,6 +78,15 @@ export async function renewAll(located: LocatedCluster, options: RenewalOptions)
   );
   for (const { id } of cluster.servers.filter((server) => !own.includes(server)))
     cluster.reporter.info(`server ${id} keeps its certificate, because another CA has issued it`);
+  const clients = certifiedClients(cluster.root).map((directory) => `renew ${join(directory, 'client.pem')}`);
+  if (
+    stopsBefore(
+      located,
+      ...own.map(({ id }) => `renew the certificate of server ${id}, for ${options.days} days`),
+      ...clients,
+    )
+  )
+    return;
   for (const server of own) await issue(cluster, server, options, false);
   for (const directory of await issueClients(cluster.root, options.days))
     cluster.reporter.info(`renewed ${join(directory, 'client.pem')}: give it to its client`);
@@ -118,6 +132,10 @@ export async function rotateAuthority(
     throw refused('a rotation is being finished: run kvraft cert rotate-ca --finish');
   if (authorities.phase === 'announced' && options.finish && !authorities.areClientsReady)
     throw refused('the first step was interrupted: run kvraft cert rotate-ca, and then update the clients');
+  const step = options.finish
+    ? 'give all servers keys and certificates from the new CA, and withdraw the old one'
+    : "create a new CA, and make all servers and clients' directories trust it too";
+  if (stopsBefore(located, step)) return;
   if (authorities.phase === 'single') await authorities.announce();
   if (authorities.phase === 'announced') {
     require(await trust(cluster, authorities.trusted, 'trusts the old and the new CA'));
@@ -151,6 +169,7 @@ export async function rotateSecret(located: LocatedCluster): Promise<void> {
   const cluster = await ManagedCluster.open(located);
   const { root, servers } = cluster;
   cluster.requireBundles();
+  if (stopsBefore(located, `replace the cluster secret on ${listed('server', idsOf(servers))}`)) return;
   const use = async (secrets: readonly string[], done: string): Promise<void> => {
     const [files, version] = [{ [SECRET_FILE]: `${secrets.join('\n')}\n` }, nextVersion(root)];
     for (const { id } of servers) replaceKeys(serverDirectory(root, id), files, version);

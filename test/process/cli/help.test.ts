@@ -22,13 +22,14 @@ const spellings = [
   ['user password', 'user passwd'],
   ['user remove', 'user delete'],
   ['role remove', 'role delete'],
+  ['token create', 'token add'],
   ['token remove', 'token revoke'],
 ] as const;
 
 /** Loads the program as the command line does for this first word. */
 async function programFor(name: string): Promise<Command> {
   const program = new Command('kvraft');
-  configureHelp(program, '');
+  configureHelp(program);
   await loadCommands(program, name);
   return program;
 }
@@ -67,12 +68,13 @@ test('the top-level help fits one screen and lists every command under its curre
   assert.ok(stdout.trimEnd().split('\n').length <= SCREEN_LINES, stdout);
   assert.deepEqual(overlong(stdout), []);
   assert.deepEqual(stdout.match(/^.+:$/gm), [
+    'From Redis to production (under systemd, start with install --redis):',
     'Keys:',
     'Backup and migration:',
     'Cluster:',
-    'Diagnosis:',
     'Access control:',
-    'Tools:',
+    'Diagnosis and tools:',
+    'Testing:',
   ]);
   const listed = [...stdout.matchAll(/ {2}([a-z-]+) {2,}\w/g)].map(([, name]) => name);
   const names = (await programFor('')).commands.map((command) => command.name());
@@ -120,7 +122,7 @@ test('completion offers the current names, and an alias if no name matches', asy
   assert.deepEqual(await complete('sl'), ['slow-requests']);
   assert.deepEqual(await complete('leader t'), ['transfer']);
   assert.deepEqual(await complete('member r'), ['replace', 'remove']);
-  assert.deepEqual(await complete('re'), ['redis', 'restore', 'recover', 'redis-server']);
+  assert.deepEqual(await complete('re'), ['redis-server', 'redis', 'restore', 'recover']);
   assert.deepEqual(await complete('ex'), ['export']);
   assert.deepEqual(await complete('auth en'), ['enable']);
   assert.deepEqual(await complete('list a'), ['a-key']);

@@ -13,6 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { silentReporter } from '#dist/common/reporter.js';
 import { createCluster } from '#dist/operations/secure/create-cluster.js';
 import { readConfig } from '#dist/server/config/config.js';
 import { plainServers } from '#dist/server/config/plain-config.js';
@@ -24,7 +25,11 @@ const DAY_MS = 86_400_000;
 const folder = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
 after(() => rmSync(folder, { recursive: true }));
 for (const name of ['own', 'other'])
-  await createCluster(plainServers(['a', 'b']), { dir: join(folder, name), days: 30 });
+  await createCluster(
+    plainServers(['a', 'b']),
+    { dir: join(folder, name), days: 30 },
+    { isDryRun: false, reporter: silentReporter },
+  );
 const read = (file: string): string => readFileSync(join(folder, file), 'utf8');
 
 async function server() {
