@@ -45,14 +45,20 @@ export async function changeMembers(
 }
 
 /** For a dry run, which does not reach the leader: throws for a server to which the change cannot apply. */
-export function checkMember(change: MemberChange, places: readonly KnownAddress[], voters: readonly number[]): void {
+export function checkMember(
+  change: MemberChange,
+  places: readonly KnownAddress[],
+  voters: readonly number[],
+): void {
   const { kind, server } = change;
   const known = places.find(({ id }) => id === server);
   const isElsewhere = 'place' in change && known?.at != null && !isSameEndpoints(known.at, change.place);
   if (kind === 'add' && isElsewhere) throw invalid(`server ${server} is already a member`);
-  if (kind !== 'add' && known === undefined && places.length > 0) throw invalid(`the cluster has no server ${server}`);
+  if (kind !== 'add' && known === undefined && places.length > 0)
+    throw invalid(`the cluster has no server ${server}`);
   if (kind === 'transfer' && !voters.includes(server)) throw invalid(`server ${server} is not a voter`);
-  if ((kind === 'remove' || isElsewhere) && voters.join() === `${server}`) throw invalid(`server ${server} is the only voter`);
+  if ((kind === 'remove' || isElsewhere) && voters.join() === `${server}`)
+    throw invalid(`server ${server} is the only voter`);
 }
 
 /** An imperative phrase. */

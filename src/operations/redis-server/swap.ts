@@ -49,7 +49,7 @@ export async function swapRedis(
     );
   // Once kvraft has data of its own, Redis's files can be older.
   const canGoBack = runsRedis || !volume.isLoaded;
-  const wasStarted = isRunning(unit) || existsSync(dropInFile);
+  const wasStarted = properties['ActiveState'] !== 'inactive' || existsSync(dropInFile);
   const write = (): void => {
     mkdirSync(dirname(dropInFile), { recursive: true });
     replaceFile(dropInFile, dropInText(argumentText), DROP_IN_MODE);

@@ -7,7 +7,7 @@ import { dirname, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../base/assert.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
-import type { Reporter } from '../../common/reporter.ts';
+import { silentReporter, type Reporter } from '../../common/reporter.ts';
 import { hashOfToken, makeToken } from '../../common/token.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import type { AdoptRequest, Survey } from '../../server/admin/adoption-requests.ts';
@@ -116,7 +116,8 @@ async function writeDirectory(
   for (const [at, { name }] of FIRST_USERS.entries()) {
     const files = firstClientFiles(name, tokens[at] ?? '', servers, trusted, version);
     for (const [file, text] of Object.entries(files)) replace(clientDirectory(root, name), file, text);
-    if (survey.servers.some(({ tls }) => tls?.clientCertAuth)) await issueClient(name, options);
+    if (survey.servers.some(({ tls }) => tls?.clientCertAuth))
+      await issueClient(name, options, { isDryRun: false, reporter: silentReporter });
   }
   const users = FIRST_USERS.map((user, at) =>
     withToken({ ...user, name: survey.users[at] ?? '' }, tokens[at] ?? ''),

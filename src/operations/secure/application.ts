@@ -80,8 +80,14 @@ export async function removeApplication(
     );
   const { directory, user } = application;
   const role = user ?? name;
-  const removesRole = hasOwnRole(access.roles, role) && access.users.every((each) => each.name === user || !each.roles.includes(role));
-  const parts = [...(user === null ? [] : [`the user ${user} with its tokens`]), ...(removesRole ? [`the role ${role}`] : []), directory];
+  const removesRole =
+    hasOwnRole(access.roles, role) &&
+    access.users.every((each) => each.name === user || !each.roles.includes(role));
+  const parts = [
+    ...(user === null ? [] : [`the user ${user} with its tokens`]),
+    ...(removesRole ? [`the role ${role}`] : []),
+    directory,
+  ];
   if (stopsBefore(located, ...parts.map((part) => `remove ${part}`))) return;
   if (user !== null) await client.access.removeUser(user);
   if (removesRole) await client.access.removeRole(role);

@@ -16,7 +16,10 @@ for (const unit of ['server-0/kvraft.service', 'server-1/kvraft-1.service']) awa
 await deployment.untilPrints('user list', /admin/);
 
 const run = (line: string, input = ''): Promise<CommandResult> =>
-  commandIn({ cwd: deployment.cwd, env: { HOME: deployment.cwd, KVRAFT_ID: '0' }, input }, ...line.split(' ')).ended();
+  commandIn(
+    { cwd: deployment.cwd, env: { HOME: deployment.cwd, KVRAFT_ID: '0' }, input },
+    ...line.split(' '),
+  ).ended();
 
 async function output(line: string, input?: string): Promise<string> {
   const { code, stdout, stderr } = await run(line, input);
