@@ -63,6 +63,7 @@ export const invocations: readonly Invocation[] = [
   client('backup', '{volume}/backup', since2),
   client('backup', '--continuous {volume}', { since: 4, until: /stored the snapshot/ }),
   client('backup', '--discontinue', { since: 4 }),
+  client('backup discontinue', '', { since: 4 }),
   client('delete', 'k'),
   client('delete', '--prefix redis/'),
   client('restore', '- --prefix redis/', { input: '{backup}' }),
@@ -123,6 +124,9 @@ export const invocations: readonly Invocation[] = [
   local('backup', '--list {volume}'),
   local('backup', '--deletions {volume}'),
   local('backup', '--verify {volume}/backup'),
+  local('backup list', '{volume}'),
+  local('backup deletions', '{volume}'),
+  local('backup verify', '{volume}/backup'),
   local('check-store', '{volume}/server-1'),
   local('wal dump', '{volume}/server-1'),
   local('init', '--config {volume}/config.json'),
@@ -159,14 +163,15 @@ export const productionCommands = [
   ...['cert renew', 'cert rotate-ca', 'secret rotate', 'token recover'],
 ];
 
-/** All commands that have no subcommands, by their full names. */
+/** All commands that run without a subcommand, by their full names. */
 export async function allCommands(): Promise<Map<string, Command>> {
   const program = new Command('kvraft');
   await loadCommands(program, '');
   const leaves = ({ commands }: Command, before: string): [string, Command][] =>
     commands.flatMap((command) => {
       const name = `${before}${command.name()}`;
-      return command.commands.length === 0 ? [[name, command]] : leaves(command, `${name} `);
+      const runsItself = command.commands.length === 0 || command.registeredArguments.length > 0;
+      return [...(runsItself ? [[name, command] as [string, Command]] : []), ...leaves(command, `${name} `)];
     });
   return new Map(leaves(program, ''));
 }
@@ -186,6 +191,6 @@ const READING = [
 ];
 
 export const isReading = (name: string): boolean =>
-  READING.includes(name) || / (?:list|get|status|may|watch)$/.test(name);
+  READING.includes(name) || / (?:list|get|status|may|watch|verify|deletions)$/.test(name);
 
 export const isChanging = (name: string): boolean => !isReading(name) && !UNSTRUCTURED.includes(name);

@@ -32,6 +32,8 @@ import { reconnecting, type Reconnect } from '../../backup/servers.ts';
 import { isDirectory, isUrl, openStorage, parseS3Url } from '../../backup/storage/location.ts';
 import { backUpCluster, type TakenBackup } from '../../backup/take.ts';
 import { directoryTarget, targetOf, type BackupTarget } from '../../backup/target.ts';
+import { stopsBefore } from '../../operations/change.ts';
+import { addChangeOptions, runChange, type ChangeOptions } from '../program/change.ts';
 
 interface BackupOptions extends RecipientOptions, InspectOptions {
   readonly continuous?: true;
@@ -180,10 +182,15 @@ function registerVerbs(backup: Command, session: ClientSession): void {
     listDeletions,
     ...[sinceOption(), identityOption(), fromClusterOption()],
   );
-  verb(
-    'discontinue',
-    'stop reporting the lag of a continuous or scheduled backup that has been retired',
-  ).action((_: unknown, command: Command) => session.run(command, discontinue));
+  addChangeOptions(
+    verb('discontinue', 'stop reporting the lag of a continuous or scheduled backup that has been retired'),
+  ).action((options: ChangeOptions, command: Command) =>
+    session.run(command, (client, signal) =>
+      runChange(options, async (change) => {
+        if (!stopsBefore(change, "stop reporting the backup's lag")) await discontinue(client, signal);
+      }),
+    ),
+  );
   backup.hook('preSubcommand', (_, command) => {
     if (backup.options.some((option) => backup.getOptionValueSource(option.attributeName()) === 'cli'))
       throw invalid(

@@ -43,7 +43,7 @@ type PrefixRun = Run & { readonly prefix: string; readonly to: Moment };
 export function registerUndo(program: Command, session: ClientSession): void {
   session
     .addOptions(program.command('undo'))
-    .summary('revert a change, or undo a flush')
+    .summary('undo a change or flush')
     .description(
       'revert a key or a prefix with new writes, or bring back the keys of a flushed Redis database',
     )

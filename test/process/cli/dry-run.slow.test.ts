@@ -56,6 +56,7 @@ async function state(): Promise<unknown> {
 test('a dry run of each command says what it would do, and changes nothing', async () => {
   const runs: Readonly<Record<string, string>> = {
     init: '--secure localhost --dir other',
+    'backup discontinue': '',
     'cert renew': '',
     'cert rotate-ca': '',
     'cert server': '127.0.0.1',

@@ -21,7 +21,7 @@ test('every command that a message suggests has the subcommand and the options t
     )) {
       const options = rest.match(/(?<= )--[a-z-]+/g)?.filter((option) => option !== '--help') ?? [];
       if (!firstWords.has(first) || options.length === 0) continue;
-      const command = commands.get(first) ?? commands.get(`${first} ${rest.trim().split(' ')[0]}`);
+      const command = commands.get(`${first} ${rest.trim().split(' ')[0]}`) ?? commands.get(first);
       const known = command?.options.flatMap(({ long, short }) => [long, short]) ?? [];
       if (!options.every((option) => known.includes(option))) faults.push(`${file}: ${line}`);
       checked++;
