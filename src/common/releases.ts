@@ -197,6 +197,8 @@ const FEATURES = {
   changeLimit: 6,
   /** The leader announces how far its slowest follower has got, so that the others keep the log for it. */
   slowestFollower: 6,
+  /** The acceptor of a peer connection can ask the dialer to replace it. */
+  connectionRenewal: 6,
   /** A snapshot announces its size. */
   snapshotSize: 6,
   /** The replicated settings that limit the unread messages of a Redis subscriber. */

@@ -2,7 +2,7 @@ import { serverOf } from '../raft/types.ts';
 import { channels, type Channel, type PeerIdentity, type TransportHandler } from './transport.ts';
 import { PeerFields } from './peer-fields.ts';
 import { RELEASE_1, supports } from '../../common/releases.ts';
-import { packFrame } from '../../common/frame.ts';
+import { FRAME_HEADER_BYTES, packFrame } from '../../common/frame.ts';
 import { unpack } from '../../common/msgpack.ts';
 import { KEY_NAME_CHARS, NONCE_BYTES, NO_OFFER, type SecretOffer } from './cluster-secret.ts';
 import type { PeerProcess, Rejection } from './clone-check.ts';
@@ -275,3 +275,9 @@ function printable(text: string): string {
   // oxlint-disable-next-line no-control-regex -- control characters are what must not get into a log
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, '?');
 }
+
+/** The frame with which an acceptor asks the dialer to replace an established connection. */
+export const RENEWAL_FRAME = packFrame('renew');
+
+export const isRenewal = (payload: Buffer): boolean =>
+  payload.length > 0 && payload.equals(RENEWAL_FRAME.subarray(FRAME_HEADER_BYTES));

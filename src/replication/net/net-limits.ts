@@ -35,6 +35,8 @@ export const netLimits = {
   tickMs: 1_000,
   connectTicksMax: 3,
   handshakeTicksMax: 5,
+  /** An incoming connection is closed this long after its dialer was asked to replace it. */
+  renewalTicksMax: 10,
   /** A connection that makes no progress for this long is closed. */
   silentTicksMax: 10,
   /** The longest time for which a peer can have a heartbeat repeated. It is the maximum of `diskStallMsMax`. */

@@ -16,12 +16,14 @@ import {
   otherVersionReason,
   PROTOCOL_VERSION,
   refusalOfHello,
+  RENEWAL_FRAME,
   type AdminHello,
   type PeerHello,
   type SpokenVersion,
 } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { FRAME_HEADER_BYTES } from '../../common/frame.ts';
+import { supports } from '../../common/releases.ts';
 import { withDirectReads } from '../../base/direct-socket.ts';
 import { Guard, type OnException } from '../../common/guard.ts';
 import type { TcpContext } from './tcp-context.ts';
@@ -56,6 +58,8 @@ interface IncomingConnection {
   /** The protocol version to respond in. */
   version: SpokenVersion;
   ticks: number;
+  /** Whether the peer replaces this connection when it is asked to. */
+  isRenewable: boolean;
 }
 
 /**
@@ -87,6 +91,8 @@ export class Acceptor {
   readonly #admins = new Map<IncomingConnection, AdminConversation>();
   /** Keyed by member and channel, because a server that is being moved has two members at once. */
   readonly #peers = new Map<string, IncomingConnection>();
+  /** The connections of peers that are due for replacement, with the ticks that they have left. */
+  readonly #expiring = new Map<IncomingConnection, number>();
 
   constructor(options: AcceptorOptions) {
     this.#options = options;
@@ -123,6 +129,7 @@ export class Acceptor {
       processId: null,
       version: PROTOCOL_VERSION,
       ticks: 0,
+      isRenewable: false,
     };
     this.#pending.add(incoming);
     this.#evictIfFull();
@@ -154,6 +161,22 @@ export class Acceptor {
       if (++incoming.ticks > netLimits.handshakeTicksMax) this.#evict(incoming);
     }
     for (const conversation of this.#admins.values()) conversation.tick();
+    for (const [incoming, ticks] of this.#expiring) {
+      if (ticks === 0) incoming.socket.destroy(null);
+      else this.#expiring.set(incoming, ticks - 1);
+    }
+  }
+
+  /** Ends all connections of peers, which may have authenticated with a key that is no longer valid. */
+  renew(): void {
+    for (const incoming of this.#peers.values()) {
+      if (!incoming.isRenewable) {
+        incoming.socket.destroy(null);
+        continue;
+      }
+      incoming.socket.send(RENEWAL_FRAME);
+      if (!this.#expiring.has(incoming)) this.#expiring.set(incoming, netLimits.renewalTicksMax);
+    }
   }
 
   /** See `Transport.receivedBytes`. */
@@ -274,6 +297,7 @@ export class Acceptor {
     this.#peers.set(key, incoming);
     incoming.name = `server ${serverId}`;
     incoming.member = member;
+    incoming.isRenewable = hello.kind !== 'standby' && supports(hello.identity.release, 'connectionRenewal');
     incoming.socket.frameBytesMax = frameBytesMax[hello.kind];
     const conversation = new PeerConversation(context, incoming.socket, hello);
     const deliver = (payload: Buffer): void => conversation.onFrame(payload);
@@ -314,6 +338,7 @@ export class Acceptor {
   #onClose(incoming: IncomingConnection, error: Error | null): void {
     this.#pending.delete(incoming);
     this.#admins.delete(incoming);
+    this.#expiring.delete(incoming);
     for (const [key, peer] of this.#peers) if (peer === incoming) this.#peers.delete(key);
     const { counters, logger } = this.#options.context;
     const name = incoming.name ?? 'an unidentified peer';

@@ -8,6 +8,7 @@ import type { Channel, PeerIdentity } from './transport.ts';
 import {
   encodeProcess,
   FIRST_VERSION,
+  isRenewal,
   PROTOCOL_VERSION,
   refusalOfWelcome,
   type SpokenVersion,
@@ -67,6 +68,10 @@ export class OutgoingLink {
   readonly #target: LinkTarget;
   readonly #events: LinkEvents;
   #state: Calling | Established | Waiting | { readonly kind: 'closed' };
+  /** The connection that the current attempt replaces. */
+  #retiring: Established | null = null;
+  /** True if the current attempt must itself be replaced. */
+  #isOutdated = false;
   /** Consecutive failed attempts. */
   #failures = 0;
   /** The member that was last connected at this address. */
@@ -81,24 +86,39 @@ export class OutgoingLink {
     this.#state = this.#call();
   }
 
+  /** The connection that carries the messages, or null while disconnected. */
+  get #current(): Established | null {
+    return this.#state.kind === 'established' ? this.#state : this.#retiring;
+  }
+
   /** The connected member, or `NO_MEMBER` while disconnected. */
   get member(): MemberId {
-    return this.#state.kind === 'established' ? this.#state.member : NO_MEMBER;
+    return this.#current?.member ?? NO_MEMBER;
   }
 
   /** Null while disconnected. */
   get sender(): FrameSender | null {
-    return this.#state.kind === 'established' ? this.#state.sender : null;
+    return this.#current?.sender ?? null;
   }
 
   /** Null while disconnected. */
   get socket(): FramedSocket | null {
-    return this.#state.kind === 'established' ? this.#state.socket : null;
+    return this.#current?.socket ?? null;
   }
 
   /** Null while disconnected, or if the peer has not named its process. */
   get incumbent(): Incumbent | null {
-    return this.#state.kind === 'established' ? this.#state.incumbent : null;
+    return this.#current?.incumbent ?? null;
+  }
+
+  /** Dials again, and keeps using the connection until that attempt has ended, whatever its outcome. */
+  renew(): void {
+    const state = this.#state;
+    // An attempt in progress may be using the old keys. If the peer has admitted it, giving it up would leave no connection.
+    if (state.kind === 'calling') this.#isOutdated = true;
+    if (state.kind !== 'established') return;
+    this.#retiring = state;
+    this.#state = this.#call();
   }
 
   /** Skips the reconnect delay, because the peer has just been seen to be up. */
@@ -127,14 +147,17 @@ export class OutgoingLink {
 
   /** Closes the link. No further events are emitted. */
   close(): void {
-    const state = this.#state;
+    const [state, current] = [this.#state, this.#current];
     this.#state = { kind: 'closed' };
+    this.#retiring?.socket.destroy(null);
+    this.#retiring = null;
     if (state.kind === 'waiting') state.retry.cancel();
     else if (state.kind !== 'closed') state.socket.destroy(null);
-    if (state.kind === 'established') this.#context.clock.defer(() => state.sender.onClose());
+    if (current !== null) this.#context.clock.defer(() => current.sender.onClose());
   }
 
   #call(): Calling {
+    this.#isOutdated = false;
     const connection = this.#context.dial(this.#target.address, this.#target.channel === 'standby');
     const socket: FramedSocket = new FramedSocket(connection, netLimits.helloBytesMax, {
       onFrame: (payload) => this.#onFrame(socket, payload),
@@ -153,7 +176,9 @@ export class OutgoingLink {
 
   #onFrame(socket: FramedSocket, payload: Buffer): void {
     const state = this.#state;
-    if (state.kind === 'established') return state.sender.onFrame(payload);
+    const current = this.#current;
+    if (socket === current?.socket)
+      return isRenewal(payload) ? this.renew() : current.sender.onFrame(payload);
     if (state.kind !== 'calling') return;
     const answer = decoded(() => state.introduction?.onFrame(payload) ?? null);
     if (answer === null) return;
@@ -185,6 +210,7 @@ export class OutgoingLink {
   }
 
   #establish({ socket, process }: Calling, peer: PeerIdentity): void {
+    this.#retire();
     const { member } = peer;
     const { clock, counters, logger, reasons } = this.#context;
     const sender = new FrameSender(socket, this.#target.channel, counters);
@@ -196,6 +222,17 @@ export class OutgoingLink {
     logger.succeeded('peer-handshake', { peer: this.#target.serverId });
     this.#log(this.#level, 'connected to a server', null);
     this.#events.onEstablished(peer);
+    if (this.#isOutdated) this.renew();
+  }
+
+  /** Messages on the replaced connection may be lost, as on any other that closes. */
+  #retire(): void {
+    const retiring = this.#retiring;
+    if (retiring === null) return;
+    this.#retiring = null;
+    retiring.socket.destroy(null);
+    this.#events.onLost();
+    this.#context.clock.defer(() => retiring.sender.onClose());
   }
 
   #refuse(socket: FramedSocket, reason: string): void {
@@ -207,6 +244,7 @@ export class OutgoingLink {
 
   #onClose(socket: FramedSocket, error: Error | null): void {
     const state = this.#state;
+    if (socket === this.#retiring?.socket) return this.#retire();
     if ((state.kind !== 'calling' && state.kind !== 'established') || state.socket !== socket) return;
     if (error instanceof KvraftError && error.code === 'PROTOCOL') this.#context.counters.protocolErrors++;
     if (state.kind === 'calling') {
@@ -236,6 +274,7 @@ export class OutgoingLink {
       else this.#state = this.#call();
     });
     this.#state = { kind: 'waiting', retry };
+    this.#retire();
   }
 
   /**

@@ -94,6 +94,12 @@ export class PeerLinks {
     this.standby?.hurry();
   }
 
+  /** The standby link is replaced with the control link. */
+  renew(): void {
+    this.#links.control.renew();
+    this.#links.bulk.renew();
+  }
+
   /** Keeps the connections open although the peer does not answer their keepalives. */
   excuseSilence(): void {
     this.#links.control.sender?.excuseSilence();

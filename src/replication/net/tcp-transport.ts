@@ -265,6 +265,12 @@ export class TcpTransport implements Transport {
     );
   }
 
+  /** Replaces all connections, so that they use the current keys and addresses. Each one carries messages until its successor is ready. */
+  renew(): void {
+    for (const links of [...this.#peers.values()].flat()) links.renew();
+    this.#acceptor?.renew();
+  }
+
   /** Stops listening, drops unsent messages and closes all connections. The handler is not called again. */
   close(done: () => void): void {
     this.#closed = true;
