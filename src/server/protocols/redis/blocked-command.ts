@@ -56,10 +56,12 @@ export class BlockedCommand implements Waiter {
     this.arrivedMs = arrivedMs;
     this.#client = client;
     this.#submitter = submitter;
+    // The first attempt counts toward the timeout, because it can have waited for a stalled cluster.
+    const leftMs = Math.max(0, Math.ceil(arrivedMs + timeoutMs - setup.clock.monotonicMs()));
     this.#timer =
       timeoutMs === 0
         ? null
-        : setup.clock.setTimer(timeoutMs, () => principal.guard.run(() => submitter.unblock(false)));
+        : setup.clock.setTimer(leftMs, () => principal.guard.run(() => submitter.unblock(false)));
   }
 
   /** Waits for a change of a key after this version of the store, or for `retryMs`. The caller must call `end` if that is refused. */

@@ -1,6 +1,7 @@
 /** A poll that finds nothing stays out of the log, and otherwise behaves like a write. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { nodeClock } from '../../../base/node-clock.ts';
 import { Service } from '../../service/service.ts';
 import { redisStage } from '#test/support/server/protocols/redis/redis.js';
 
@@ -131,4 +132,15 @@ test('a poll after a push finds the element that a blocked client has moved', as
   redis.send('LPOP b');
   (await barrier)();
   assert.equal(await redis.next(), '$-1');
+});
+
+test('the time for which the first attempt waits counts toward the timeout', async (t) => {
+  const redis = await (await redisStage(t)).open();
+  const held = holdNext(t, 'read');
+  redis.send('BRPOP q 3600');
+  const resume = await held;
+  const monotonicMs = nodeClock.monotonicMs.bind(nodeClock);
+  t.mock.method(nodeClock, 'monotonicMs', () => monotonicMs() + 3_600_000);
+  resume();
+  assert.equal(await redis.next(), '*-1');
 });
