@@ -19,18 +19,35 @@ export type Founding = 'new' | 'undecided' | { readonly administrators: readonly
 /** Decides on the leader whether its cluster is the first one of these files. */
 export async function foundingOf(
   own: ServerStatus,
-  record: ClusterRecord,
+  record: Pick<ClusterRecord, 'administrators'>,
   others: readonly Address[],
 ): Promise<Founding> {
-  const statuses = [own, ...(await statusesOf<ServerStatus>(others))];
+  const answers = (await Promise.all(others.map(recordAt))).flat();
+  const statuses = [own, ...answers.map(({ status }) => status)];
   if (statuses.some(isInUse) || (own.uptimeMs ?? 0) < DISCOVERY_MS) return 'undecided';
-  if (statuses.every(({ isFirstStart }) => isFirstStart !== false)) return 'new';
+  const isNew = statuses.every(({ isFirstStart }) => isFirstStart !== false);
+  // The server that is slow to respond can have the only record, or the newest.
+  const needed = [...(own.connectedServers ?? []), ...(isNew ? [] : own.voters)];
+  if (!needed.every((id) => statuses.some((status) => status.id === id))) return 'undecided';
+  if (isNew) return 'new';
   // A server that was down when a token was revoked still has it in its record.
-  const asked = others.map((address) => askAt(address)({ ask: 'administrators' }).catch(() => null));
-  const [newest] = [record.administrators, ...((await Promise.all(asked)) as RecordedAdministrators[])]
+  const [newest] = [record.administrators, ...answers.map(({ recorded }) => recorded)]
     .filter((each): each is RecordedAdministrators => Array.isArray(each?.administrators))
     .toSorted((a, b) => (b.changedAtMs ?? 0) - (a.changedAtMs ?? 0));
   return { administrators: newest?.administrators ?? null };
+}
+
+/** Empty unless the server answers both requests. */
+async function recordAt(
+  address: Address,
+): Promise<{ status: ServerStatus; recorded: RecordedAdministrators }[]> {
+  const [[status], recorded] = await Promise.all([
+    statusesOf<ServerStatus>([address]),
+    askAt(address)({ ask: 'administrators' }).catch(() => null),
+  ]);
+  return status === undefined || recorded === null
+    ? []
+    : [{ status, recorded: recorded as RecordedAdministrators }];
 }
 
 export interface Seeker {
