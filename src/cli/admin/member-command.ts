@@ -124,10 +124,9 @@ function addRemove(command: Command): void {
       const { ManagedCluster } = await import('../../operations/secure/managed-cluster.ts');
       const { locate, usesDirectory } = await directories();
       await runChange(options, async (mode) => {
-        const located = usesDirectory(options) ? locate(options, mode) : null;
-        const cluster = located && (await ManagedCluster.open(located));
+        const cluster = usesDirectory(options) ? await ManagedCluster.open(locate(options, mode)) : null;
         await changeMembers(
-          await adminClientOf(located?.options ?? options),
+          cluster?.discovered ?? (await adminClientOf(options)),
           'remove',
           () => ({ kind: 'remove', server }),
           mode,

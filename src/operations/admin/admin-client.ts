@@ -14,6 +14,7 @@ import type { Members } from '../../server/status/description.ts';
 import { absenceOf, type MonitorStatus } from '../../server/status/member-status.ts';
 import type { Described } from './admin-link.ts';
 import type { ClientPorts } from './client-ports.ts';
+import { Patience } from './patience.ts';
 import { monitorPort, serverPort, statusesAt, type PeerPort } from './peer-port.ts';
 import type { ClusterRequestName, KeyFiles } from './peer-requests.ts';
 import { attemptAt, completesTls, connectionError, explainRefusal, refusalIn } from './refusals.ts';
@@ -35,13 +36,21 @@ interface Discovery {
 
 export class AdminClient {
   readonly members: Members;
+  /** Knows the members that have sent nothing, so that later requests do not wait for them. */
+  readonly patience: Patience;
   readonly #keys: ClusterKeys;
   readonly #files: KeyFiles;
   readonly #discovery: Discovery | null;
   #statuses: Promise<Statuses> | null = null;
 
   /** Without a discovery, the client uses only the peer ports. */
-  constructor(config: Members & KeyFiles, keys: ClusterKeys, discovery: Discovery | null = null) {
+  constructor(
+    config: Members & KeyFiles,
+    keys: ClusterKeys,
+    discovery: Discovery | null = null,
+    patience = new Patience(),
+  ) {
+    this.patience = patience;
     this.members = config;
     this.#keys = keys;
     this.#files = config;
@@ -49,11 +58,15 @@ export class AdminClient {
   }
 
   /** Learns the members from these client ports, at least one of which must respond. */
-  static async discover(ports: ClientPorts, secret: KeyFiles['secret']): Promise<AdminClient> {
+  static async discover(
+    ports: ClientPorts,
+    secret: KeyFiles['secret'],
+    patience = new Patience(),
+  ): Promise<AdminClient> {
     const keys = { tls: ports.tls, secret: openSecret(secret) };
     const given = ports.addresses;
     const answers = await Promise.allSettled(
-      given.map(async (address) => ({ address, ...(await ports.describe(address)) })),
+      given.map(async (address) => ({ address, ...(await describe(address, ports, patience)) })),
     );
     const all = answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
     // A server that has been removed or replaced may still respond, with the members of its time.
@@ -77,7 +90,21 @@ export class AdminClient {
     }
     const described = [first, ...all.filter((each) => each !== first)] as const;
     ports.addresses = described.map(({ address }) => address);
-    return new AdminClient({ ...first.members, tls: null, secret }, keys, { ports, described });
+    return new AdminClient({ ...first.members, tls: null, secret }, keys, { ports, described }, patience);
+  }
+
+  /** A client with the members and the status of this moment. It does not ask the members that were silent. */
+  async again(): Promise<AdminClient> {
+    const patience = this.patience.renew();
+    if (this.#discovery === null)
+      return new AdminClient({ ...this.members, ...this.#files }, this.#keys, null, patience);
+    const { ports, described } = this.#discovery;
+    // The server that has answered may have been removed since.
+    const others = described[0].clientAddresses.filter(({ id }) =>
+      described.every(({ status }) => status.id !== id),
+    );
+    ports.addresses = [...ports.addresses, ...others];
+    return AdminClient.discover(ports, this.#files.secret, patience);
   }
 
   /** Null if the client has a server's configuration instead of a user's credentials. */
@@ -133,25 +160,35 @@ export class AdminClient {
     const [servers, monitors] = await Promise.all([
       discovery === null
         ? this.#askConfigured()
-        : Promise.all(this.#portsOf(this.members.servers).map((peer) => statusAsUser(peer, discovery))),
-      statusesAt(this.#monitors),
+        : Promise.all(
+            this.#portsOf(this.members.servers).map((peer) => statusAsUser(peer, discovery, this.patience)),
+          ),
+      statusesAt(this.#monitors, this.patience),
     ]);
     const statuses = {
       rows: await markRefusals(servers, this.#servers(servers)),
       monitors: await markRefusals(monitors, this.#monitors),
     };
-    return discovery === null ? statuses : withRelayed(statuses, discovery.ports);
+    return discovery === null ? statuses : this.#withRelayed(statuses, discovery);
+  }
+
+  /** A server would wait for a silent member too, and learn nothing. */
+  async #withRelayed(statuses: Statuses, { ports, described }: Discovery): Promise<Statuses> {
+    const silent = described[0].clientAddresses.filter((address) => this.patience.isSilent(address));
+    const servers = statuses.rows.filter(({ id }) => silent.every((address) => address.id !== id));
+    const isComplete = [...servers, ...statuses.monitors].every((row) => row.up || row.reason === undefined);
+    return isComplete ? statuses : withRelayed(statuses, ports);
   }
 
   /** Also asks the servers that were added or moved since the configuration was written, at the addresses that the others report. */
   async #askConfigured(): Promise<StatusRow[]> {
     const configured = this.members.servers;
-    const rows = await statusesAt(this.#portsOf(configured));
+    const rows = await statusesAt(this.#portsOf(configured), this.patience);
     const elsewhere = replicatedServers(rows).filter(({ id, hostname, logPort }) => {
       const named = configured.find((server) => server.id === id);
       return named?.hostname !== hostname || named.logPort !== logPort;
     });
-    const moved = await statusesAt(this.#portsOf(elsewhere));
+    const moved = await statusesAt(this.#portsOf(elsewhere), this.patience);
     const others = rows.filter(({ id }) => !moved.some((row) => row.id === id));
     return [...others, ...moved].toSorted((a, b) => a.id - b.id);
   }
@@ -161,7 +198,9 @@ export class AdminClient {
     const { rows } = await this.status();
     const servers = this.#servers(rows);
     const isUser = this.#discovery !== null;
-    const atPeerPorts = isUser ? await markRefusals(await statusesAt(servers), servers) : rows;
+    const atPeerPorts = isUser
+      ? await markRefusals(await statusesAt(servers, this.patience.renew()), servers)
+      : rows;
     const absent = atPeerPorts.filter((row) => !row.up);
     if (absent.length < atPeerPorts.length) return { rows, servers, monitors: this.#monitors };
     const refusing = absent.find(({ refused }) => refused);
@@ -177,6 +216,9 @@ export class AdminClient {
     throw new KvraftError('UNREACHABLE', reasons === '' ? message : `${message} (${reasons})`);
   }
 }
+
+const describe = (address: ServerAddress, ports: ClientPorts, patience: Patience): Promise<Described> =>
+  patience.wait(address, (signal) => ports.describe(address, signal));
 
 const refusalAt = ({ address }: PeerPort<unknown>, reason: string): Promise<string | null> =>
   refusalIn(reason, attemptAt([address], address.tls));
@@ -199,17 +241,23 @@ const markRefusals = <Status extends { readonly id: number }>(
  * Returns a server's status from its earlier response or from its client port. Falls back to the peer port, which gives the reason
  * for a failure and also works with old servers.
  */
-async function statusAsUser(peer: PeerPort, { ports, described }: Discovery): Promise<StatusRow> {
+async function statusAsUser(
+  peer: PeerPort,
+  { ports, described }: Discovery,
+  patience: Patience,
+): Promise<StatusRow> {
   const { id } = peer;
   const address = described[0].clientAddresses.find((each) => each.id === id);
   const response =
     described.find(({ status }) => status.id === id) ??
-    (address && (await ports.describe(address).catch(messageOf)));
+    (address && (await describe(address, ports, patience).catch(messageOf)));
   if (typeof response === 'object' && response.status.id === id) return { ...response.status, up: true };
   const failure = typeof response === 'string' ? response : '';
-  if (outgoingTls(ports.tls)?.expiresAtMs === null) return absenceWithoutCertificate(peer, address, failure);
-  if (failure === '' || namesTlsFault(failure)) return peer.status();
-  const row = await peer.status();
+  if (address !== undefined && patience.isSilent(address)) return { id, up: false, reason: failure };
+  if (outgoingTls(ports.tls)?.expiresAtMs === null)
+    return absenceWithoutCertificate(peer, address, failure, patience);
+  if (failure === '' || namesTlsFault(failure)) return peer.status(patience);
+  const row = await peer.status(patience);
   // A client needs no credentials for the peer port, so a refusal there shows only that the process runs.
   return row.up || row.reason === undefined || (await refusalAt(peer, row.reason)) === null
     ? row
@@ -224,13 +272,14 @@ async function absenceWithoutCertificate(
   { id, address }: PeerPort,
   clientPort: ServerAddress | undefined,
   failure: string,
+  patience: Patience,
 ): Promise<StatusRow> {
   const absent = (reason: string): StatusRow => ({ id, up: false, reason });
   if (namesTlsFault(failure)) return absent(failure);
   const [isSecured, clientError, peerError] = await Promise.all([
     clientPort !== undefined && completesTls(clientPort),
     clientPort && connectionError(clientPort),
-    connectionError(address),
+    patience.wait(address, (signal) => connectionError(address, signal)),
   ]);
   if (isSecured) return absent(NOT_SERVING);
   if (peerError !== null)
@@ -246,7 +295,6 @@ async function absenceWithoutCertificate(
  * disk has kept them from applying a new token. One that is healthy by its own account keeps the failure, because clients cannot reach it.
  */
 async function withRelayed({ rows, monitors }: Statuses, ports: ClientPorts): Promise<Statuses> {
-  if ([...rows, ...monitors].every((row) => row.up || row.reason === undefined)) return { rows, monitors };
   const relayed = await ports.ask('cluster-members', {}).catch(() => null);
   const refusesClients = (row: StatusRow): boolean =>
     row.up &&

@@ -37,6 +37,7 @@ export class AdminLink {
   /** Resolves with an error if the connection closes first. */
   readonly #welcome: Promise<RpcWelcome | KvraftError>;
   #error: KvraftError | null = null;
+  #hasReceived = false;
 
   /** Without a timeout, a request waits for as long as the server answers pings. */
   constructor(address: ServerAddress, tls: Tls | null, credentials: Credentials | null, timeoutMs?: number) {
@@ -47,7 +48,15 @@ export class AdminLink {
     this.#ticker = setInterval(() => this.#link.tick(), TICK_MS);
     this.#link = new Link({
       server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
-      dial: tcpDial(outgoingTls(tls)),
+      dial: (to, handler) =>
+        tcpDial(outgoingTls(tls))(to, {
+          opened: () => handler.opened(),
+          received: (chunk) => {
+            this.#hasReceived = true;
+            handler.received(chunk);
+          },
+          closed: (error, hasOthers) => handler.closed(error, hasOthers),
+        }),
       clock: nodeClock,
       clusterId: '',
       credentials: credentials && ((done) => done(credentials)),
@@ -62,6 +71,14 @@ export class AdminLink {
         serversChanged: () => undefined,
       },
     });
+  }
+
+  /** Closes the link with the reason of the signal, unless the server has sent something by then. */
+  giveUpOn(impatience: AbortSignal | undefined): this {
+    impatience?.addEventListener('abort', () => {
+      if (!this.#hasReceived) this.#link.close(impatience.reason as KvraftError);
+    });
+    return this;
   }
 
   /** The timeout includes connecting. */

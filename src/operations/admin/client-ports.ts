@@ -44,9 +44,9 @@ export class ClientPorts {
   }
 
   /** Requests a server's status and member list. Rejects with the cause of the failure. */
-  describe(address: ServerAddress): Promise<Described> {
+  describe(address: ServerAddress, impatience?: AbortSignal): Promise<Described> {
     return tryLogin(this.#setup.credentials, async (login) => {
-      using link = new AdminLink(address, this.tls, login);
+      using link = new AdminLink(address, this.tls, login).giveUpOn(impatience);
       const described = await link.describe(DESCRIBE_MS_MAX);
       if (described.status.leaderId !== null) this.#setup.onMembers?.(described.clientAddresses);
       return described;
@@ -83,9 +83,10 @@ export class ClientPorts {
     name: Name,
     request: Fields<Name>,
     address?: ServerAddress,
+    impatience?: AbortSignal,
   ): Promise<ResponseOf<Name>> {
     const [response, link] = await (address
-      ? this.#openAt(address, name, request)
+      ? this.#openAt(address, name, request, impatience)
       : this.open(name, request));
     link[Symbol.dispose]();
     return response;
@@ -95,9 +96,10 @@ export class ClientPorts {
     address: ServerAddress,
     name: Name,
     request: Fields<Name>,
+    impatience?: AbortSignal,
   ): Promise<Opened<Name>> {
     return tryLogin(this.#setup.credentials, async (login): Promise<Opened<Name>> => {
-      const link = new AdminLink(address, this.tls, login, this.#setup.timeoutMs);
+      const link = new AdminLink(address, this.tls, login, this.#setup.timeoutMs).giveUpOn(impatience);
       try {
         return [await link.request(name, request), link];
       } catch (error) {

@@ -8,6 +8,7 @@ import type { Survivor } from '../../server/recovery/survivor.ts';
 import type { Members } from '../../server/status/description.ts';
 import type { MonitorStatus } from '../../server/status/member-status.ts';
 import type { ServerStatus, StatusRow } from '../../server/status/status.ts';
+import type { Patience } from './patience.ts';
 
 export class PeerPort<Status = ServerStatus> {
   readonly id: number;
@@ -26,8 +27,12 @@ export class PeerPort<Status = ServerStatus> {
   }
 
   /** Never rejects. */
-  status(): Promise<StatusRow<Status>> {
-    return statusRow(this.id, askAt(this.address));
+  status(patience?: Patience): Promise<StatusRow<Status>> {
+    const { id, address } = this;
+    if (patience === undefined) return statusRow(id, askAt(address));
+    return statusRow(id, (message) =>
+      patience.wait(address, (signal) => askAt(address, undefined, signal)(message)),
+    );
   }
 
   /** Null if the server does not respond, or runs a version before 0.4.0. */
@@ -44,8 +49,10 @@ export const monitorPort = (
   keys: ClusterKeys,
 ): PeerPort<MonitorStatus> => new PeerPort(monitor.id, monitorAddress(monitor, keys));
 
-export const statusesAt = <Status>(ports: readonly PeerPort<Status>[]): Promise<StatusRow<Status>[]> =>
-  Promise.all(ports.map((port) => port.status()));
+export const statusesAt = <Status>(
+  ports: readonly PeerPort<Status>[],
+  patience?: Patience,
+): Promise<StatusRow<Status>[]> => Promise.all(ports.map((port) => port.status(patience)));
 
 /** Whether at least one of these servers can reach a quorum. */
 export const reachesQuorum = (ports: readonly PeerPort[]): Promise<boolean> =>

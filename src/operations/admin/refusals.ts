@@ -73,11 +73,15 @@ export const completesTls = async (address: ServerAddress): Promise<boolean> =>
   (await probeTls(address, false)) === 'secured';
 
 /** Why a port accepts no TCP connection, or null if it does. Nothing is sent. */
-export function connectionError({ host, port }: ServerAddress): Promise<Error | null> {
+export function connectionError(
+  { host, port }: ServerAddress,
+  impatience?: AbortSignal,
+): Promise<Error | null> {
   const socket = connect({ host, port, ...hostOptions });
   const timeout = new Error(`connecting to ${addressText({ host, port })} timed out`);
   return probe<Error | null>(socket, timeout, (resolve) => {
     socket.once('connect', () => resolve(null)).once('error', resolve);
+    impatience?.addEventListener('abort', () => resolve(timeout));
   });
 }
 

@@ -43,12 +43,12 @@ const isTemporary = (error: unknown): boolean =>
  * Returns an observation of a settled cluster, or null after the timeout. A lag takes seconds to become a problem, so each member
  * must also have applied what was committed when the cluster first looked settled.
  */
-export async function waitUntilSettled(
-  observe: () => Promise<Observation>,
+export async function waitUntilSettled<Observed extends Observation>(
+  observe: () => Promise<Observed>,
   timeoutMs: number,
-): Promise<Observation | null> {
+): Promise<Observed | null> {
   let goal: number | null = null;
-  const check = async (): Promise<Observation | false> => {
+  const check = async (): Promise<Observed | false> => {
     const observation = await observe().catch((error: unknown) => {
       if (isTemporary(error)) return null;
       throw error;

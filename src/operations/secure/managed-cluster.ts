@@ -48,6 +48,8 @@ export class ManagedCluster {
   readonly root: string;
   /** Null if no server could be reached. Only the bundles can then be changed. */
   admin: ClientPorts | null = null;
+  /** The last discovery of the members, or null. */
+  discovered: AdminClient | null = null;
   /** The status of the server that knows the members best. */
   status: ServerStatus | null = null;
   /** Each server at the address where it runs or is expected. */
@@ -136,7 +138,8 @@ export class ManagedCluster {
   }
 
   async #connect(): Promise<void> {
-    const found = await this.#discover();
+    const found = await (this.discovered?.again() ?? this.#discover());
+    this.discovered = found;
     const { rows } = await found.status();
     const running = rows.flatMap((row) => (row.up ? row : []));
     const [status] = running.toSorted(
@@ -164,8 +167,14 @@ export class ManagedCluster {
   }
 
   #ask<Name extends RpcRequestName>(server: NamedServer, name: Name, request: Fields<Name>) {
-    if (this.admin === null) return Promise.reject(new Error(this.#unreachable));
-    return this.admin.ask(name, request, rpcAddress(server));
+    const { admin } = this;
+    if (admin === null || this.discovered === null) return Promise.reject(new Error(this.#unreachable));
+    const address = rpcAddress(server);
+    // A server that has reported its keys is running, and can be slow while it reloads them.
+    if (this.reportOf(server.id) !== null) return admin.ask(name, request, address);
+    return this.discovered.patience
+      .renew()
+      .wait(address, (signal) => admin.ask(name, request, address, signal));
   }
 
   #checkDirectory(): void {

@@ -15,6 +15,8 @@ export class Unwelcome extends KvraftError {}
 export interface AdminAddress extends Address {
   /** Covers connecting, sending and receiving. The DNS lookup, which may be slow, has its own timeout. */
   readonly timeoutMs: number;
+  /** Ends the request with its reason, unless the server has sent something. */
+  readonly impatience?: AbortSignal | undefined;
 }
 
 /**
@@ -77,6 +79,12 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
     });
     connection.once('connect', () => {
       introduction = new Introduction(socket, { kind: 'admin' }, address.secret ?? null, version);
+    });
+    const { impatience } = address;
+    impatience?.addEventListener('abort', () => {
+      if (socket.receivedBytes > 0) return;
+      reject(impatience.reason as Error);
+      socket.destroy(null);
     });
     const limitTime = (): void =>
       AbortSignal.timeout(timerDelay(address.timeoutMs)).addEventListener('abort', () =>

@@ -20,9 +20,9 @@ const QUORUM_MS_MAX = 15_000;
 export type Ask = (message: object) => Promise<unknown>;
 
 export const askAt =
-  (address: Address, timeoutMs = ASK_MS_MAX): Ask =>
+  (address: Address, timeoutMs = ASK_MS_MAX, impatience?: AbortSignal): Ask =>
   (message) =>
-    askAdmin({ ...address, timeoutMs }, message);
+    askAdmin({ ...address, timeoutMs, impatience }, message);
 
 /** Whether a response has this field. An older server answers an unknown request with its status, which does not. */
 const has = (response: unknown, field: string): boolean => field in Object(response);

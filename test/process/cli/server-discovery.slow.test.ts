@@ -91,6 +91,34 @@ test('status without a certificate causes no TLS failure on a server that cannot
   assert.doesNotMatch(servers.logs.get(2) ?? '', /refused a TLS connection/);
 });
 
+test('commands do not wait for a server that sends nothing', async () => {
+  await using cluster = await SecureCluster.create();
+  await cluster.start();
+  const { servers } = cluster;
+  const leader = await servers.leader();
+  const frozen = (leader + 1) % 3;
+  const at = (...ids: number[]): string[] => [
+    ...['--servers', ids.map((id) => `127.0.0.1:${servers.address(id).ClientPort}`).join()],
+    ...['--ca', cluster.ca],
+  ];
+  const timed = async (...words: string[]) => {
+    const startMs = performance.now();
+    const result = await kvraftIn({ env: asAdmin }, ...words);
+    assert.equal(result.code, 0, result.stdout + result.stderr);
+    return { ...result, ms: performance.now() - startMs };
+  };
+  for (const options of [['--config', servers.configFile], at(leader), at(0, 1, 2)]) {
+    const usual = await timed('status', '--wait', ...options);
+    servers.signal('SIGSTOP', frozen);
+    const { stdout, ms } = await timed('status', ...options).finally(() => servers.signal('SIGCONT', frozen));
+    assert.match(
+      stdout,
+      new RegExp(`server ${frozen} is not responding: the server at \\S+ does not respond`),
+    );
+    assert.ok(ms < usual.ms + 1_900, `${ms} ms instead of ${usual.ms}`);
+  }
+});
+
 test('leader transfer and its released spelling both move the leadership', async () => {
   await using cluster = await ProcessCluster.create(3);
   cluster.startAll();
