@@ -1,12 +1,15 @@
+import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Problem, Severity } from '../../api/http/problems.ts';
 import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
+import type { Members } from '../../server/status/description.ts';
 import { factsOf } from '../../server/status/facts.ts';
 import { unreachableLeader } from '../../server/status/member-status.ts';
 import type { Observation, ServerStatus } from '../../server/status/status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { noteBackupLocation } from '../backup/own-backup.ts';
+import { findConfig, findContext } from '../connection/contexts.ts';
 import { coloured } from '../terminal/colours.ts';
 import { exitCodes } from '../../common/exit-codes.ts';
 import { withExitCodes } from '../program/help.ts';
@@ -15,6 +18,7 @@ import {
   absenceExitCode,
   leaderOf,
   memberAddresses,
+  replicatedServers,
   type MonitorRow,
   type StatusRow,
 } from '../../operations/admin/status-rows.ts';
@@ -25,7 +29,7 @@ import { shellWord } from '../../base/shell-word.ts';
 import { adminClientOf } from '../connection/admin.ts';
 
 /** The indexes of the left-aligned text columns. All other columns are numeric. */
-const textColumns = new Set([1, 8, 9]);
+const textColumns = new Set([1, 8, 9, 10]);
 
 export function registerStatus(program: Command): void {
   addClusterOptions(
@@ -39,7 +43,10 @@ export function registerStatus(program: Command): void {
   )
     .summary('show cluster status')
     .description('show the status of every server and monitor, and each problem with its next step')
-    .option('--json', 'print {"servers": […], "problems": […]} as JSON, with "monitors" if there are any')
+    .option(
+      '--json',
+      'print {"cluster": {…}, "servers": […], "problems": […]} as JSON, with "monitors" if there are any',
+    )
     .addOption(
       durationOption(
         '--wait [duration]',
@@ -50,20 +57,25 @@ export function registerStatus(program: Command): void {
       const settled =
         options.wait === undefined ? null : await waitUntilSettled(() => observe(options), options.wait);
       const observation = settled ?? (await observe(options));
+      const { members } = observation;
+      const cluster = { name: nameOf(options), id: factsOf(observation).newest?.clusterId || null };
       const { servers: rows, monitors } = observation;
       const problems = findProblems(observation);
       const backupLocation = noteBackupLocation(factsOf(observation).newest ?? {}, options);
       if (options.json)
-        console.log(JSON.stringify({ servers: rows, ...(monitors.length > 0 && { monitors }), problems }));
+        console.log(
+          JSON.stringify({ cluster, servers: rows, ...(monitors.length > 0 && { monitors }), problems }),
+        );
       else
         console.log(
           [
-            formatStatus(rows),
+            formatStatus(rows, [...replicatedServers(rows), ...members.servers]),
+            ...formatCluster(cluster),
             ...formatRelease(rows),
             ...formatBackup(observation),
             ...(backupLocation === null ? [] : [`the backup is in ${backupLocation}`]),
             ...formatTlsClients(rows),
-            ...formatMonitors(monitors),
+            ...formatMonitors(monitors, members.monitors),
             '',
             ...(problems.length === 0 ? ['no problems found'] : problems.map(formatProblem)),
           ].join('\n'),
@@ -76,9 +88,12 @@ export function registerStatus(program: Command): void {
     });
 }
 
-async function observe(options: ServerOptions): Promise<Observation> {
-  const { rows, monitors } = await (await adminClientOf(options)).status();
+async function observe(options: ServerOptions): Promise<Observation & { readonly members: Members }> {
+  const admin = await adminClientOf(options);
+  const { rows, monitors } = await admin.status();
   return {
+    members: admin.members,
+    configFile: findConfig(options, process.env) ?? undefined,
     engine: monitors.length > 0 ? 'primary-backup' : 'raft',
     servers: rows,
     monitors,
@@ -86,6 +101,23 @@ async function observe(options: ServerOptions): Promise<Observation> {
     optionsText: clusterOptionsText(options),
   };
 }
+
+/** The context, or else the directory of the configuration. Null if the user has named the servers. */
+function nameOf(options: ServerOptions): string | null {
+  const file = findConfig(options, process.env);
+  return file === null ? (findContext(options, process.env)?.name ?? null) : dirname(resolve(file));
+}
+
+function formatCluster({ name, id }: { readonly name: string | null; readonly id: string | null }): string[] {
+  if (name === null) return id === null ? [] : [`the cluster's ID is ${id}`];
+  return [`the cluster is ${name}${id === null ? '' : `, with the ID ${id}`}`];
+}
+
+/** Where members run. The first entry for an ID counts. */
+type Hosts = readonly { readonly id: number; readonly hostname: string }[];
+
+const hostOf = ({ id }: { readonly id: number }, hosts: Hosts): string =>
+  hosts.find((each) => each.id === id)?.hostname ?? '';
 
 /** The options, each with a leading space, that another command needs to reach the same cluster as this one. */
 const clusterOptionsText = ({ servers, config, context, ca, cert, key }: ServerOptions): string =>
@@ -119,10 +151,10 @@ const formatProblem = ({ code, severity, summary, nextStep }: Problem): string =
 const listens = ({ listeners }: ServerStatus): string =>
   listeners.map(({ name, port }) => `${name}:${port}`).join(' ');
 
-function formatStatus(rows: readonly StatusRow[]): string {
+function formatStatus(rows: readonly StatusRow[], hosts: Hosts): string {
   const copies = memberAddresses(rows).flatMap(({ id, copy }) => (copy === true ? [id] : []));
   const table = [
-    ['server', 'role', 'term', 'leader', 'commit', 'applied', 'keys', 'pid', 'kvraft', 'listens'],
+    ['server', 'role', 'term', 'leader', 'commit', 'applied', 'keys', 'pid', 'kvraft', 'host', 'listens'],
     ...rows.map((row) =>
       row.up
         ? [
@@ -135,9 +167,10 @@ function formatStatus(rows: readonly StatusRow[]): string {
             row.keys,
             row.pid,
             programOf(row),
+            hostOf(row, hosts),
             listens(row),
           ]
-        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', '', '', ''],
+        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', '', '', hostOf(row, hosts), ''],
     ),
   ];
   return formatTable(table);
@@ -172,14 +205,24 @@ function usageText({ open, last }: ConnectionUsage): string {
   return `${open} open, last connected ${Math.floor(last.agoMs / 1_000)} s ago${from}`;
 }
 
-function formatMonitors(rows: readonly MonitorRow[]): string[] {
+function formatMonitors(rows: readonly MonitorRow[], hosts: Hosts): string[] {
   if (rows.length === 0) return [];
   const table = [
-    ['monitor', 'role', 'term', 'view', 'primary', 'backup', 'in sync', 'pid'],
+    ['monitor', 'role', 'term', 'view', 'primary', 'backup', 'in sync', 'pid', 'host'],
     ...rows.map((row) =>
       row.up
-        ? [row.id, row.role, row.term, row.view, row.primary ?? '-', row.backup ?? '-', row.inSync, row.pid]
-        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', ''],
+        ? [
+            row.id,
+            row.role,
+            row.term,
+            row.view,
+            row.primary ?? '-',
+            row.backup ?? '-',
+            row.inSync,
+            row.pid,
+            hostOf(row, hosts),
+          ]
+        : [row.id, row.refused ? 'refused' : 'down', '', '', '', '', '', '', hostOf(row, hosts)],
     ),
   ];
   return ['', formatTable(table)];

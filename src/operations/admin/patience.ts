@@ -2,7 +2,7 @@
  * Decides how long a command waits for members that send nothing at all, as a dead machine or a frozen process does. A member that has
  * begun to respond gets the whole timeout of its request, and so do all members until one has responded.
  */
-import { nodeClock } from '../../base/node-clock.ts';
+import { nodeClock, timerDelay } from '../../base/node-clock.ts';
 import { addressText, type ServerAddress } from '../../client/address.ts';
 import { KvraftError } from '../../common/errors.ts';
 
@@ -42,7 +42,7 @@ export class Patience {
     void this.#firstResponse.then(() => {
       const waitMs = Math.max(EACH_MS, this.#endMs - nodeClock.monotonicMs());
       // On a busy machine, the response may be waiting in the socket.
-      setTimeout(() => nodeClock.nextTurn(() => impatience.abort(silence)), waitMs).unref();
+      setTimeout(() => nodeClock.nextTurn(() => impatience.abort(silence)), timerDelay(waitMs)).unref();
     });
     try {
       const response = await request(impatience.signal);

@@ -54,6 +54,8 @@ export function membershipOf(
  */
 const ASK_EVERY_MS = 1_000;
 const CHECK_EVERY_MS = 4_000;
+/** After the loss of its leader, a member asks at once, and then at doubling intervals, because the others may be holding an election. */
+const FIRST_REPEAT_MS = 100;
 
 export interface WatchedMember {
   status(): OwnStatus;
@@ -61,6 +63,8 @@ export interface WatchedMember {
   /** True if the member has never participated in a cluster. */
   readonly isBlank: boolean;
   readonly others: readonly Address[];
+  /** Sets the function that is called whenever the member stops hearing its leader. */
+  whenLeaderless?(callback: () => void): void;
 }
 
 /** Checks the membership of the current member periodically, awaiting `onState` each time. Returns a function that stops it. */
@@ -68,22 +72,33 @@ export function watchMembership(
   current: () => WatchedMember,
   onState: (state: MembershipState) => Promise<void> | void,
 ): () => void {
-  let timer: Timer;
+  /** Null during a check. */
+  let timer: Timer | null = null;
   let isOver = false;
+  let repeatMs = ASK_EVERY_MS;
   const check = async (): Promise<void> => {
+    timer = null;
     const member = current();
     const { hearsLeader } = member;
+    member.whenLeaderless?.(hurry);
     const answers = hearsLeader ? [] : await statusesOf<ServerStatus>(member.others);
     if (isOver) return;
     await onState(hearsLeader ? UNCLEAR : membershipOf(member.status(), member.isBlank, answers));
-    if (!isOver) wait(hearsLeader ? CHECK_EVERY_MS : ASK_EVERY_MS);
+    wait(hearsLeader ? CHECK_EVERY_MS : repeatMs);
+    repeatMs = Math.min(2 * repeatMs, ASK_EVERY_MS);
   };
   const wait = (ms: number): void => {
-    timer = nodeClock.setTimer(ms, () => void check());
+    if (!isOver) timer = nodeClock.setTimer(ms, () => void check());
+  };
+  const hurry = (): void => {
+    repeatMs = FIRST_REPEAT_MS;
+    if (timer === null) return;
+    timer.cancel();
+    wait(0);
   };
   wait(ASK_EVERY_MS);
   return () => {
     isOver = true;
-    timer.cancel();
+    timer?.cancel();
   };
 }

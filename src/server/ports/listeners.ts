@@ -30,6 +30,7 @@ import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
 import { redisCluster } from './redis-cluster.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
+import type { RedisPorts } from './redis-ports.ts';
 import type { RedisSettings } from './redis-settings.ts';
 import type { ListenerStatus } from '../status/parts.ts';
 
@@ -139,6 +140,7 @@ export class Listeners {
   readonly #threads: ClientThreads | null;
   #redisPorts: { readonly survey: RedisSurvey } | null = null;
   #stopped: Promise<unknown> | null = null;
+  #redisPorts: RedisPorts | null = null;
   readonly #context: ListenerContext;
   readonly #listeners: { readonly config: ListenerConfig; readonly listener: Listener }[];
 
@@ -203,9 +205,10 @@ export class Listeners {
 
   /** Opens the ports of a `redis.conf`. Rejects with `INVALID_CONFIG`. */
   async addRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void> {
-    const { RedisPorts } = await import('./redis-ports.ts');
+    const ports = await import('./redis-ports.ts');
     if (this.#stopped !== null) return;
-    const listener = new RedisPorts(settings, snapshots, this.#context);
+    const listener = new ports.RedisPorts(settings, snapshots, this.#context);
+    this.#redisPorts = listener;
     this.#listeners.push({ config: { protocol: 'redis', port: listener.port }, listener });
     await listener.start();
     this.#redisPorts = listener;
@@ -232,6 +235,11 @@ export class Listeners {
       this.#listeners.map(({ listener }) => new Promise<void>((resolve) => listener.stop(resolve))),
     ).then(() => this.#threads?.stop());
     return this.#stopped;
+  }
+
+  /** See `RedisPorts.openPorts`. */
+  get openRedisPorts(): readonly number[] {
+    return this.#redisPorts?.openPorts ?? [];
   }
 
   /** Null unless the ports accept both TLS and plaintext. */

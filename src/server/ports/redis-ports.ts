@@ -76,6 +76,14 @@ export class RedisPorts implements Listener {
     return surveyOf(this.#settings, this.#context.service.gate.access);
   }
 
+  /** The ports at which other machines need neither a password nor a certificate. */
+  get openPorts(): number[] {
+    const { bind, port, tls, acl, isProtected } = this.#settings;
+    if (isProtected || bind.every((address) => isLoopback(address.replace(/^-/, '')))) return [];
+    if (!needsNoPassword(acl, this.#context.service.gate.access)) return [];
+    return [port, tls?.wantsCertificate === false ? tls.port : 0].filter((each) => each !== 0);
+  }
+
   async start(): Promise<void> {
     const { bind, port, tls, socket } = this.#settings;
     for (const address of bind) {

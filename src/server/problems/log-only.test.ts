@@ -19,11 +19,11 @@ const STEP = 'a deliberate step';
 
 /** One reason for each call, in the order of the file. */
 const REASONS: Readonly<Record<string, readonly Reason[]>> = {
-  'operations/image/password.ts': [ADVICE, ADVICE],
+  'operations/image/password.ts': [ADVICE],
   'operations/serve/admin-token.ts': [STEP],
   'operations/serve/initial-users.ts': ['restore-awaited'],
   'cli/serve/process-lifecycle.ts': ['server-down'],
-  'cli/serve/server-command.ts': [ADVICE, STEP],
+  'operations/serve/launch.ts': [ADVICE],
   'common/tls/key-files.ts': ['certificate-expiring'],
   'common/tls/tls.ts': ['tls-optional'],
   'replication/net/tcp-acceptor.ts': ['the caller gets the error'],

@@ -8,6 +8,7 @@ import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { HealthStatus } from '../../replication/replica/fitness/health.ts';
 import { Permissions } from '../../state/access/permissions.ts';
 import { halfRestored } from '../../state/backup/restore.ts';
+import type { OpenPort } from '../security/reach.ts';
 import type { ConfiguredSettings } from '../status/configured-settings.ts';
 import type { MemberRow, MonitorStatus } from '../status/member-status.ts';
 import type { IntegrityStatus } from '../status/parts.ts';
@@ -105,6 +106,10 @@ const low = (resource: string, used = 100): Partial<ServerStatus> => ({
   lowResources: [{ resource: resource as never, used, limit: 100 }],
 });
 const full = { refusal: 'the disk is full' };
+
+const open = (kind: OpenPort['kind'], ...ports: number[]): Change => ({
+  openPorts: ports.map((port) => ({ kind, port })),
+});
 
 const mode = (mode: TlsMode): { tls: { mode: TlsMode } } => ({ tls: { mode } });
 const legacy = (isAdmitted: boolean, ...clients: object[]): Change => {
@@ -292,6 +297,12 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'server-unheard': [[cluster(seesFollower('silent'), {}, {}), /server 1 hears the leader, but/]],
   'server-lagging': [
+    [
+      cluster(health({ followers: [{ id: 1, lagMs: 0, condition: 'lagging', needsSnapshot: true }] }), {
+        lastApplied: 49_990,
+      }),
+      /server 1 is receiving a snapshot, 10 log entries behind => stop no other server/,
+    ],
     [cluster(seesFollower('ok'), { lastApplied: 49_999, ...health({ applyLagMs: 8_000 }) }), /8.0 s behind/],
     [cluster(seesFollower('lagging'), { lastApplied: 49_999 }), /server 1 is 9.0 s behind/],
     [cluster({}, { lastApplied: 39_999 }), /^warning \[1\] server 1 is 10001 log entries behind/],
@@ -467,6 +478,10 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'requests-refused': [
     [
+      cluster({}, { recentRefusals: [{ limit: 'diskSpace', ageMs: 0, remedy: '' }] }),
+      /^warning \[\] the cluster last refused .* diskSpace; its clients were connected to server 1/,
+    ],
+    [
       cluster(refused(90_000), {}, refused(4_000)),
       /^warning \[0,2\] servers 0, 2 last refused a request 4 s ago .* rateQuota => `kvraft top`.*`kvraft quota set --requests`; this message stays/,
     ],
@@ -585,6 +600,32 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   'config-outdated': [
     [cluster({ differences: ['moved'] }, { differences: ['moved'] }), /^notice \[0,1\] servers 0, 1: moved/],
     [cluster({ voters: [0, 1] }, {}, 'down'), /^notice \[2\] server 2 is in the configuration, but/],
+    [
+      {
+        ...cluster({ voters: [0, 1] }, { places: [{ id: 2, at: place }], configFile: '/etc/a.json' }, 'down'),
+        configFile: 'own.json',
+      },
+      /=> remove it from own.json and from \/etc\/a.json on server 1, and restart/,
+    ],
+    [
+      cluster({ differences: ['moved'], configFile: '/etc/a.json' }),
+      /=> update \/etc\/a.json on server 0 when/,
+    ],
+  ],
+  'open-to-network': [
+    [
+      cluster({}, open('clients', 8_000, 6_379), open('clients', 8_000, 6_379)),
+      /^warning \[1,2\] servers 1, 2 are open to the network without a password, on ports 8000, 6379 => .*auth on/,
+    ],
+    [cluster(open('redis.conf', 6_379)), /server 0 is open .* on port 6379 => set requirepass/],
+    [cluster(open('peers', 9_000)), /without a cluster secret, on port 9000/],
+  ],
+  'only-copy': [
+    [
+      cluster({ keys: 1 }),
+      /^notice \[\] server 0 holds the only copy of the data => .*`kvraft adopt <hosts>`/,
+    ],
+    [cluster({ keys: 1, isFirstStart: false, ...mode('require') }), /`kvraft member add <id> <host>`/],
   ],
   'setting-ignored': [
     [cluster({}, { ignoredSettings: ['ignoring a'] }), /^notice \[1\] server 1: ignoring a/],
@@ -623,6 +664,9 @@ test('only administrators see the key and the user of a fatal request', () => {
 test('a healthy cluster has no problems', () => {
   for (const observation of [
     cluster({}),
+    cluster({ keys: 0 }),
+    cluster({ keys: 1, backupLagMs: 0 }),
+    cluster({ keys: 1, voters: [0], learners: [1] }, {}),
     cluster({}, { lastApplied: 40_000, clockSkewMs: 1_000 }, { clockSkewMs: null }),
     cluster(seesFollower('ok'), { lastApplied: 0 }),
     cluster({ voters: [0], learners: [1] }, {}),

@@ -55,7 +55,7 @@ import { isFirstStart, type ClusterRecord } from '../members/cluster-record.ts';
 import { foundingOf, type Founding } from '../members/cluster-search.ts';
 import type { NewIncarnation } from '../members/join.ts';
 import type { KnownAddresses } from '../members/known-addresses.ts';
-import { logReach, serverPortWarnings, type Reach } from '../security/reach.ts';
+import { logReach, openPortsOf, serverPortWarnings, type OpenPort, type Reach } from '../security/reach.ts';
 import { AddressProbe } from '../members/address-probe.ts';
 import { ReadSharing } from '../cluster/read-sharing.ts';
 import type { AccessView } from '../../state/access/access.ts';
@@ -150,6 +150,8 @@ export interface OpenServer extends RunningServer {
    */
   readonly isBlank: boolean;
   readonly hearsLeader: boolean;
+  /** See `WatchedMember`. */
+  whenLeaderless(callback: () => void): void;
   /** True as long as the server has never had a key, and has not been open to applications. */
   readonly isUnused: boolean;
   /** True while the server is open to applications. */
@@ -394,7 +396,7 @@ export class Server implements OpenServer {
   }
 
   #reconnect(): void {
-    for (const server of this.#directory.peers.keys()) this.#transport.dismiss(server);
+    this.#transport.renew();
   }
 
   /** Keeps the transport's peers and the clients up to date as servers are added, moved or removed. */
@@ -433,14 +435,10 @@ export class Server implements OpenServer {
     this.#integrity.start();
     this.#clockCheck.start();
     const { config, logger } = this.#setup;
-    const { tls, secret } = config;
-    const hasUsers = (): boolean =>
-      this.#open.machine.access.isOn || this.#setup.config.initialUsersFile !== null;
-    const reach = (): Reach => ({ ...this.#own, tls, secret, hasUsers: hasUsers() });
-    for (const warning of serverPortWarnings(reach())) logger.warn({}, warning);
+    for (const warning of serverPortWarnings(this.#reach)) logger.warn({}, warning);
     if (!this.#setup.isRedisOnly)
       this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
-        logReach(logger, reach()),
+        logReach(logger, this.#reach),
       );
     await this.#listeners.start();
     this.admin.open();
@@ -473,6 +471,21 @@ export class Server implements OpenServer {
     this.#stopPeerTls = advancePeerTls({ tls, others, onMode });
   }
 
+  get #reach(): Reach {
+    const { tls, secret } = this.#setup.config;
+    // A server that is closed is about to get its users.
+    const hasUsers = this.#open.machine.access.isOn || this.#opening.whyClosed !== '';
+    return { ...this.#own, tls, secret, hasUsers };
+  }
+
+  get openPorts(): OpenPort[] {
+    const redis = this.#listeners.openRedisPorts.map((port) => ({ kind: 'redis.conf', port }) as const);
+    // A server that has yet to get the cluster's state does not know of its users.
+    const { node } = this.#open.replica;
+    const hasUsers = this.#reach.hasUsers || node.appliedIndex === 0;
+    return [...redis, ...openPortsOf({ ...this.#reach, hasUsers })];
+  }
+
   /** Stops serving clients. A returning majority of the old cluster would otherwise accept writes that the new one never sees. */
   #supersede(waiting: string): void {
     this.#setup.logger.error({}, `this server is waiting ${waiting}`);
@@ -499,6 +512,7 @@ export class Server implements OpenServer {
     if (this.#isSuperseded) return;
     this.#waiting = reason;
     this.#listeners.setRemoved(reason !== '' || this.#open.replica.damage.isQuarantined);
+    this.#open.replica.leaderContact.isExcluded = reason !== '';
     const message = `this server is waiting ${reason}; try another server`;
     this.#open.replica.refuse(
       reason === '' ? null : new KvraftError('NOT_LEADER', message, { retryable: true }),
@@ -515,6 +529,10 @@ export class Server implements OpenServer {
 
   get hearsLeader(): boolean {
     return this.#open.replica.leaderServer() !== null;
+  }
+
+  whenLeaderless(callback: () => void): void {
+    this.#open.replica.leaderContact.onLoss = callback;
   }
 
   get isBlank(): boolean {

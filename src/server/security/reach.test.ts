@@ -5,7 +5,7 @@ import { ManualClock } from '#test/support/replication/net/transport.js';
 import { whenCaughtUp } from '../../replication/replica/open/caught-up.ts';
 import type { ReadOutcome } from '../../replication/replica/replicator.ts';
 import { parseConfig } from '../config/config.ts';
-import { describeReach, logReach, serverPortWarnings, type Reach } from './reach.ts';
+import { describeReach, logReach, openPortsOf, serverPortWarnings, type Reach } from './reach.ts';
 
 const SECRET = 'x'.repeat(32);
 const tls = { cert: 'a.pem', key: 'a.key', ca: 'ca.pem' };
@@ -81,4 +81,16 @@ test('certificates do not count as protection while plaintext is accepted', () =
     );
     assert.deepEqual(serverPortWarnings(reach), serverPortWarnings(reachOf({})));
   }
+});
+
+test('a port is open if other machines reach it without any credentials', () => {
+  const portsOf = (reach: Reach): string =>
+    openPortsOf(reach)
+      .map(({ kind, port }) => `${kind}:${port}`)
+      .join(' ');
+  assert.equal(portsOf(reachOf({})), 'clients:8000 clients:8100 peers:9000');
+  assert.equal(portsOf(reachOf({ tls, bind: '*' })), 'clients:8000 clients:8100');
+  assert.equal(portsOf(reachOf({}, true)), 'peers:9000');
+  for (const closed of [{ bind: 'localhost' }, { tls: { ...tls, clientCertAuth: true } }])
+    assert.equal(portsOf(reachOf(closed)), '');
 });

@@ -51,9 +51,28 @@ function proofOf({ tls, secret }: Pick<Reach, 'tls' | 'secret'>): string {
   return proofs.length === 0 ? 'without authentication' : proofs.join(' and ');
 }
 
+/** A port at which other machines need no credentials. */
+export interface OpenPort {
+  readonly kind: 'clients' | 'peers' | 'redis.conf';
+  readonly port: number;
+}
+
+export function openPortsOf(reach: Reach): OpenPort[] {
+  const { bind, logPort, listeners, tls, hasUsers } = reach;
+  if (bind !== null && isLoopback(bind)) return [];
+  const clients = hasUsers || requiresCertificate(tls) ? [] : listeners;
+  return [
+    ...clients.map(({ port }) => ({ kind: 'clients', port }) as const),
+    ...serverPortWarnings(reach).map(() => ({ kind: 'peers', port: logPort }) as const),
+  ];
+}
+
+const requiresCertificate = (tls: TlsConfig | null): boolean =>
+  requiresTls(tls) && tls?.clientCertAuth === true;
+
 /** The warning about unprotected client ports, if one applies. */
 function clientPortWarnings({ isOpenByDefault, tls, hasUsers }: Reach): string[] {
-  const isMeant = !isOpenByDefault || (requiresTls(tls) && tls?.clientCertAuth === true) || hasUsers;
+  const isMeant = !isOpenByDefault || requiresCertificate(tls) || hasUsers;
   return isMeant ? [] : [openToClients];
 }
 

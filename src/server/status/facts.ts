@@ -12,6 +12,8 @@ export interface Responses<Status> {
   readonly nowMs: number;
   /** The options, each with a leading space, with which a suggested command reaches the same cluster. */
   readonly optionsText: string;
+  /** The file from which the caller has taken the servers, if any. */
+  readonly configFile?: string | undefined;
 }
 
 export interface Facts<Status = ReplicationFields> extends Responses<Status> {

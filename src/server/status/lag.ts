@@ -29,6 +29,7 @@ export function describeLag(server: Status, leader: Status | undefined): string 
   if (leader?.health === undefined)
     return entries > UNTIMED_ENTRIES_MAX ? `${entries} log entries behind` : null;
   const follower = leader.health.followers.find(({ id }) => id === server.id);
+  if (follower?.needsSnapshot === true) return `receiving a snapshot, ${entries} log entries behind`;
   const storeLagMs = follower === undefined || follower.condition === 'ok' ? 0 : follower.lagMs;
   const lagMs = Math.max(storeLagMs, server.health?.applyLagMs ?? 0);
   return lagMs === 0 ? null : `${(lagMs / 1_000).toFixed(1)} s behind`;

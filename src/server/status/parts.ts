@@ -17,6 +17,7 @@ import type { Admission } from '../listeners/admission.ts';
 import type { TlsUsage } from '../listeners/tls-usage.ts';
 import type { AuditLog } from '../security/audit-log.ts';
 import type { KeyStore } from '../security/key-store.ts';
+import type { OpenPort } from '../security/reach.ts';
 import type { Activity } from '../service/activity/activity.ts';
 import type { RedisService } from '../service/redis/redis-service.ts';
 import type { Gate } from '../service/access/gate.ts';
@@ -52,7 +53,7 @@ export interface ServerParts {
   readonly stateFileBytesMax: number;
   readonly isDraining?: (() => boolean) | undefined;
   // The directories of the remaining components are above this one.
-  readonly server: { readonly waiting: string };
+  readonly server: { readonly waiting: string; readonly openPorts: readonly OpenPort[] };
   readonly opening: {
     readonly whyClosed: string;
     readonly awaitsRestore: boolean;

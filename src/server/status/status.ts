@@ -15,6 +15,8 @@ import * as clones from './subsystems/clones.ts';
 import type { CloneFields } from './subsystems/clones.ts';
 import * as configuration from './subsystems/configuration.ts';
 import type { ConfigurationFields } from './subsystems/configuration.ts';
+import * as exposure from './subsystems/exposure.ts';
+import type { ExposureFields } from './subsystems/exposure.ts';
 import * as health from './subsystems/health.ts';
 import type { HealthFields } from './subsystems/health.ts';
 import * as integrity from './subsystems/integrity.ts';
@@ -66,6 +68,7 @@ export interface ServerStatus
     TlsFields,
     AccessFields,
     LegacyFields,
+    ExposureFields,
     TaskFields,
     ProcessFields {}
 
@@ -89,6 +92,7 @@ export const SUBSYSTEMS = [
   tls,
   access,
   legacy,
+  exposure,
   tasks,
   ownProcess,
 ] satisfies Subsystem<ServerStatus>[];

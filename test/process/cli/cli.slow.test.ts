@@ -151,7 +151,12 @@ test('status reports every server, and only the ID of a server that is down', as
   }
   const table = await kvraft('status', '--config', cluster.configFile);
   assert.match(table.stdout, /server +role +term +leader/);
-  assert.match(table.stdout, /\n +1 +down\n/);
+  assert.match(table.stdout, /\n +1 +down +127\.0\.0\.1\n/);
+  assert.ok(
+    table.stdout.includes(
+      `the cluster is ${cluster.folder}, with the ID ${String(servers[0]?.['clusterId'])}\n`,
+    ),
+  );
 
   await cluster.kill('SIGKILL', leader);
   await until('status reports that there is no leader', async () => {

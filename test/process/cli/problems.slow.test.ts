@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Problem } from '#dist/api/http/problems.js';
-import { Command, kvraft, kvraftIn, type CommandResult } from '../../support/command.ts';
+import { Command, commandIn, kvraft, kvraftIn, type CommandResult } from '../../support/command.ts';
+import { freePorts } from '../../support/ports.ts';
+import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 
 const run = (cluster: ProcessCluster, ...args: string[]): Promise<CommandResult> =>
@@ -61,4 +64,31 @@ test('status --wait fails while a server is down, and returns once it is back', 
   const restarted = run(cluster, 'status', '--wait');
   cluster.start(2);
   assert.match((await restarted).stdout, /^no problems found$/m);
+});
+
+test('a single server that is open to the network is named, and status still succeeds', async () => {
+  await using cluster = await ProcessCluster.create(1, { bind: '*', clusterSecret: 's'.repeat(32) });
+  cluster.startAll();
+  assert.equal((await run(cluster, 'status', '--wait')).code, 0);
+  assert.equal((await run(cluster, 'put', 'key', 'value')).code, 0);
+  await listed(cluster, 'open-to-network,only-copy');
+  assert.equal((await run(cluster, 'status', '--wait')).code, 0);
+});
+
+test('the ports of redis-server are open while the default user has no password', async (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  const [port = 0] = await freePorts(1);
+  const server = commandIn({ cwd }, 'redis-server', '--port', String(port), '--protected-mode', 'no');
+  t.after(async () => {
+    server.process.kill('SIGKILL');
+    await server.ended();
+    rmSync(cwd, { recursive: true });
+  });
+  await until('the server is ready', async () => /Ready to accept/.test(server.stdout + server.stderr));
+  const open = await kvraftIn({ cwd }, 'status');
+  assert.match(open.stdout, new RegExp(`without a password, on port ${port}\\n.*set requirepass`));
+  assert.equal(open.code, 0);
+  using redis = new RawRedis(port);
+  await redis.expect(['CONFIG SET requirepass secret', '+OK']);
+  assert.doesNotMatch((await kvraftIn({ cwd }, 'status')).stdout, /open-to-network/);
 });

@@ -15,7 +15,7 @@ import { freePorts } from '../../support/ports.ts';
 import { PrimaryBackupCluster } from '../../support/primary-backup.ts';
 import { ProcessCluster, until } from '../../support/processes.ts';
 import { finalReleases, releasedBuild, whyNotBuildable } from '../../support/released.ts';
-import { RawRedis } from '../../support/server/protocols/redis/redis.ts';
+import { CLOSED, RawRedis } from '../../support/server/protocols/redis/redis.ts';
 
 const host = '127.0.0.1';
 const directory = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
@@ -82,6 +82,26 @@ test('clients with a user and TLS follow a failover on servers with client threa
   await cluster.kill('SIGKILL', leader);
   assert.deepEqual([await writer.set('a', 2), await reader.get('a')], ['OK', '2']);
   for (const redis of others) assert.equal(await redis.get('a'), '2');
+});
+
+test('a removed server closes its connections instead of naming itself as the master', async () => {
+  const ports = await freePorts(3);
+  await using cluster = await ProcessCluster.create(3, { electionTimeoutMs: 1_000 }, (id) => ({
+    RedisPort: ports[id],
+  }));
+  cluster.startAll();
+  const removed = ((await cluster.leader()) + 1) % 3;
+  await cluster.converged();
+  using redis = new RawRedis(ports[removed]!);
+  assert.equal((await kvraft('member', 'remove', String(removed), '--config', cluster.configFile)).code, 0);
+  let firstMs = Infinity;
+  await until('the connection is closed', async () => {
+    const reply = await redis.call('SENTINEL get-master-addr-by-name kvraft');
+    if (reply.endsWith(` ${ports[removed]}`)) firstMs = Math.min(firstMs, performance.now());
+    return reply === CLOSED;
+  });
+  // Without a leader, a member waits for six election timeouts.
+  assert.ok(performance.now() - firstMs < 2_000);
 });
 
 test('the backup and the spare are the replicas of a primary', async (t) => {

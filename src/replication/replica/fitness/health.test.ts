@@ -71,6 +71,14 @@ test('a follower lags by the age of the first entry that it lacks', () => {
   assert.equal(health.status().followers[0]?.condition, 'silent');
 });
 
+test('a follower lags as soon as it needs a snapshot', () => {
+  const { health, peer } = new Bench();
+  Object.assign(peer, { state: 'snapshot', matchIndex: 0 });
+  assert.deepEqual(health.status().followers, [
+    { id: 1, lagMs: 0, condition: 'lagging', needsSnapshot: true },
+  ]);
+});
+
 test('a handover is reported for an hour', () => {
   const bench = new Bench();
   assert.deepEqual(bench.health.status().handover, { reason: 'throttled', ageMs: 0 });

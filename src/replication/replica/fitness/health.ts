@@ -13,6 +13,8 @@ export interface FollowerHealth {
   readonly lagMs: number;
   /** `silent`: the leader receives no responses from it. */
   readonly condition: 'ok' | 'lagging' | 'silent';
+  /** Present while the follower is sent a snapshot. It then lags, however recent its missing entries are. */
+  readonly needsSnapshot?: true;
 }
 
 export interface HealthStatus {
@@ -140,8 +142,14 @@ export class Health {
       const lagMs = peer.matchIndex < node.commitIndex ? this.#ageAfter(peer.matchIndex) : 0;
       const silentMs = this.#observedMs - (this.#heardMs.get(peer.member) ?? Infinity);
       const isSilent = !peer.recentActive && silentMs > this.#patienceMs;
-      const pace = lagMs > this.#patienceMs ? 'lagging' : 'ok';
-      followers.set(id, { id, lagMs, condition: isSilent ? 'silent' : pace });
+      const needsSnapshot = peer.state === 'snapshot';
+      const pace = needsSnapshot || lagMs > this.#patienceMs ? 'lagging' : 'ok';
+      followers.set(id, {
+        id,
+        lagMs,
+        condition: isSilent ? 'silent' : pace,
+        ...(needsSnapshot && { needsSnapshot }),
+      });
     }
     followers.delete(serverOf(node.id));
     return [...followers.values()];

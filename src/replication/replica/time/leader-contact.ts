@@ -9,7 +9,7 @@ import type { ReplicaOptions } from '../options.ts';
 const LOST_AFTER_TIMEOUTS = 6;
 
 /** What protocols know about this server's contact with a leader. */
-export type LeaderView = Omit<LeaderContact, 'pass'>;
+export type LeaderView = Omit<LeaderContact, 'pass' | 'onLoss' | 'isExcluded'>;
 
 /**
  * Detects that this server has had no leader for longer than an election takes: it is cut off, was removed, or the
@@ -18,6 +18,10 @@ export type LeaderView = Omit<LeaderContact, 'pass'>;
 export class LeaderContact {
   /** Called at each tick without a known leader, with the number of election timeouts since the first such tick. */
   onLeaderless: (timeouts: number) => void = () => undefined;
+  /** Called at the first of those ticks. */
+  onLoss: () => void = () => undefined;
+  /** True while this server knows that no leader will contact it, so that it does not wait for an election. */
+  isExcluded = false;
   readonly electionTimeoutMs: number;
   readonly #node: { readonly hearsLeader: boolean };
   readonly #tickMs: number;
@@ -45,7 +49,7 @@ export class LeaderContact {
 
   /** Whether this server has had no leader for too long. */
   get isLost(): boolean {
-    return this.#hasTimedOut && !this.isKnown;
+    return (this.#hasTimedOut || this.isExcluded) && !this.isKnown;
   }
 
   /** The extra time that a request gets because the disk is slow. It is 0 once the leader is lost. */
@@ -66,6 +70,7 @@ export class LeaderContact {
   /** Called with the number of ticks that have passed, and with `Vitals.allowanceMs`. */
   pass(ticks: number, allowanceMs = 0): void {
     if (this.#leaderlessTicks === 0) this.#firstTicks = ticks;
+    if (this.#leaderlessTicks === 0 && !this.isKnown) this.onLoss();
     this.#leaderlessTicks = this.isKnown ? 0 : this.#leaderlessTicks + ticks;
     this.#allowanceMs = allowanceMs;
     const waitMsMax = LOST_AFTER_TIMEOUTS * this.electionTimeoutMs + this.allowanceMs;

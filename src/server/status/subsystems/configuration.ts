@@ -15,6 +15,8 @@ export interface ConfigurationFields {
   readonly arePlacesReplicated?: boolean;
   /** One message for each server whose address in this server's configuration differs from the cluster's record. */
   readonly differences?: readonly string[];
+  /** The path of this server's configuration. Absent before version 0.6.0. */
+  readonly configFile?: string;
   /** The cluster-wide settings that this server takes from its configuration. Absent before version 0.5.0. */
   readonly configuredSettings?: ConfiguredSettings;
   /** One message for each setting that this server does not apply as it was given. Absent before version 0.6.0. */
@@ -25,6 +27,7 @@ export const fields: Fields<ConfigurationFields> = {
   places: { read: ({ directory }) => directory.addresses, othersSee: all },
   arePlacesReplicated: { read: ({ directory }) => directory.isReplicated, othersSee: all },
   differences: { read: ({ directory }) => directory.differences, othersSee: all },
+  configFile: { read: ({ config }) => config.file },
   configuredSettings: {
     read: ({ config, machine }) => configuredSettings(config, machine.chosenSettings),
     othersSee: all,
@@ -38,6 +41,23 @@ type Status = ReplicationFields & ConfigurationFields & SecureFields & UpgradeFi
 export function isOutsider(id: number, { engine, newest }: Facts): boolean {
   if (engine !== 'raft' || newest === undefined || newest.voters.length === 0) return false;
   return !newest.voters.includes(id) && !newest.learners.includes(id);
+}
+
+/** Names the configurations of these servers. */
+const filesOf = (servers: readonly Status[]): string[] =>
+  groupBy(servers, ({ configFile = 'the configuration' }) => [configFile]).map(
+    ([file, owners]) => `${file} on ${listed('server', idsOf(owners))}`,
+  );
+
+/** Until the cluster replicates the addresses, each server lists those of its own file. */
+function removalOf(id: number, { running, configFile }: Facts<Status>): string {
+  const listing = running.filter(
+    ({ places = [], arePlacesReplicated }) =>
+      arePlacesReplicated !== true && places.some((place) => place.id === id),
+  );
+  const files = [...(configFile === undefined ? [] : [configFile]), ...filesOf(listing)];
+  const restart = listing.length === 0 ? '' : ', and restart them one at a time';
+  return `remove it from ${files.join(' and from ') || 'the configuration'}${restart}`;
 }
 
 export const problems = {
@@ -115,13 +135,12 @@ export const problems = {
         ...groupBy(facts.running, ({ differences = [] }) => differences).map(([text, servers]) => ({
           servers: idsOf(servers),
           summary: `${listed('server', idsOf(servers))}: ${text}`,
-          nextStep:
-            'update the file when convenient, because commands and clients use it to find the servers',
+          nextStep: `update ${filesOf(servers).join(' and ')} when convenient, because commands and clients use it to find the servers`,
         })),
         ...outsiders.map(({ id }) => ({
           servers: [id],
           summary: `server ${id} is in the configuration, but is not running and is not a member`,
-          nextStep: 'remove it from the configuration, or start it if it is new',
+          nextStep: `${removalOf(id, facts)}, or start it if it is new`,
         })),
       ];
     },

@@ -70,9 +70,15 @@ export const problems = {
       );
       return groupBy(refusals, ({ limit }) => [limit]).map(([limit, group]) => {
         const ageS = Math.round(Math.min(...group.map(({ ageMs }) => ageMs)) / 1_000);
+        const servers = listed('server', idsOf(group));
+        const refusal = `last refused a request ${ageS} s ago because of the limit ${limit}`;
+        // The server of the client counts a refusal, although the full disk can be another's.
+        const isOfCluster = limit === 'diskSpace';
         return {
-          servers: idsOf(group),
-          summary: `${listed('server', idsOf(group))} last refused a request ${ageS} s ago because of the limit ${limit}`,
+          servers: isOfCluster ? [] : idsOf(group),
+          summary: isOfCluster
+            ? `the cluster ${refusal}; its clients were connected to ${servers}`
+            : `${servers} ${refusal}`,
           nextStep: `${command('top')} names the client; ${group[0]?.remedy.replaceAll(COMMAND, (_, words: string) => command(words))}; this message stays for ten minutes`,
         };
       });
