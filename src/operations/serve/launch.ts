@@ -1,4 +1,4 @@
-/** Starts the server of a command. The commands differ only in their `Source` (docs/adr/0082-one-kind-of-server.md). */
+/** Starts the server of a command. The commands differ only in their `Source` (docs/adr/0081-one-kind-of-server.md). */
 import type { ClusterConfig } from '../../server/config/config.ts';
 import type { ListenerConfig } from '../../server/config/listeners.ts';
 import { ALONE, DEFAULT_PORTS } from '../../server/config/plain-config.ts';

@@ -138,7 +138,6 @@ function redirectsOf(dialect: TextDialect, { directory, own, watch }: FactoryCon
 export class Listeners {
   readonly #acceptor: TlsAcceptor | null;
   readonly #threads: ClientThreads | null;
-  #redisPorts: { readonly survey: RedisSurvey } | null = null;
   #stopped: Promise<unknown> | null = null;
   #redisPorts: RedisPorts | null = null;
   readonly #context: ListenerContext;
@@ -211,7 +210,6 @@ export class Listeners {
     this.#redisPorts = listener;
     this.#listeners.push({ config: { protocol: 'redis', port: listener.port }, listener });
     await listener.start();
-    this.#redisPorts = listener;
   }
 
   /** Null until `addRedis`. */
