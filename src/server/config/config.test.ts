@@ -240,7 +240,12 @@ test('environment variables override the settings in the file', () => {
     'KVRAFT_TLS_CLIENT_CERT_AUTH',
   ]);
   const refused = [
-    [{ KVRAFT_KEY_BYTES_MAX: '1e3' }, 'KVRAFT_KEY_BYTES_MAX: expected an integer, got "1e3"'],
+    [{ KVRAFT_CONNECTIONS_MAX: '1e3' }, 'KVRAFT_CONNECTIONS_MAX: expected an integer, got "1e3"'],
+    [
+      { KVRAFT_KEY_BYTES_MAX: '1e3' },
+      'KVRAFT_KEY_BYTES_MAX: must be a size such as 500, 64KiB, 1.5GiB or 20GB, got "1e3"',
+    ],
+    [{ KVRAFT_KEY_BYTES_MAX: '2KiB' }, 'KVRAFT_KEY_BYTES_MAX: must be between 1 and 1900, got 2048'],
     [{ KVRAFT_FOUNDING: 'none' }, 'KVRAFT_FOUNDING: expected one of majority, all, got "none"'],
     [
       { KVRAFT_TLS_CA: 'a', KVRAFT_TLS_CLIENT_CERT_AUTH: 'yes' },

@@ -184,12 +184,12 @@ export const RESOURCE_SETTINGS = {
   ),
   unflushedBytesMax: inherited(
     1,
-    type.integer(MIB, 1_024 * MIB, (memory) => scaled(memory, limits.unflushedBytesMax)),
+    type.bytes(MIB, 1_024 * MIB, (memory) => scaled(memory, limits.unflushedBytesMax)),
     'The changes in memory that wait for the disk.',
   ),
   uncommittedBytesMax: inherited(
     1,
-    type.integer(MIB, 16_384 * MIB, (memory) => scaled(memory, limits.uncommittedBytesMax)),
+    type.bytes(MIB, 16_384 * MIB, (memory) => scaled(memory, limits.uncommittedBytesMax)),
     'The changes that wait for a majority.',
   ),
 };
@@ -199,7 +199,7 @@ function typeInFile(row: FileSettingDefinition): type.SettingType<number | boole
   if (row.max === 1) return type.flag(row.default === 1);
   const defaultFor = (memory: MemoryBudget): number =>
     row.defaultDependsOn === 'memory' ? scaled(memory, row.default) : row.default;
-  const numeric = row.unit === 'ms' ? type.milliseconds : type.integer;
+  const numeric = row.unit === 'ms' ? type.milliseconds : row.unit === 'bytes' ? type.bytes : type.integer;
   return numeric(
     row.fileMin ?? row.min,
     row.max,
