@@ -217,6 +217,8 @@ const FEATURES = {
   newerScripting: 6,
   /** The state records the latest flushes of Redis databases. */
   flushRecords: 6,
+  /** A live import reports whether it is working, blocked or has ended. */
+  importReports: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -7,7 +7,7 @@ export const IMPORT = {
   status: 'import|status',
   /** Takes a token, optionally `START_OVER`, and the databases. Starts or takes over an import, and replies with its checkpoint, or with null if it must be sent again. */
   begin: 'import|begin',
-  /** Takes the token and optionally a new checkpoint. Runs the rest of the block, or nothing if any command fails. */
+  /** Takes the token and optionally a new checkpoint. Runs the rest of the block, or nothing if any command fails. From release 6, it can instead take the token, one of `IMPORTER_STATES` and a fault. */
   apply: 'import|apply',
   /** Takes the token. */
   end: 'import|end',
@@ -26,7 +26,22 @@ export interface ImportStatus {
   readonly switched: readonly number[];
   /** The importer's own record of its progress, or the empty string. */
   readonly checkpoint: string;
+  /** Present once the cluster version allows reports. An earlier cluster would take one for a checkpoint. */
+  readonly takesReports?: true;
 }
+
+export const IMPORTER_STATES = ['working', 'blocked', 'ended'] as const;
+/** A running importer repeats its report at this interval. */
+export const REPORT_EVERY_MS = 5_000;
+
+export interface ImporterReport {
+  readonly state: (typeof IMPORTER_STATES)[number];
+  /** Why it is blocked or has ended. Empty while it works, and after an interruption. */
+  readonly fault: string;
+}
+
+/** A report with its log time. */
+export type DatedReport = ImporterReport & { readonly atMs: number };
 
 export const NO_IMPORT: ImportStatus = { following: [], switched: [], checkpoint: '' };
 

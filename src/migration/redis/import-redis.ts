@@ -1,20 +1,23 @@
 /** Chooses the kind of import, after refusing those that would destroy newer data. */
 import { DATABASES_MAX } from '../../api/collections/commands.ts';
 import { ALREADY_SWITCHED, type ImportStatus } from '../../api/redis/import.ts';
+import type { Attempt } from '../../base/retry.ts';
 import { redisOf } from '../../client/collections.ts';
 import type { Client } from '../../client/index.ts';
 import { invalid, messageOf } from '../../common/errors.ts';
 import { DatabaseMap } from '../database-map.ts';
 import { listLibraries } from '../libraries.ts';
 import { check, type CheckReport } from './check.ts';
+import { throughFailovers } from './failovers.ts';
 import type { LiveEnds } from './follow/ends.ts';
 import { follow } from './follow/follow.ts';
+import { ImportHealth, REPORT_MS_MAX } from './follow/health.ts';
 import { IgnoredWrites } from './follow/ignored-writes.ts';
 import { waitingAccess } from './follow/waiting-access.ts';
 import { requireAllKeys, requireReads, requireWrites } from './import-permissions.ts';
 import { importStatus, ImportTarget } from './import-target.ts';
 import { sideOf, type Side } from './key-reader.ts';
-import { MasterCheck } from './master-check.ts';
+import { MasterCheck, NotMaster } from './master-check.ts';
 import { awaitMaster, MasterUnreachable } from './master.ts';
 import { importOnce } from './one-pass.ts';
 import type { ImportOptions } from './options.ts';
@@ -29,6 +32,7 @@ import {
 } from './redis-info.ts';
 import { Selection } from './selection.ts';
 import { askIfAllowed, survey, type Survey } from './survey.ts';
+import { isTransient } from './transient.ts';
 
 export interface RedisImport extends Pick<LiveEnds, 'source' | 'selection' | 'switchover' | 'reporter'> {
   readonly client: Client;
@@ -44,8 +48,11 @@ export async function checkImport(run: RedisImport): Promise<CheckReport> {
 /** Resolves with true if kvraft has exactly the data of Redis. */
 export async function importRedis(run: RedisImport, options: ImportOptions): Promise<boolean> {
   const [{ source, client, selection, reporter }, { signal }] = [run, run.switchover];
+  const health = new ImportHealth(
+    redisOf(client, new AbortController().signal, { timeout: REPORT_MS_MAX }).write,
+  );
   const kvraft = options.follow
-    ? waitingAccess(client, signal, options.timeout, reporter)
+    ? waitingAccess(client, signal, options.timeout, reporter, health)
     : redisOf(client, signal);
   const { side, info, findings } = await inspectSource(run, options.follow ? '--follow' : null);
   const status = await importStatus(kvraft.send);
@@ -70,11 +77,18 @@ export async function importRedis(run: RedisImport, options: ImportOptions): Pro
     );
   await confirmSource();
   if (!options.follow) {
-    const copy = new RedisCopy(side, await sideOf(translated), signal, selection.map);
-    return importOnce(source.send, kvraft, copy, selection, options, confirmSource, reporter);
+    const pass = async ({ failures }: Attempt): Promise<boolean> => {
+      if (failures > 0) source.relocate();
+      // After a failover, the clock is that of another machine.
+      const from = failures === 0 ? side : await sideOf(source);
+      const copy = new RedisCopy(from, await sideOf(translated), signal, selection.map);
+      return importOnce(source.send, kvraft, copy, selection, options, confirmSource, reporter);
+    };
+    const isExplained = (error: unknown): boolean => isTransient(error) || error instanceof NotMaster;
+    return throughFailovers(pass, { connection: source, signal, reporter, isExplained });
   }
   await follow(
-    { ...run, side, master, ignored: new IgnoredWrites(options.ignoreWrites) },
+    { ...run, side, master, health, ignored: new IgnoredWrites(options.ignoreWrites) },
     kvraft,
     status,
     options,

@@ -1,6 +1,12 @@
 /** The databases of kvraft during a live import. `api/redis/import.ts` describes the requests. */
 import { randomUUID } from 'node:crypto';
-import { IMPORT, NO_IMPORT, START_OVER, type ImportStatus } from '../../api/redis/import.ts';
+import {
+  IMPORT,
+  NO_IMPORT,
+  START_OVER,
+  type ImporterReport,
+  type ImportStatus,
+} from '../../api/redis/import.ts';
 import {
   call,
   ReplyError,
@@ -8,11 +14,15 @@ import {
   type RedisReply,
   type Send,
 } from '../../api/collections/commands.ts';
-import { KvraftError } from '../../common/errors.ts';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
+import { hasCode, KvraftError, messageOf } from '../../common/errors.ts';
 import { releaseOf } from '../../common/releases.ts';
 import type { RedisAccess } from '../../client/collections.ts';
 import { parseCheckpoint, type Checkpoint } from './follow/checkpoint.ts';
 import type { Selection } from './selection.ts';
+
+/** This much of a fault fits in an argument in any language. */
+const FAULT_CHARS_MAX = 320;
 
 /** Whether the request was refused by a server or a cluster of an earlier version. */
 const isTooOld = (error: unknown): boolean =>
@@ -100,6 +110,21 @@ export class ImportTarget implements RedisAccess {
     }
     this.checkpoint = checkpoint;
     return replies.slice(1);
+  }
+
+  /** The request that stores a report, for a cluster that takes them. */
+  reportOf({ state, fault }: ImporterReport): string[] {
+    return [IMPORT.apply, this.#token, state, encodeUtf8(fault.slice(0, FAULT_CHARS_MAX))];
+  }
+
+  /** Throws unless the user can run FLUSHDB, with which a snapshot begins. The invalid option keeps it from running. */
+  async requireFlush(): Promise<void> {
+    await call(this.#write, this.databases[0] ?? 0, ['FLUSHDB', 'probe']).catch((error: unknown) => {
+      if (error instanceof ReplyError && error.message.startsWith('ERR syntax')) return;
+      if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
+      const message = `${messageOf(error)}; --follow replaces whole databases: run it as an administrator`;
+      throw new KvraftError('PERMISSION_DENIED', message, { cause: error });
+    });
   }
 
   /** Makes the databases writable, and lets their keys expire. */

@@ -105,8 +105,7 @@ export class SeriesLog {
       buckets.map((count, i) => count - (before.buckets[at]?.[i] ?? 0)),
     ) as [Float64Array, Float64Array, Float64Array];
     const values: Record<SeriesName, number> = {
-      // The counter can decrease when the state is replaced by another server's snapshot.
-      writes: isStarting ? Number.NaN : Math.max(0, counts.changes - before.counts.changes) / seconds,
+      writes: isStarting ? Number.NaN : (counts.changes - before.counts.changes) / seconds,
       reads: (counts.reads - before.counts.reads) / seconds,
       writeP50Ms: durationPercentile(write, 0.5),
       writeP99Ms: durationPercentile(write, 0.99),

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import type { ImporterReport } from '../../api/redis/import.ts';
 import { PROBLEMS_PAGE, problemsPage } from '#test/support/problems-reference.js';
 import type { Problem } from '../../api/http/problems.ts';
 import { certificateFault } from '../../common/tls/tls-faults.ts';
@@ -38,6 +39,9 @@ function cluster(...changes: Change[]): Observation {
   const servers = changes.map((change, id) => rowOf(id, change, healthy));
   return { engine: 'raft', servers, monitors: [], nowMs: NOW, optionsText: '' };
 }
+
+const importing = (state: ImporterReport['state'], fault: string, ageMs: number): Observation =>
+  cluster({ importedDatabases: [0], importer: { state, fault, ageMs } });
 
 const primaryBackup = (changes: Change[], ...monitors: Change<MonitorStatus>[]): Observation => ({
   ...cluster(...changes),
@@ -567,6 +571,11 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
   ],
   'import-active': [
     [cluster({ importedDatabases: [0, 2] }), /^notice \[\] .* keeps databases 0, 2 read-only/],
+    [importing('working', '', 4_000), /^notice .* is working/],
+    [importing('blocked', 'Redis is down', 4_000), /^warning .* is blocked: Redis is down/],
+    [importing('blocked', 'Redis is down', 120_000), /^warning .* has died .* 2 minutes ago/],
+    [importing('ended', '', DAY), /^notice .* was stopped/],
+    [importing('ended', 'the sides differ', DAY), /^warning .* failed .*: the sides differ/],
   ],
   'upgrade-unfinished': [
     [cluster({ program: '0.3.0', upgrade: '' }, {}), /^notice .* 0\.3\.0 on server 0; 0\.4\.0 on server 1/],

@@ -439,3 +439,12 @@ test('management commands authorized before an access change are rejected', () =
     assert.deepEqual(run(machine, { command, ...fields }, 0), { status: 'access-changed' });
   }
 });
+
+test('the count of changes, from which rates are derived, does not follow a jump of the version', () => {
+  const { machine } = release2();
+  begin(machine, 0);
+  end(machine, 0, 0);
+  manage(machine, { command: 'raise-versions', above: 2 * FAR }, 0);
+  new Client(machine).do(3, set('a', '1'));
+  assert.deepEqual([machine.version, machine.changeCount], [2 * FAR + 1, 1]);
+});

@@ -110,6 +110,8 @@ export class KeySpace {
   readonly tombstones: RangeTombstones;
   readonly uses: KeyUses;
   #version = 0;
+  /** The versions that this process has passed without applying a change for each. */
+  #skippedVersions = 0;
   #count = 0;
   #flushedThrough = 0;
   #flushedCount = 0;
@@ -217,6 +219,7 @@ export class KeySpace {
 
   /** Restores the `state` that was saved with the storage. */
   load(state: KeySpaceState): void {
+    this.#skippedVersions += state.version - this.#version;
     this.#version = state.version;
     this.#count = state.keyCount;
     this.#flushedThrough = state.flushedThrough;
@@ -399,6 +402,11 @@ export class KeySpace {
     this.#skipTo(Math.max(this.#version, version));
   }
 
+  /** The number of changes that this process has applied. Unlike the version, it does not jump at a restore or a snapshot. */
+  get changeCount(): number {
+    return this.#version - this.#skippedVersions;
+  }
+
   /** Makes new versions continue above this one. */
   raise(version: number): void {
     if (version > this.#version) this.#skipTo(version);
@@ -406,6 +414,7 @@ export class KeySpace {
 
   /** Skips ahead to `version`. The change history restarts, because it needs one change for every version. */
   #skipTo(version: number): void {
+    this.#skippedVersions += version - this.#version;
     this.#version = version;
     this.#changes.restart(version);
     if (supports(this.#release(), 'history')) this.beginHistory();

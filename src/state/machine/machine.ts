@@ -1,3 +1,4 @@
+import type { DatedReport } from '../../api/redis/import.ts';
 import { withTexts, type BackupReport, type RestoreOrigin } from '../../api/backup-notes.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { assert } from '../../base/assert.ts';
@@ -266,6 +267,11 @@ export class KvStateMachine implements StateMachine<Reply> {
     return this.#parts.liveImport.databases;
   }
 
+  /** See `LiveImport.report`. */
+  get importReport(): DatedReport | null {
+    return this.#parts.liveImport.report;
+  }
+
   /** What the backup commands have reported, or null. */
   get backupReport(): BackupReport | null {
     const { report } = this.#parts.restore;
@@ -403,6 +409,11 @@ export class KvStateMachine implements StateMachine<Reply> {
 
   get epochMsMax(): number {
     return this.#parts.clock.epochMsMax;
+  }
+
+  /** See `KeySpace.changeCount`. */
+  get changeCount(): number {
+    return this.#parts.keys.changeCount;
   }
 
   get keyCount(): number {

@@ -63,7 +63,7 @@ test('the keys of an earlier import keep expiring during the next', () => {
   assert.deepEqual(redis.block(['keys *', 'pexpiretime 5']), [['3', '4', '5'], EPOCH_MS + 5_000]);
   advance(redis, 5_000);
   assert.equal(redis.opened.machine.keyCount, 0);
-  assert.deepEqual(statusOf(redis), { following: [1], switched: [0], checkpoint: '' });
+  assert.deepEqual(statusOf(redis), { following: [1], switched: [0], checkpoint: '', takesReports: true });
 });
 
 test('a batch and its checkpoint are atomic, and a new importer fences the old one', () => {
@@ -118,7 +118,7 @@ test('an import requires permissions on its databases, and cluster version 4', (
   ] as const)
     redis.client.do(1, { op: 'access', change });
   redis.user = 'u';
-  assert.deepEqual(statusOf(redis), NO_IMPORT);
+  assert.deepEqual(statusOf(redis), { ...NO_IMPORT, takesReports: true });
   for (const line of ['import|begin b 0', 'import|apply a x', 'import|end a'])
     assertError(redis.block([line]), /^NOPERM/);
   assertError((new Redis({}, 3).block(['import|begin a 0']) as Parsed[])[0], /unknown command/);

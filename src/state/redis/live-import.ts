@@ -2,13 +2,17 @@
 import {
   ALREADY_SWITCHED,
   IMPORT,
+  IMPORTER_STATES,
   NO_IMPORT,
   START_OVER,
+  type DatedReport,
   type ImportStatus,
 } from '../../api/redis/import.ts';
 import { OK, RedisError, type Reply } from '../../api/redis/reply.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
 import type { Commands } from '../../api/collections/commands.ts';
+import { decodeUtf8 } from '../../base/byte-strings.ts';
+import { supports } from '../../common/releases.ts';
 import type { StateStorage } from '../../replication/store/store.ts';
 import { rangeOf } from '../../api/transaction.ts';
 import type { AtomicRemoval } from '../keys/atomic-removal.ts';
@@ -27,6 +31,7 @@ const ARGUMENT_BYTES_MAX = 1_024;
 interface Saved extends ImportStatus {
   /** Identifies the importer that has begun last. */
   readonly token: string;
+  readonly report?: DatedReport;
 }
 
 interface ImportParts {
@@ -55,6 +60,11 @@ export class LiveImport {
   /** The databases that only the importer can write. */
   get databases(): readonly number[] {
     return this.#saved.following;
+  }
+
+  /** The latest report of the importer that has begun last, or null. */
+  get report(): DatedReport | null {
+    return this.#saved.report ?? null;
   }
 
   get isActive(): boolean {
@@ -125,20 +135,24 @@ export class LiveImport {
     requireAccess(db, saved.following);
     if (!this.isActive || token !== saved.token)
       throw new RedisError('FENCED another command has taken over or ended the import');
-    const [checkpoint] = args;
+    const [checkpoint, fault] = args;
     db.isImport = true;
     if (name === IMPORT.end)
       db.afterCommit.push(() => {
         this.#metadata.value = { ...NONE, switched: distinct([...saved.switched, ...saved.following]) };
         this.#holdExpiry(false, db.context.stampMs);
       });
-    else if (checkpoint !== undefined)
+    else if (fault !== undefined && supports(db.context.release, 'importReports')) {
+      const state = IMPORTER_STATES.find((each) => each === checkpoint) ?? syntaxError();
+      const report = { state, fault: decodeUtf8(fault), atMs: db.context.stampMs };
+      db.afterCommit.push(() => (this.#metadata.value = { ...saved, report }));
+    } else if (checkpoint !== undefined)
       db.afterCommit.push(() => (this.#metadata.value = { ...saved, checkpoint }));
     return OK;
   }
 
   /** Omits the databases that the user cannot read. */
-  #status({ context: { permissions } }: Database): ImportStatus {
+  #status({ context: { permissions, release } }: Database): ImportStatus {
     const { following, switched, checkpoint } = this.#saved;
     const isReadable = (database: number): boolean => {
       const { start, end } = rangeOf(databasePrefix(database));
@@ -148,6 +162,7 @@ export class LiveImport {
       following: following.filter(isReadable),
       switched: switched.filter(isReadable),
       checkpoint: following.every(isReadable) ? checkpoint : '',
+      ...(supports(release, 'importReports') && { takesReports: true }),
     };
   }
 
@@ -170,7 +185,8 @@ export class LiveImport {
     }
     db.afterCommit.push(() => {
       if (!this.isActive) this.#holdExpiry(true, db.context.stampMs);
-      this.#metadata.value = { ...saved, following, token };
+      const { report: _earlier, ...kept } = saved;
+      this.#metadata.value = { ...kept, following, token };
     });
     return saved.checkpoint;
   }

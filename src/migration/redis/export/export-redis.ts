@@ -1,11 +1,13 @@
 /** `kvraft export redis`: the steps of an export, and what it reports. See docs/adr/0050-export-to-redis.md. */
 import { ClusterFeed } from '../../../backup/archive/cluster-feed.ts';
 import { reconnecting, type Connector } from '../../../backup/servers.ts';
+import type { Attempt } from '../../../base/retry.ts';
 import type { Client } from '../../../client/index.ts';
 import { messageOf } from '../../../common/errors.ts';
 import type { Reporter } from '../../../common/reporter.ts';
+import { throughFailovers } from '../failovers.ts';
 import type { RedisConnection } from '../redis-connection.ts';
-import { Refusal, replacedCluster } from './failures.ts';
+import { mayBeFailover, Refusal, replacedCluster } from './failures.ts';
 import { ExportFollower, type FollowOptions } from './follower.ts';
 import { copyAll } from './full-copy.ts';
 import type { Connect } from './log-spool.ts';
@@ -34,7 +36,7 @@ export async function exportRedis(
   const databases = options.db ?? (connection.database === null ? null : [connection.database]);
   const target = new Target(connection, databases, options.shared === true, run.reporter);
   try {
-    await exportTo(target, options, run);
+    await exportTo(connection, target, options, run);
   } catch (error) {
     reportLastState(target, run.reporter);
     // Clients and timers wrap the signal's reason in errors of their own.
@@ -43,7 +45,12 @@ export async function exportRedis(
   }
 }
 
-async function exportTo(target: Target, options: RedisExportOptions, run: ExportRun): Promise<void> {
+async function exportTo(
+  connection: RedisConnection,
+  target: Target,
+  options: RedisExportOptions,
+  run: ExportRun,
+): Promise<void> {
   const { connectFirst, connector, stopped, reporter } = run;
   const { atMs } = await surveyTarget(target, options);
   await requirePermissions(target);
@@ -62,8 +69,12 @@ async function exportTo(target: Target, options: RedisExportOptions, run: Export
   else {
     await using mirror = await Mirror.open(source);
     await check(mirror);
-    await copyAll(mirror, target, source);
-    await target.finish();
+    const pass = async ({ failures }: Attempt): Promise<void> => {
+      if (failures > 0) await target.reconnect();
+      await copyAll(mirror, target, source);
+      await target.finish();
+    };
+    await throughFailovers(pass, { connection, signal: stopped, reporter, isExplained: mayBeFailover });
     await reportLaterChanges(source.connect, mirror.position.version, reporter);
   }
   await recordEnd(reconnect, target, reporter);

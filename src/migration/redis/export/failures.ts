@@ -9,6 +9,9 @@ export class Refusal extends KvraftError {
   }
 }
 
+/** A failover has replaced the server that the export has written to, or may have. */
+export class DeposedTarget extends Refusal {}
+
 /** Changes alone cannot bring Redis up to date, so the export compares all keys again. */
 export class ComparisonNeeded extends KvraftError {
   constructor(message: string) {
@@ -30,6 +33,10 @@ export class TargetFailure extends KvraftError {
 
 export const isTargetFull = (error: unknown): boolean =>
   error instanceof TargetFailure && isOutOfMemory(error.cause);
+
+export const mayBeFailover = (error: unknown): boolean =>
+  error instanceof DeposedTarget ||
+  (error instanceof TargetFailure && error.isTransient && !isTargetFull(error));
 
 export const missingFieldExpiry = (): Refusal =>
   new Refusal(

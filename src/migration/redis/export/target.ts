@@ -28,7 +28,14 @@ import {
   type ExportCheckpoint,
   type ClusterPosition,
 } from './checkpoint.ts';
-import { ComparisonNeeded, isTargetFull, missingFieldExpiry, Refusal, TargetFailure } from './failures.ts';
+import {
+  ComparisonNeeded,
+  DeposedTarget,
+  isTargetFull,
+  missingFieldExpiry,
+  Refusal,
+  TargetFailure,
+} from './failures.ts';
 import { commandForRedis6 } from './redis-6.ts';
 
 /** Redis 6.2 returns one section for each INFO. */
@@ -180,7 +187,7 @@ export class Target {
   /** Throws if a failover has replaced this Redis, because it will then lose all that it gets. */
   async confirmMaster(): Promise<void> {
     await this.#master.confirm().catch((error: unknown) => {
-      throw error instanceof NotMaster ? new Refusal(error.message) : error;
+      throw error instanceof NotMaster ? new DeposedTarget(error.message) : error;
     });
   }
 

@@ -4,6 +4,7 @@ import type { Side } from '../key-reader.ts';
 import type { MasterCheck } from '../master-check.ts';
 import type { RedisConnection } from '../redis-connection.ts';
 import type { Selection } from '../selection.ts';
+import type { ImportHealth } from './health.ts';
 import type { IgnoredWrites } from './ignored-writes.ts';
 import type { Switchover } from './switchover.ts';
 
@@ -16,6 +17,7 @@ export interface LiveEnds {
   readonly target: ImportTarget;
   readonly selection: Selection;
   readonly ignored: IgnoredWrites;
+  readonly health: ImportHealth;
   readonly switchover: Switchover;
   readonly reporter: Reporter;
 }

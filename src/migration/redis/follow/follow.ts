@@ -59,7 +59,8 @@ export async function follow(
   }
   try {
     if (target.hasBegun && options.startOver) await target.advance(incompleteAt(positionOf(info)));
-    await followUntilSwitch({ ...ends, target }, begin);
+    const run = (): Promise<void> => followUntilSwitch({ ...ends, target }, begin);
+    await (status.takesReports ? ends.health.reportDuring(target, ends.switchover.signal, run) : run());
     await target.end();
   } catch (error) {
     if (target.hasBegun && !(error instanceof KvraftError && error.code === 'LOCK_LOST'))
@@ -102,12 +103,13 @@ async function warnOfClockSkew(
 }
 
 async function followUntilSwitch(ends: LiveEnds, begin: () => Promise<void>): Promise<void> {
-  const { source, target, switchover, reporter } = ends;
+  const { source, target, switchover, health, reporter } = ends;
   let canReplicate = true;
   const follow = async ({ failures }: Attempt): Promise<void> => {
     if (failures > 0) source.relocate();
     // After a failover, the clock is that of another machine.
     const current = { ...ends, side: await sideOf(source) };
+    health.set(source, null);
     if (canReplicate) return replicate(current, begin);
     await begin();
     return followInPasses(current);
@@ -122,6 +124,7 @@ async function followUntilSwitch(ends: LiveEnds, begin: () => Promise<void>): Pr
   const onFault = (recovery: string | null): void => {
     if (recovery === null) return;
     switchover.withdraw();
+    health.set(source, recovery);
     reporter.notice(recovery);
   };
   await retry(follow, { signal: switchover.signal, delayMs: RETRY_MS, faultOf, onFault });
@@ -155,6 +158,7 @@ async function replicate(ends: LiveEnds, begin: () => Promise<void>): Promise<vo
   await using link = new ReplicationLink(source, master, switchover.signal, reporter);
   const { start, hasSnapshot } = await link.open(target.checkpoint, resumes);
   if (hasSnapshot) {
+    await target.requireFlush();
     if (resumes) reporter.notice(`${BACKLOG_LOST}: copying all keys again`);
     await using snapshot = new Spool();
     await checkSnapshot(link.snapshot, snapshot, ends);

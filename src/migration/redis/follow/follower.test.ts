@@ -47,6 +47,7 @@ function startFollower(t: TestContext, { linkFault = null as string | null, isRe
     master: { noteReplicas: () => undefined },
     selection: new Selection([0]),
     ignored: new IgnoredWrites(),
+    health: { set: () => undefined },
     switchover: new Switchover(stop.signal, reporter),
   };
   const running = new Follower(ends as never, link as never).run();

@@ -43,12 +43,14 @@ export class Follower {
 
   /** Resolves when the operator has asked for the switch, and kvraft has everything. */
   async run(): Promise<void> {
-    const { switchover } = this.#ends;
+    const { source, health, switchover } = this.#ends;
     const timer = setInterval(() => this.#report(), REPORT_MS);
     try {
       using verification = new LiveVerification(this.#ends, this.#applier, () => this.#confirmedMs);
       while (!switchover.isRequested) {
-        const isConfirmed = (await this.#round()) === null;
+        const fault = await this.#round();
+        const isConfirmed = fault === null;
+        health.set(source, fault);
         if (verification.isComplete() && isConfirmed && this.#isInSync) switchover.announce();
         await pause(isConfirmed ? ROUND_MS : RETRY_MS);
       }

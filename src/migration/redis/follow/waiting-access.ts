@@ -6,6 +6,7 @@ import { redisOf, type RedisAccess } from '../../../client/collections.ts';
 import type { Client } from '../../../client/index.ts';
 import { KvraftError } from '../../../common/errors.ts';
 import type { Reporter } from '../../../common/reporter.ts';
+import type { ImportHealth } from './health.ts';
 
 const RETRY_MS = 1_000;
 const REPORT_MS = 10_000;
@@ -23,6 +24,7 @@ export function waitingAccess(
   signal: AbortSignal,
   timeoutMs: number,
   reporter: Reporter,
+  health: ImportHealth,
 ): RedisAccess {
   let reportedMs = -Infinity;
   const report = (reason: string | null): void => {
@@ -42,8 +44,16 @@ export function waitingAccess(
           );
           return send(database, commands).finally(() => clearInterval(timer));
         },
-        { signal, delayMs: RETRY_MS, faultOf, onFault: report },
-      );
+        {
+          signal,
+          delayMs: RETRY_MS,
+          faultOf,
+          onFault(fault) {
+            health.set(commands, fault);
+            report(fault);
+          },
+        },
+      ).finally(() => health.set(commands, null));
   const { send, write } = redisOf(client, signal, { timeout: Infinity });
   return { send: waiting(send), write: waiting(write) };
 }

@@ -1,6 +1,9 @@
 /** Redis clients and commands, and live imports. */
+import type { Severity } from '../../../api/http/problems.ts';
 import type { Flush } from '../../../api/redis/flushes.ts';
+import { REPORT_EVERY_MS, type ImporterReport } from '../../../api/redis/import.ts';
 import { databasePrefix } from '../../../api/redis/request.ts';
+import { ageText } from '../../../base/age-text.ts';
 import { MS_PER_S } from '../../metrics/prometheus-text.ts';
 import { listed, perCluster } from '../facts.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
@@ -8,6 +11,8 @@ import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 export interface RedisFields {
   /** The Redis databases that a live import keeps read-only. Absent before version 0.4.0. */
   readonly importedDatabases?: readonly number[];
+  /** The latest report of that import, and its age. Absent if it has sent none, and before cluster version 6. */
+  readonly importer?: ImporterReport & { readonly ageMs: number };
   /** The number of Redis databases. Absent before version 0.6.0. */
   readonly redisDatabases?: number;
   /** The latest flushes, oldest first. Absent if none is recorded, and for users who are not administrators. */
@@ -19,6 +24,16 @@ export const fields: Fields<RedisFields> = {
     read: ({ machine }) => machine.importedDatabases,
     othersSee: (databases, permissions) =>
       databases.filter((index) => permissions.mayReadSome(databasePrefix(index))),
+  },
+  importer: {
+    read({ machine: { importReport: report }, replica }) {
+      if (report === null) return undefined;
+      return {
+        state: report.state,
+        fault: report.fault,
+        ageMs: Math.max(0, replica.logTime.nowMs() - report.atMs),
+      };
+    },
   },
   redisDatabases: { read: ({ machine }) => machine.settings.redisDatabases, othersSee: all },
   redisFlushes: { read: ({ machine }) => machine.redis.flushes ?? undefined },
@@ -65,19 +80,61 @@ export const metrics: Metrics = (to, { service, machine }) => {
   );
 };
 
+const IMPORTER_SILENT_MS_MAX = 6 * REPORT_EVERY_MS;
+const RESUME = 'run `kvraft import redis --follow` again, or end the import with `--detach`';
+
+/** Continues the summary of `import-active`. */
+function importerFinding(importer: RedisFields['importer']): {
+  readonly severity: Severity;
+  readonly text: string;
+  readonly nextStep: string;
+} {
+  if (importer === undefined) {
+    const nextStep =
+      'complete `kvraft import redis --follow`, running it again if it has stopped, or end it with `--detach`';
+    return { severity: 'notice', text: '', nextStep };
+  }
+  const { state, fault, ageMs } = importer;
+  if (state === 'ended')
+    return fault === ''
+      ? { severity: 'notice', text: `, and its command was stopped ${ageText(ageMs)} ago`, nextStep: RESUME }
+      : {
+          severity: 'warning',
+          text: `, and its command failed ${ageText(ageMs)} ago: ${fault}`,
+          nextStep: `correct that cause, and ${RESUME}`,
+        };
+  if (ageMs > IMPORTER_SILENT_MS_MAX)
+    return {
+      severity: 'warning',
+      text: `, and its command has died or lost its connection ${ageText(ageMs)} ago`,
+      nextStep: RESUME,
+    };
+  return state === 'blocked'
+    ? {
+        severity: 'warning',
+        text: `, and its command is blocked: ${fault}`,
+        nextStep: 'correct that cause; the command then continues by itself',
+      }
+    : {
+        severity: 'notice',
+        text: ', and its command is working',
+        nextStep: 'once it prints "ready to switch", stop the writers of Redis and press Ctrl-C',
+      };
+}
+
 export const problems = {
   'import-active': {
     severity: 'notice',
     rank: 510,
-    meaning: 'A live import from Redis keeps databases read-only.',
-    find: perCluster(({ importedDatabases = [] }) =>
-      importedDatabases.length === 0
-        ? null
-        : {
-            summary: `an import from Redis keeps ${listed('database', importedDatabases)} read-only`,
-            nextStep:
-              'complete `kvraft import redis --follow`, running it again if it has stopped, or end it with `--detach`',
-          },
-    ),
+    meaning:
+      'A live import from Redis keeps databases read-only. A warning if its command is blocked, has failed or has died.',
+    find: perCluster(({ importedDatabases = [], importer }) => {
+      if (importedDatabases.length === 0) return null;
+      const { text, ...finding } = importerFinding(importer);
+      return {
+        ...finding,
+        summary: `an import from Redis keeps ${listed('database', importedDatabases)} read-only${text}`,
+      };
+    }),
   },
 } satisfies Problems<RedisFields>;

@@ -21,7 +21,11 @@ export const fields: Fields<StoreFields> = {
 };
 
 export const metrics: Metrics = (to, { replica, machine, wal, store }) => {
-  to.counter('kvraft_changes_total', 'Number of key changes since the cluster was created.', machine.version);
+  to.counter(
+    'kvraft_changes_total',
+    'Number of key changes that this server has applied since it started.',
+    machine.changeCount,
+  );
   to.gauge('kvraft_keys', 'Number of keys.', machine.keyCount);
   to.gauge('kvraft_sessions', 'Number of client and server sessions.', machine.sessionCount);
   to.gauge('kvraft_log_memory_bytes', 'Size of the log in memory.', replica.node.logBytes);
