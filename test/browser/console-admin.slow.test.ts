@@ -77,6 +77,9 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await pretend({ backupLagMs: 0, backupRestorableAt: nowMs, backupReport });
     await seen(page, 'It can restore any moment since 15 Jan 2026');
     await seen(page, 'A restore was last verified on');
+    await seen(page, 'The continuous backup is in /backups.');
+    await seen(page, 'kvraft undo --flush --dry-run');
+    await seen(page, `Cluster ${fixture.client.clusterId.slice(0, 8)} at 127.0.0.1`);
     await pretend({ release: 1 });
     await seen(page, 'Records of backups require cluster version 2');
     for (const [view, name] of [
@@ -376,6 +379,13 @@ describe('administration in the console', { skip: noBrowser }, () => {
     await show('access');
     await button('Delete ..').click();
     await submit('Delete user');
+    await page.route('**/v1/cluster', async (route) => {
+      const state = (await (await route.fetch()).json()) as { servers: object[] };
+      const servers = state.servers.map((server) => ({ ...server, keepsAuthentication: true }));
+      await route.fulfill({ json: { ...state, servers } });
+    });
+    await button('Disable authentication').waitFor({ state: 'detached' });
+    await page.unrouteAll({ behavior: 'wait' });
     await button('Disable authentication').click();
     await submit('Disable');
     await button('Enable authentication').waitFor();

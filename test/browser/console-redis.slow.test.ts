@@ -73,6 +73,7 @@ test('the console shows a Redis application as it is', { skip: noBrowser }, asyn
       .exec();
     await show('keys?in=bull%3Amail%3A');
     await table('Queue').getByText('wait 1,200').waitFor();
+    await table('Queue').getByText('failed 0').waitFor();
     const names = await page.locator('.row-name').allInnerTexts();
     assert.deepEqual(names.slice(0, 13), ['meta', 'wait', ...ids.slice(0, 11)]);
     await page.getByRole('link', { name: /^2 db 0/ }).click();
@@ -80,6 +81,18 @@ test('the console shows a Redis application as it is', { skip: noBrowser }, asyn
       await table('Elements').getByRole('cell', { name: /ada/ }).innerText(),
       '{\n  "to": "<b>ada</b>",\n  "id": 12345678901234567890\n}',
     );
+    await redis.hset('bull:mail:2', 'attemptsMade', 1);
+    const size = page.viewportSize()!;
+    await page.setViewportSize({ width: 375, height: 700 });
+    const lines = await table('Elements')
+      .getByText('attemptsMade')
+      .evaluate((name) => {
+        const range = name.ownerDocument.createRange();
+        range.selectNodeContents(name);
+        return new Set(Array.from(range.getClientRects(), ({ top }) => top)).size;
+      });
+    assert.equal(lines, 1, 'a field name stays whole on a phone');
+    await page.setViewportSize(size);
     const recipe = await page.getByRole('link', { name: 'set up bull-board' }).getAttribute('href');
     assert.match(await (await fetch(fixture.address(0) + recipe)).text(), /createBullBoard/);
   });

@@ -26,6 +26,9 @@ export interface ServerState {
   readonly rssBytes: number;
   readonly uptimeMs: number;
   readonly walBytesOnDisk: number;
+  readonly clusterId?: string;
+  /** True if the server refuses to disable authentication. */
+  readonly keepsAuthentication?: boolean;
   readonly program?: string;
   readonly redisDatabases?: number;
   /** The cluster version. Absent means 1. */

@@ -118,9 +118,22 @@ function keySections(usage: KeyUsage): string[] {
   ];
 }
 
-function keyNotes({ prefix, total, growthMs, isApproximate, isPartial }: KeyUsage): string[] {
+function keyNotes({
+  prefix,
+  total,
+  growthMs,
+  isApproximate,
+  isPartial,
+  isStale,
+  answeredBy,
+}: KeyUsage): string[] {
   const mayMeanRedis = total.keys === 0 && prefix.key !== '' && !prefix.key.startsWith(REDIS_PREFIX);
   return [
+    ...(isStale === true
+      ? [
+          `Warning: the keys are those of server ${answeredBy}, which is behind or has no leader: see kvraft status.`,
+        ]
+      : []),
     ...(mayMeanRedis ? ['No keys match this prefix. For Redis keys, add --db 0.'] : []),
     ...(isPartial ? ['Only the keys that you can read are counted.'] : []),
     ...(growthMs === 0 && total.keys > 0 ? ['The history has no changes, so it shows no growth.'] : []),

@@ -12,10 +12,13 @@ import { adminRequests, type AdminHost } from './requests.ts';
 
 /** By default, a server that takes longer to respond counts as down, because a request to all servers waits for the slowest. */
 const ANSWER_MS_MAX = 800;
+/** A report can take a busy server longer, and one that is connected to this server is not down. */
+const REPORT_MS_MAX = 5_000;
 
-export type AdminParts = Omit<DiagnosticsParts, 'ask' | 'monitors'> &
+export type AdminParts = Omit<DiagnosticsParts, 'ask' | 'askForReport' | 'monitors'> &
   SpaceParts &
-  Omit<AdminHost, 'processId' | 'diagnostics' | 'space' | 'ask' | 'addressOf'> & {
+  Omit<AdminHost, 'processId' | 'diagnostics' | 'space' | 'ask' | 'askForReport' | 'addressOf'> & {
+    readonly transport: { connected(server: number): boolean };
     readonly audit: Audit | null;
   };
 
@@ -62,11 +65,13 @@ export class Admin {
       if (address === undefined) throw new KvraftError('NOT_FOUND', `the cluster has no server ${server}`);
       return askAt(address, timeoutMs)(message);
     };
+    const askForReport: AdminHost['askForReport'] = (server, message) =>
+      ask(server, message, parts.transport.connected(server) ? REPORT_MS_MAX : ANSWER_MS_MAX);
     const monitors = parts.directory.monitors.map(({ id, address }) => ({
       id,
       ask: askAt(address, ANSWER_MS_MAX),
     }));
-    this.diagnostics = new Diagnostics({ ...parts, monitors, ask });
+    this.diagnostics = new Diagnostics({ ...parts, monitors, ask, askForReport });
     this.space = new LocalSpace(parts);
     this.#host = {
       ...parts,
@@ -74,6 +79,7 @@ export class Admin {
       processId: this.processId,
       diagnostics: this.diagnostics,
       ask,
+      askForReport,
       addressOf,
     };
     this.#audit = parts.audit;

@@ -60,6 +60,8 @@ export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly integrity: Pick<Integrity, 'report' | 'verify' | 'joinSuccessor'>;
   /** Sends a LogPort request to a server. This server answers its own without a connection. */
   readonly ask: (server: number, message: object, timeoutMs?: number) => Promise<unknown>;
+  /** Like `ask`, but waits longer for a server that is connected. */
+  readonly askForReport: (server: number, message: object) => Promise<unknown>;
 }
 
 /** How long a read barrier may take: long enough for an election, and for confirming a known leader. */
@@ -367,7 +369,7 @@ export const adminRequests = {
     needs: 'login',
     shape: fields({ seconds: optional(topSeconds), sort: optional(topOrder), limit: optional(topRows) }),
     async handle(
-      { directory, ask, service },
+      { directory, askForReport, service },
       { seconds = SAMPLED_SECONDS, sort = 'rate', limit = TOP_ROWS },
       principal,
     ) {
@@ -377,7 +379,7 @@ export const adminRequests = {
       const isVisible = (prefix: string): boolean => permissions?.mayReadSome(prefix) ?? true;
       const top = await readTop(
         servers,
-        ask,
+        askForReport,
         { seconds, sort, limit, user },
         isVisible,
         service.store.reservedDatabases,
@@ -395,12 +397,16 @@ export const adminRequests = {
     needs: 'login',
     shape: fields(usageFields),
     async handle(host, request, principal, { signal }) {
-      await passesBarrier(host, CONFIRM_MS_MAX);
+      const isStale = !(await passesBarrier(host, CONFIRM_MS_MAX));
       const usage = await host.service.usage.measure(principal, usageRequestOf(request), signal);
-      return { answeredBy: host.serverId, ...usage };
+      return { answeredBy: host.serverId, isStale, ...usage };
     },
   }),
-  'cluster-disks': client({ needs: 'login', shape: none, handle: readDisks }),
+  'cluster-disks': client({
+    needs: 'login',
+    shape: none,
+    handle: (host) => readDisks({ ...host, ask: host.askForReport }),
+  }),
   /** As for etcd's Defragment, the local permissions decide, because full disks can cost the quorum. The log checks them for the history. */
   'cluster-compact': client({
     needs: 'manage',

@@ -24,6 +24,7 @@ const SERIES_MS = 5_000;
 export interface DiagnosticsParts
   extends OverviewParts, Pick<ServerParts, 'replica' | 'machine' | 'wal' | 'store' | 'admission'> {
   readonly clock: Clock;
+  readonly askForReport: OverviewParts['ask'];
   readonly service: { readonly activity: Pick<Activity, 'keysRead'> };
   /** The data directory. */
   readonly dataDirectory: string;
@@ -50,7 +51,7 @@ export class Diagnostics {
 
   constructor(parts: DiagnosticsParts) {
     this.#parts = parts;
-    const { clock, machine, replica, ask } = parts;
+    const { clock, machine, replica, askForReport: ask } = parts;
     this.#series = new SeriesLog(clock, () => this.#counts());
     this.#times = {
       versions: new CounterTimes(machine.version),
@@ -82,7 +83,7 @@ export class Diagnostics {
 
   slowRequests(): Promise<SlowRequests> {
     return this.#slowRequests.get('', async () => {
-      const ask = (server: number): Promise<unknown> => this.#parts.ask(server, SLOW_QUESTION);
+      const ask = (server: number): Promise<unknown> => this.#parts.askForReport(server, SLOW_QUESTION);
       const { responses, silent } = await askAll<SlowAnswer>(this.#servers, ask, 'requests');
       return { requests: joinRequests(responses), silent };
     });
@@ -91,7 +92,7 @@ export class Diagnostics {
   /** The time series of any server. Rejects with `NOT_FOUND` if there is no such server, otherwise as `askAdmin` does. */
   series(server: number): Promise<Series> {
     return this.#seriesOf.get(String(server), async () => {
-      const answer = await this.#parts.ask(server, { ask: 'series' });
+      const answer = await this.#parts.askForReport(server, { ask: 'series' });
       if ('series' in Object(answer)) return answer as Series;
       const message = `server ${server} runs an older version of kvraft that keeps no time series`;
       throw new KvraftError('UNSUPPORTED_VERSION', message);
@@ -153,7 +154,7 @@ export class Diagnostics {
     );
     this.stateFileBytes = store.entryBytesOnDisk + store.freePageBytes;
     return {
-      changes: machine.version,
+      changes: machine.changeCount,
       reads: this.#parts.service.activity.keysRead,
       term: replica.node.term,
       connections: admission.connections,

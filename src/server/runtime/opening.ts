@@ -53,10 +53,13 @@ export class Opening {
     return this.whyClosed || (this.awaitsRestore ? 'waiting for a restore' : '');
   }
 
+  /** Whether this server refuses to disable authentication. */
+  get keepsAuthentication(): boolean {
+    return this.#setup.config.initialUsersFile !== null;
+  }
+
   get awaitsRestore(): boolean {
-    return (
-      this.#setup.config.initialUsersFile !== null && this.#parts.machine.access.roles.has(AWAITING_RESTORE)
-    );
+    return this.keepsAuthentication && this.#parts.machine.access.roles.has(AWAITING_RESTORE);
   }
 
   get isInUse(): boolean {

@@ -272,7 +272,7 @@ export class Server implements OpenServer {
     this.#passwords = new PasswordThread(nodeClock, logger);
     const service = new Service({
       whyClosed: () => opening.whyClosed,
-      keepsAuthentication: config.initialUsersFile !== null,
+      keepsAuthentication: opening.keepsAuthentication,
       ...{ logger, serverId, replica, machine, legacyScope },
       audit: this.#audit,
       passwords: this.#passwords,

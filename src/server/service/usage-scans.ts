@@ -15,7 +15,7 @@ const TURN_MS = 2;
 const WAITING_MAX = 8;
 
 export type UsageRequest = Omit<UsageQuery, 'ranges' | 'includes'>;
-export type ScannedUsage = Omit<KeyUsage, 'answeredBy'>;
+export type ScannedUsage = Omit<KeyUsage, 'answeredBy' | 'isStale'>;
 
 interface UsageHost {
   readonly machine: KvStateMachine;

@@ -57,6 +57,7 @@ export interface ServerParts {
   readonly opening: {
     readonly whyClosed: string;
     readonly awaitsRestore: boolean;
+    readonly keepsAuthentication: boolean;
     readonly isSecureCluster: boolean;
     readonly isFirstStart: boolean;
   };

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterDisks, Compaction, KeyUsage } from '#dist/api/http/usage.js';
 import { connect, type Client } from '#dist/client/index.js';
 import { kvraft, kvraftIn } from '../../support/command.ts';
@@ -260,4 +261,22 @@ test('compact frees a disk that another program has filled', { skip: cannotMount
   const { servers } = await json<Compaction>(cluster, {}, 'compact --yes');
   assert(disk.freeBytes > 35 * MIB, JSON.stringify(servers));
   assert.equal(servers[0]?.after.historyBytes, 0);
+});
+
+test('du waits for a busy server, and warns of the figures of one that is cut off', async () => {
+  await using cluster = await ProcessCluster.create(3);
+  cluster.startAll();
+  const leader = await cluster.leader();
+  await cluster.converged();
+  const others = cluster.ids.filter((id) => id !== leader);
+  const servers = `127.0.0.1:${cluster.address(leader).ClientPort}`;
+  cluster.signal('SIGSTOP', others[0]!);
+  const asked = kvraft('du', '--json', '--servers', servers);
+  // The pause is the fault: it outlasts the start of the command and the time that a status can take.
+  await sleep(2_500);
+  cluster.signal('SIGCONT', others[0]!);
+  const { silent, isStale } = JSON.parse((await asked).stdout) as KeyUsage & ClusterDisks;
+  assert.deepEqual([silent, isStale], [[], false]);
+  await cluster.kill('SIGKILL', ...others);
+  assert.match((await kvraft('du', '--servers', servers)).stdout, /Warning: the keys are those of server \d/);
 });

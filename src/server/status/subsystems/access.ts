@@ -8,6 +8,8 @@ import type { TlsFields } from './tls.ts';
 export interface AccessFields {
   /** Why the server refuses clients until authentication is enabled, or empty. Absent before version 0.4.0. */
   readonly closed?: string;
+  /** Present if the server refuses to disable authentication, from version 0.6.0. */
+  readonly keepsAuthentication?: true;
   /** The clients that keep failing to log in. Absent before version 0.5.0. */
   readonly failedLogins?: readonly FailedLogin[];
   /** Present in a secure Raft cluster: whether this server's files may found a cluster that is open at once. */
@@ -18,6 +20,7 @@ export interface AccessFields {
 
 export const fields: Fields<AccessFields> = {
   closed: { read: ({ opening }) => opening.whyClosed, othersSee: all },
+  keepsAuthentication: { read: ({ opening }) => opening.keepsAuthentication || undefined },
   failedLogins: { read: ({ service }) => service.gate.refusals.logins.repeated, othersSee: () => [] },
   isFirstStart: {
     read: ({ opening }) => (opening.isSecureCluster ? opening.isFirstStart : undefined),

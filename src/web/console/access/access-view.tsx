@@ -5,6 +5,7 @@ import { counted } from '../../ui/figures.ts';
 import { Badge, Field, Notice, Tabs } from '../../ui/index.ts';
 import { changeAccess, isAdministrator } from '../api/access.ts';
 import { logIn } from '../api/account.ts';
+import { ownState } from '../api/cluster.ts';
 import { goTo, route } from '../shell/route.ts';
 import { AccessPage, manages, Open } from './access-page.tsx';
 import { ChangeDialog } from './change-dialog.tsx';
@@ -52,7 +53,9 @@ function Authentication({ state }: { readonly state: Access }) {
         <p>
           <Badge tone="good">Authentication is enabled</Badge>
         </p>
-        {manages() && <Open label="Disable authentication" opens={<DisableDialog />} />}
+        {manages() && ownState.value !== null && ownState.value.keepsAuthentication !== true && (
+          <Open label="Disable authentication" opens={<DisableDialog />} />
+        )}
       </div>
     );
   return (

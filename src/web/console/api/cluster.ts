@@ -27,6 +27,11 @@ export const ownState = computed(() => {
   return own?.up === true ? own : null;
 });
 
+const SHOWN_ID_CHARS = 8;
+
+/** The start of the cluster's ID, which tells it from others. Empty until it is known. */
+export const shortClusterId = computed(() => ownState.value?.clusterId?.slice(0, SHOWN_ID_CHARS) ?? '');
+
 /** The number of Redis databases. */
 export const databaseCount = computed(() => ownState.value?.redisDatabases ?? DEFAULT_DATABASES);
 

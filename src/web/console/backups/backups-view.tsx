@@ -1,10 +1,11 @@
 import type { ClusterState } from '../../../api/http/cluster.ts';
+import { shellWord } from '../../../base/shell-word.ts';
 import { spanText } from '../../ui/figures.ts';
 import { Notice } from '../../ui/index.ts';
 import { UpgradeNotice } from '../access/access-page.tsx';
 import { needsUpgrade } from '../api/access.ts';
 import { account } from '../api/account.ts';
-import { cluster, isHealthy, problems } from '../api/cluster.ts';
+import { cluster, isHealthy, ownState, problems } from '../api/cluster.ts';
 import { Problems } from '../cluster/problems.tsx';
 import { Command } from '../shell/command.tsx';
 
@@ -28,6 +29,7 @@ export function BackupsView() {
       <UpgradeNotice what="Records of backups" />
       {state === null ? <p class="quiet">Loading …</p> : !needsUpgrade.value && <Records state={state} />}
       <Problems problems={backupProblems()} />
+      <Restore />
       <div class="start-hint">
         <h2>Take a backup</h2>
         <p>
@@ -45,6 +47,32 @@ export function BackupsView() {
           file with <code>kvraft backup verify</code>.
         </p>
       </div>
+    </div>
+  );
+}
+
+/** The commands find a continuous backup by themselves. Only administrators see its location. */
+function Restore() {
+  const { location } = (account.value?.manages === true && ownState.value?.backupReport?.period) || {};
+  return (
+    <div class="start-hint">
+      <h2>Restore</h2>
+      {location !== undefined && (
+        <p>
+          The continuous backup is in <code>{location}</code>.
+        </p>
+      )}
+      <p>To see what an undo of the last FLUSHDB or FLUSHALL would bring back:</p>
+      <Command text="kvraft undo --flush --dry-run" />
+      <p>
+        To see which keys of a Redis database are missing, compared with{' '}
+        {location === undefined ? 'a backup' : 'ten minutes ago'}:
+      </p>
+      <Command
+        text={`kvraft restore ${location === undefined ? 'monday.kvb' : '--to 10m'} --db 0 --dry-run`}
+      />
+      <p>After the loss of all servers, start them with empty disks, and run:</p>
+      <Command text={`kvraft restore ${shellWord(location ?? 'monday.kvb')}`} />
     </div>
   );
 }

@@ -95,9 +95,15 @@ const changeText = (bytes: number): string =>
   bytes === 0 ? '–' : `${bytes > 0 ? '+' : '−'}${bytesText(Math.abs(bytes))}`;
 
 function Summary({ usage }: { readonly usage: KeyUsage }) {
-  const { total, growthMs, answeredBy, at, isApproximate, isPartial, prefix } = usage;
+  const { total, growthMs, answeredBy, at, isApproximate, isPartial, isStale, prefix } = usage;
   return (
     <>
+      {isStale === true && (
+        <Notice tone="warn">
+          <strong>These figures may be stale.</strong> Server {answeredBy} is behind or has no leader.{' '}
+          <a href={linkTo('cluster')}>See why</a>.
+        </Notice>
+      )}
       <p>
         <a href={linkTo('keys', { in: keyOf(prefix) })}>{counted(total.keys, 'key')}</a> with{' '}
         {bytesText(total.bytes)}, and {bytesText(total.historyBytes)} of history.{' '}

@@ -23,7 +23,7 @@ const STATES = [
 
 const POLL_INTERVAL_MS = 5_000;
 
-/** The states that have jobs, or null if the prefix is not that of a queue. */
+/** The number of jobs in each state, or null if the prefix is not that of a queue. */
 type Counts = readonly (readonly [state: string, count: number])[] | null;
 
 async function countJobs(database: number, prefix: string, signal: AbortSignal): Promise<Counts> {
@@ -37,7 +37,7 @@ async function countJobs(database: number, prefix: string, signal: AbortSignal):
   );
   return STATES.flatMap(([state], at) => {
     const count = counts[at];
-    return typeof count === 'number' && count > 0 ? [[state, count] as const] : [];
+    return typeof count === 'number' ? [[state, count] as const] : [];
   });
 }
 
@@ -64,10 +64,14 @@ export function QueueSummary({ prefix }: { readonly prefix: string }) {
         <strong>BullMQ queue</strong> <KeyName name={prefix} />
       </p>
       <ul>
-        {counts.length === 0 && <li>No jobs</li>}
         {counts.map(([state, count]) => (
-          <li key={state}>
-            <a href={linkTo('keys', { ...route.value.fields, key: prefix + escapedOf(state) })}>{state}</a>{' '}
+          <li key={state} class={count === 0 ? 'quiet' : undefined}>
+            {/* Redis has no key for an empty list. */}
+            {count === 0 ? (
+              state
+            ) : (
+              <a href={linkTo('keys', { ...route.value.fields, key: prefix + escapedOf(state) })}>{state}</a>
+            )}{' '}
             {countText(count)}
           </li>
         ))}

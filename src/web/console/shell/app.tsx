@@ -2,7 +2,7 @@ import { useEffect } from 'preact/hooks';
 import { Toasts, Button, Dialog, Hidden } from '../../ui/index.ts';
 import { AccessView } from '../access/access-view.tsx';
 import { account, watchAccount } from '../api/account.ts';
-import { watchCluster } from '../api/cluster.ts';
+import { shortClusterId, watchCluster } from '../api/cluster.ts';
 import { BackupsView } from '../backups/backups-view.tsx';
 import { ClusterView } from '../cluster/cluster-view.tsx';
 import { LoadView } from '../diagnosis/load-view.tsx';
@@ -37,9 +37,10 @@ export function App() {
   useSearchKey();
   const { view, fields } = route.value;
   const { key = fields['in'] ?? '' } = fields;
+  const id = shortClusterId.value;
   useEffect(() => {
-    document.title = `${key === '' ? titles[view] : labelOfKey(key)} · kvraft`;
-  }, [view, key]);
+    document.title = `${key === '' ? titles[view] : labelOfKey(key)} · kvraft ${id}`;
+  }, [view, key, id]);
   const needsLogin = account.value?.asksForUsers === true && account.value.user === null;
   // Before a login, the server would count each poll as a refused request.
   const canPoll = account.value !== null && !needsLogin;

@@ -2,7 +2,7 @@ import { counted } from '../../ui/figures.ts';
 import { Badge, Button, Mark, ThemeButton, toast } from '../../ui/index.ts';
 import { account, logOut } from '../api/account.ts';
 import { isReached, sentence, textOfError } from '../api/request.ts';
-import { cluster, problems } from '../api/cluster.ts';
+import { cluster, endpointsOf, ownState, problems, shortClusterId } from '../api/cluster.ts';
 import { severities } from '../cluster/problems.tsx';
 import { linkTo, route, views, type View } from './route.ts';
 import { LabLink } from './lab-link.tsx';
@@ -28,6 +28,7 @@ export function Header() {
         <Mark />
         kvraft
       </a>
+      <ClusterName />
       <nav class="views" aria-label="Views">
         {views.map((view) => (
           <a key={view} href={linkTo(view)} aria-current={view === route.value.view ? 'page' : undefined}>
@@ -55,6 +56,19 @@ export function Header() {
         )}
       </div>
     </header>
+  );
+}
+
+/** The host of this server and the cluster's ID, as in `kvraft status`. A tunnel or a proxy hides both from the address bar. */
+function ClusterName() {
+  const own = ownState.value;
+  if (own === null || shortClusterId.value === '') return null;
+  const { host } = endpointsOf(own.id) ?? {};
+  return (
+    <span class="cluster-name quiet" title={`Cluster ${own.clusterId}, through server ${own.id}`}>
+      Cluster {shortClusterId.value}
+      {host !== undefined && <span> at {host}</span>}
+    </span>
   );
 }
 
