@@ -67,6 +67,10 @@ export async function checkRunningRedis(
     reporter.warn(
       'cannot ask Redis for its settings: kvraft will not have those that CONFIG SET has changed',
     );
+  if (!files.isAppendOnly && translation.savesAtStop['SIGTERM'] === 'nosave')
+    throw refused(
+      'Redis would lose its latest writes at its stop, because shutdown-on-sigterm is nosave: run CONFIG SET shutdown-on-sigterm default, and remove the directive',
+    );
   if (files.isAppendOnly || (actual.has('save') ? actual.get('save') !== '' : saveRules.length > 0))
     return [];
   if (ask === null || !actual.has('save'))

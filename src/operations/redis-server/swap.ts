@@ -68,7 +68,7 @@ export async function swapRedis(
     const what = isLoading
       ? 'wait until kvraft has loaded the data'
       : `restart ${name}, and wait until kvraft has loaded the data`;
-    await runSteps([{ what, run: () => start(name, translation, !isLoading) }], options, reporter);
+    await runSteps([{ what, run: () => start(name, translation, !isLoading, runsRedis) }], options, reporter);
   } catch (error) {
     if (!canGoBack) throw error;
     await runSteps(returnSteps(unit, translation, wasStarted), options, reporter);
@@ -102,8 +102,19 @@ function isServing({ port, tls, socket }: Translation): boolean {
 }
 
 /** A load takes as long as the data needs, so only the end of the process counts as a failure. */
-async function start(unit: string, translation: Translation, restarts: boolean): Promise<void> {
+async function start(
+  unit: string,
+  translation: Translation,
+  restarts: boolean,
+  runsRedis: boolean,
+): Promise<void> {
   run('systemctl', 'daemon-reload');
+  // systemd kills a Redis whose last save fails or takes too long, and would then restart the unit as if nothing had happened.
+  if (runsRedis) run('systemctl', 'stop', unit);
+  if (runsRedis && outputOf('systemctl', 'show', '--property=Result', unit) !== 'Result=success')
+    throw failure(
+      `Redis has not stopped normally, so its files may lack its latest writes. The log ends with:\n${logOf(unit)}`,
+    );
   const hasStarted = !restarts || outputOf('systemctl', 'restart', unit) !== null;
   if (!hasStarted || !(await becomesReady(unit, () => isServing(translation), Infinity)))
     throw failure(

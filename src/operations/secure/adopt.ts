@@ -4,15 +4,16 @@
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { assert } from '../../base/assert.ts';
 import { PRIVATE_DIRECTORY } from '../../base/private-files.ts';
 import { silentReporter, type Reporter } from '../../common/reporter.ts';
+import { KvraftError } from '../../common/errors.ts';
 import { hashOfToken, makeToken } from '../../common/token.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
 import type { AdoptRequest, Survey } from '../../server/admin/adoption-requests.ts';
 import { endpointsOf } from '../../server/config/configured-address.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
+import { addressesOf } from '../../server/security/legacy-scope.ts';
 import { configFileText, newSecret, SECRET_FILE, type Files } from '../config/new-config.ts';
 import { ADOPTION_FILE } from '../install/adoption-file.ts';
 import { refused } from '../refused.ts';
@@ -68,7 +69,7 @@ export interface Adopted {
 interface Progress {
   readonly clusterId: string;
   /** Set once all bundles are complete. */
-  readonly written?: { readonly request: unknown; readonly result: Adopted };
+  readonly written?: Adopted;
 }
 
 /** Null if the directory is new or empty. */
@@ -123,8 +124,10 @@ async function writeDirectory(
     withToken({ ...user, name: survey.users[at] ?? '' }, tokens[at] ?? ''),
   );
   const entries = servers.map((server) => entryOf(server.id, endpointsOf(server)));
+  // A new server may already be installed from an earlier run.
+  const [earlierSecret] = bundleIds(root).map((id) => readText(serverDirectory(root, id), SECRET_FILE));
   const shared = {
-    [SECRET_FILE]: (survey.servers.length > 1 ? secret : null) ?? newSecret(),
+    [SECRET_FILE]: (survey.servers.length > 1 ? secret : null) ?? earlierSecret ?? newSecret(),
     'users.json': usersText(users),
     'ca.pem': trusted,
   };
@@ -152,43 +155,33 @@ export async function adopt(
   ask: (message: AdoptionMessage) => Promise<AdoptionAnswer>,
   reporter: Reporter,
 ): Promise<Adopted> {
-  const {
-    dir: root,
-    clientPort,
-    logPort,
-    httpPort,
-    etcdPort,
-    redisPort,
-    legacyAddress,
-    altName,
-    days,
-  } = options;
-  const request: unknown = JSON.parse(
-    JSON.stringify({
-      hosts,
-      clientPort,
-      logPort,
-      httpPort,
-      etcdPort,
-      redisPort,
-      legacyAddress,
-      altName,
-      days,
-    }),
-  );
+  const { dir: root } = options;
   const progress = readProgress(root);
-  // The servers may already be installed, and the operator may have finished the adoption.
-  if (progress?.written !== undefined && isDeepStrictEqual(progress.written.request, request))
-    return progress.written.result;
   const tokens = FIRST_USERS.map(({ name }) =>
     progress === null ? makeToken().text : readText(clientDirectory(root, name), 'token').trim(),
   );
   const users = FIRST_USERS.map((user, at) => withToken(user, tokens[at] ?? ''));
-  const { survey, secret } = await ask({ users });
+  const { written } = progress ?? {};
+  const trial = await ask({ users }).catch((error: unknown) => {
+    if (written === undefined || !(error instanceof KvraftError)) throw error;
+    reporter.notice(
+      `${root} stays as it is, because it is complete, and the servers may be installed (${error.message})`,
+    );
+    return written;
+  });
+  if (!('survey' in trial)) return trial;
+  const { survey, secret } = trial;
   const { clusterId } = survey;
   if (progress !== null && progress.clusterId !== clusterId)
-    throw refused(`${root} belongs to another cluster: name a new directory with --dir`);
-  const plan = planAdoption(survey, hosts, options);
+    throw refused(
+      `${root} belongs to another cluster: name a new directory with --dir, and a new context with --name`,
+    );
+  const plan = planAdoption(
+    survey,
+    hosts,
+    options,
+    await addressesOf([...hosts, ...survey.servers.map(({ host }) => host)]),
+  );
   assert(secret !== null || !needsSecret(survey), 'the caller has found the cluster secret');
   const servers = plan.servers.map(({ id, hostname: host, adoption }) => ({
     id,
@@ -206,7 +199,7 @@ export async function adopt(
   reporter.info(`The cluster has the users ${answer.survey.users.join(', ')}.`);
   await writeDirectory(plan, answer, tokens, options);
   const result = { servers, users: answer.survey.users, notes: plan.notes };
-  replace(root, PROGRESS_FILE, progressText({ clusterId, written: { request, result } }));
+  replace(root, PROGRESS_FILE, progressText({ clusterId, written: result }));
   return result;
 }
 

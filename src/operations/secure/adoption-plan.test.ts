@@ -89,3 +89,19 @@ test('new servers get the shared settings, and nothing of the machine of the fir
     ],
   );
 });
+
+test("legacy clients can use the other servers only if they could use the first one's host", () => {
+  const follows = (address: string, host: string, resolved: string[] = []): unknown => {
+    const survey = surveyOf([{ redis: { ...redis, addresses: ['127.0.0.1', address] } }]);
+    const [{ settings } = { settings: {} }] = planAdoption(survey, [host, 'b'], {}, resolved).servers;
+    return (settings as { legacyAccess: { hostname: boolean } }).legacyAccess.hostname;
+  };
+  assert.deepEqual(
+    [
+      follows('10.0.0.10', '10.0.0.10'),
+      follows('10.0.0.10', 'a', ['10.0.0.10']),
+      follows('172.17.0.1', '10.0.0.10'),
+    ],
+    [true, true, false],
+  );
+});

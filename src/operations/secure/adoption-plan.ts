@@ -133,6 +133,7 @@ function endpointsOf(
 function legacyAccessOf(
   existing: readonly ServerSurvey[],
   { legacyAddress }: PlanOptions,
+  hostAddresses: readonly string[],
 ): LegacyAccessInput {
   const [{ redis, tls }] = existing as [ServerSurvey];
   const binds = existing.map(({ bind }) => bind ?? '*');
@@ -143,7 +144,11 @@ function legacyAccessOf(
   return {
     protocols: redis === null ? [...new Set(protocols)] : redis.port === 0 ? [] : ['redis'],
     plaintext: redis === null ? tls === null : redis.port !== 0,
-    ...(!addresses.some((address) => ['*', '0.0.0.0', '::'].includes(address)) && { addresses }),
+    ...(!addresses.some((address) => ['*', '0.0.0.0', '::'].includes(address)) && {
+      addresses,
+      // Clients that could use the host of one server can follow the leader to the others.
+      hostname: addresses.some((address) => !isLoopback(address) && hostAddresses.includes(address)),
+    }),
   };
 }
 
@@ -194,10 +199,13 @@ function settingsOf(
 
 function notesOf(
   { servers, isAnonymous, hasSharedAdministrator }: Survey,
-  { protocols = [], addresses }: LegacyAccessInput,
+  { protocols = [], addresses, hostname }: LegacyAccessInput,
 ): string[] {
-  const [{ redis, tls, settings }] = servers as [ServerSurvey];
-  const where = addresses === undefined ? 'any address' : addresses.join(', ');
+  const [{ redis, tls, settings, requiresSecret }] = servers as [ServerSurvey];
+  const where =
+    addresses === undefined
+      ? 'any address'
+      : `${addresses.join(', ')}${hostname === true ? ' and the other servers' : ''}`;
   const rights = hasSharedAdministrator ? ', and the user default stays an administrator there' : '';
   return [
     `Until kvraft adopt --finish, clients can still connect as before${isAnonymous ? ', WITHOUT A PASSWORD' : ''}: with ${protocols.join(', ') || 'redis'}, to ${where}${rights}.`,
@@ -216,19 +224,32 @@ function notesOf(
       : [
           'The servers keep their certificates. Once all clients trust the new ca.pem, kvraft cert rotate-ca --finish replaces those.',
         ]),
+    ...(servers.length > 1 && !requiresSecret
+      ? [
+          'The servers get a cluster secret. After the last install, delete clusterSecretRequired from each config.json, and restart them one at a time.',
+        ]
+      : []),
     ...(settings.auditLog === undefined ? [] : ['The audit log continues in /var/log/kvraft.']),
   ];
 }
 
-/** Throws if the cluster cannot be adopted with these hosts. */
-export function planAdoption(survey: Survey, given: readonly string[], options: PlanOptions): AdoptionPlan {
+/** Throws if the cluster cannot be adopted with these hosts. `resolved` has the IP addresses of the servers' hosts. */
+export function planAdoption(
+  survey: Survey,
+  given: readonly string[],
+  options: PlanOptions,
+  resolved: readonly string[] = [],
+): AdoptionPlan {
   checkSurvey(survey, options);
   const { servers: existing } = survey;
   const nextId = Math.max(...existing.map(({ id }) => id)) + 1 - existing.length;
   const named = endpointsOf(existing, hostsOf(existing, given), options).map((endpoints, at) =>
     serverAt(existing[at]?.id ?? nextId + at, endpoints),
   );
-  const legacyAccess = legacyAccessOf(existing, options);
+  const legacyAccess = legacyAccessOf(existing, options, [
+    ...resolved,
+    ...named.map(({ hostname }) => hostname),
+  ]);
   const servers = named.map((server, at) => {
     const own = existing[at] ?? null;
     const settings = settingsOf(own, survey, legacyAccess, unitName(server, named));

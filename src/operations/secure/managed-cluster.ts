@@ -198,7 +198,8 @@ export class ManagedCluster {
   /** A bundle for a server that has not been added yet is left alone. A server without a leader may know outdated members. */
   #writeMembers(): void {
     if (this.status?.leaderId == null) return;
-    for (const { id } of this.servers) if (this.reportOf(id) !== null) endAdoption(this.root, id);
+    // A server with its own CA also answers before it is installed, but its keys have no version.
+    for (const { id } of this.servers) if ((this.reportOf(id)?.version ?? 0) > 0) endAdoption(this.root, id);
     const known = [...this.servers.map(({ id }) => id), ...this.status.members.map(serverOf)];
     writeMembers(
       this.root,

@@ -9,6 +9,7 @@ import type { ClusterConfig } from '../config/config.ts';
 import type { ConfigInput } from '../config/input.ts';
 import type { TlsConfig } from '../config/security.ts';
 import { askAll } from '../peers/admin-client.ts';
+import { isDeclared } from '../protocols/redis/acl/stored-users.ts';
 import { flag, list, optional, text } from '../protocols/http/http-shapes.ts';
 import type { ServerStatus } from '../status/status.ts';
 import type { ClientRow, PeerRow } from './dispatch.ts';
@@ -142,7 +143,11 @@ const grantsOf = ({ write, deny, backup }: NonNullable<NewUser['role']>): Grants
 function nameFor({ name, token, role }: NewUser, access: AccessView): string {
   const isUsable = (candidate: string): boolean => {
     const user = access.users.get(candidate);
-    if (role === undefined) return user === undefined || (user.isOff !== true && user.roles.includes(ADMIN));
+    if (role === undefined)
+      return (
+        user === undefined ||
+        (user.isOff !== true && user.roles.includes(ADMIN) && !isDeclared(access, candidate))
+      );
     const stored = access.roles.get(candidate);
     const isUnused = user?.password === null && Object.keys(user.tokens).length === 0;
     return (
@@ -226,7 +231,13 @@ async function adopt(host: AdoptionHost, { clusterId, users }: AdoptRequest): Pr
       await changeAccess({ action: 'add-token', user, token, hash, ttlMs: 0 });
   }
   if (!access.isOn)
-    await changeAccess({ action: 'set-user', user: DEFAULT_USER, roles: [ADMIN], isOff: false });
+    await changeAccess({
+      action: 'set-user',
+      user: DEFAULT_USER,
+      roles: [ADMIN],
+      isOff: false,
+      password: null,
+    });
   const settings = { legacyClients: 1, ...(survey.isAnonymous && { anonymousClients: 1 }) };
   await changeAccess({ action: 'set-settings', settings });
   if (!access.isOn) await changeAccess({ action: 'switch', on: true });

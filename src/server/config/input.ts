@@ -133,6 +133,8 @@ export interface LegacyAccessInput {
   readonly plaintext?: boolean;
   /** The addresses of the server that such clients can connect to. Default: all. */
   readonly addresses?: readonly string[];
+  /** Whether the server's `hostname` counts among those addresses. Default: false. */
+  readonly hostname?: boolean;
   /** A further Redis port for such clients, with its own certificate. With `ca`, they need a certificate from that CA. */
   readonly redisTls?: {
     readonly port: number;

@@ -31,6 +31,7 @@ export function readLegacyAccess(top: ConfigFields, name: string): LegacyAccessI
     protocols,
     plaintext: fields.flag('plaintext') ?? false,
     ...(addresses !== undefined && { addresses }),
+    hostname: fields.flag('hostname') ?? false,
     ...(redisTls !== null && { redisTls: readRedisTls(redisTls) }),
   };
   fields.done();

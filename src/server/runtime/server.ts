@@ -436,6 +436,11 @@ export class Server implements OpenServer {
     this.#clockCheck.start();
     const { config, logger } = this.#setup;
     for (const warning of serverPortWarnings(this.#reach)) logger.warn({}, warning);
+    if (config.legacyAccess !== null && config.secret?.isRequired === false)
+      logger.ignoring(
+        'clusterSecretRequired',
+        'the cluster secret keeps no server out, because clusterSecretRequired is false: only servers that are not installed yet need that',
+      );
     if (!this.#setup.isRedisOnly)
       this.#cancelStartupLog = whenCaughtUp({ replica, isBlank: this.isBlank, clock: nodeClock }, () =>
         logReach(logger, this.#reach),

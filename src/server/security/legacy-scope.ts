@@ -1,18 +1,18 @@
 import { lookup } from 'node:dns/promises';
-import { isLoopback } from '../../base/loopback.ts';
 import type { LegacyAccessInput } from '../config/input.ts';
 import type { LegacyScope } from '../service/access/legacy-clients.ts';
 
-/**
- * Resolves the names in `legacyAccess`. Clients that could come from the network can also use this server's `host`, so that they can
- * follow the leader. A name that does not resolve admits nobody, which `kvraft status` then shows for each client.
- */
+/** The addresses of these hosts. A name that does not resolve has none. */
+export async function addressesOf(hosts: readonly string[]): Promise<string[]> {
+  const found = await Promise.all(hosts.map((host) => lookup(host, { all: true }).catch(() => [])));
+  return found.flat().map(({ address }) => address);
+}
+
+/** Resolves the names in `legacyAccess`, for the server at `host`. */
 export async function legacyScopeOf(
-  { protocols = [], plaintext = false, addresses }: LegacyAccessInput,
+  { protocols = [], plaintext = false, addresses, hostname = false }: LegacyAccessInput,
   host: string,
 ): Promise<LegacyScope> {
   if (addresses === undefined) return { protocols, plaintext, addresses: null };
-  const names = addresses.every(isLoopback) ? addresses : [...addresses, host];
-  const found = await Promise.all(names.map((name) => lookup(name, { all: true }).catch(() => [])));
-  return { protocols, plaintext, addresses: found.flat().map(({ address }) => address) };
+  return { protocols, plaintext, addresses: await addressesOf(hostname ? [...addresses, host] : addresses) };
 }

@@ -139,13 +139,17 @@ test('a Redis keeps its data, users and clients, until the operator shuts the ol
     '+@all',
     '--maxmemory',
     '64mb',
+    ...'--user admin on >old-admin ~* &* +@all'.split(' '),
   ];
   const old = await service.start('kvraft', ...users);
   const connected = service.client({ password: 'old' });
   await connected.set('jobs:1', 'kept');
   const adopt = `adopt ${HOSTS.join(' ')} ${configOf(service)} ${ports.text}`;
 
-  assert.match(await adopter.run(`${adopt} --dry-run`), /would create the users admin, kvraft-app, backup\n/);
+  assert.match(
+    await adopter.run(`${adopt} --dry-run`),
+    /would create the users kvraft-admin, kvraft-app, backup\n/,
+  );
   assert.deepEqual(readdirSync(adopter.home), []);
   assert.doesNotMatch((await service.kvraft('user', 'list')).stdout, /backup/);
 
@@ -158,7 +162,7 @@ test('a Redis keeps its data, users and clients, until the operator shuts the ol
   );
   rmSync(join(adopter.root, 'server-2'), { recursive: true });
   const steps = await adopter.run(adopt);
-  assert.match(steps, /has the users admin, kvraft-app, backup\.[^]*server-2 \. \| ssh 127\.0\.0\.3/);
+  assert.match(steps, /has the users kvraft-admin, kvraft-app, backup\.[^]*server-2 \. \| ssh 127\.0\.0\.3/);
   assert.equal(await connected.get('jobs:1'), 'kept');
 
   // New servers that start early cannot found a cluster of their own.
@@ -225,7 +229,7 @@ test('a Redis keeps its data, users and clients, until the operator shuts the ol
   };
   assert.deepEqual(
     listed.users.flatMap(({ name, roles }) => (roles.includes('admin') ? name : [])),
-    ['admin'],
+    ['kvraft-admin'],
   );
 
   // Repeating the first command admits nobody again, but the advice of the status does.
@@ -320,6 +324,8 @@ for (const variant of ['without TLS', 'with its own CA'] as const)
     })();
 
     await adopter.run(`adopt --config ${config}`);
+    assert.notEqual((await adopter.try('adopt --finish')).code, 0);
+    assert.ok([0, 1, 2].every((id) => adopter.read(`server-${id}/adoption.json`) !== ''));
     const installed: Program[] = [];
     for (const [id, program] of old.entries()) {
       program.process.kill('SIGTERM');
@@ -337,7 +343,11 @@ for (const variant of ['without TLS', 'with its own CA'] as const)
     await adopter.reports('legacy-clients', /\(rpc\) .*without a password/);
 
     if (files === undefined) {
-      const headers = { 'Content-Type': 'application/json', Connection: 'close' };
+      const headers = {
+        'Content-Type': 'application/json',
+        Connection: 'close',
+        Authorization: `Basic ${btoa('proxy:password')}`,
+      };
       assert.equal(await adopter.redis({ port: RedisPort }, 'set', 'a', 'b'), 'OK');
       assert.equal((await fetch(`http://${HOSTS[1]}:${HttpPort}/v1/keys/log`, { headers })).status, 200);
       const range = await fetch(`http://${HOSTS[1]}:${EtcdPort}/v3/kv/range`, {
@@ -346,7 +356,10 @@ for (const variant of ['without TLS', 'with its own CA'] as const)
         headers,
       });
       assert.match(await range.text(), /"count":"1"/);
+      const login = `app ${adopter.read('clients/app/token')}`;
       for (const [port, line, reply] of [
+        [MemcachedPort, `set login 0 0 ${login.length}\r\n${login}\r\n`, /^STORED/],
+        [MemcachedPort, 'get login\r\n', /^END/],
         [MemcachedPort, 'set m 0 0 1\r\nv\r\n', /^STORED/],
         [ClientPort, 'get m\r\n', /^VALUE/],
       ] as const) {
@@ -360,7 +373,11 @@ for (const variant of ['without TLS', 'with its own CA'] as const)
     } else await adopter.run('cert rotate-ca --finish');
     await adopter.run('secret rotate');
     await db.close();
-    await adopter.run('adopt --finish');
+    // A client that has moved is no obstacle, however often it connects.
+    const finish = adopter.start(['adopt', '--finish']);
+    while (finish.process.exitCode === null)
+      assert.equal(await adopter.redis({ port: RedisPort, ...adopter.app() }, 'set', 'a', 'c'), 'OK');
+    assert.equal((await finish.ended()).code, 0, finish.stderr);
     assert.match(
       String(await adopter.redis({ port: RedisPort, tls: adopter.app().tls }, 'get', 'a')),
       /^NOAUTH/,

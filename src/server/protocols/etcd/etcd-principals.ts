@@ -52,7 +52,8 @@ export class EtcdPrincipals {
     done: (principal: Principal | KvraftError) => void,
   ): void {
     if (token === undefined || token === '') return done(this.#silent);
-    const { version } = this.#gate.access;
+    const { version, isOn: needsLogin } = this.#gate.access;
+    if (needsLogin && this.#gate.ignores(this.#silent, { token })) return done(this.#silent);
     if (this.#last?.token === token && (this.#last.version === version || this.#last.principal.userId !== 0))
       return done(this.#last.principal);
     const silent = this.#silent;

@@ -95,7 +95,7 @@ export class HttpPrincipals {
       if (principal.isSilent) done(this.#service.check(principal, request) ?? principal);
       else this.#service.authorize(principal, request, deadlineMs, (refusal) => done(refusal ?? principal));
     };
-    if (presented === null) return admit(this.silent);
+    if (presented === null || this.#gate.ignores(this.silent, credentials)) return admit(this.silent);
     if (credentials === null)
       return done(
         unauthenticated(

@@ -60,8 +60,10 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
       case 'sasl-list':
       case 'sasl-step':
         return 'other';
-      case 'sasl-auth':
-        return this.#gate.access.isOn && credentialsOf(request) !== null ? 'login' : 'other';
+      case 'sasl-auth': {
+        const credentials = credentialsOf(request);
+        return credentials === null || this.#gate.ignores(this.#principal, credentials) ? 'other' : 'login';
+      }
       default:
         return binaryOpOf(request, this.#clock.wallMs());
     }
@@ -95,8 +97,8 @@ export class BinaryHandler implements RequestHandler<BinaryRequest> {
    * While authentication is disabled, SASL is reported as unknown, so clients that have a password continue without it.
    */
   #sasl(request: BinaryRequest, answer: { readonly value: Uint8Array } | null): void {
-    if (!this.#gate.access.isOn) {
-      const credentials = request.kind === 'sasl-auth' ? credentialsOf(request) : null;
+    const credentials = request.kind === 'sasl-auth' ? credentialsOf(request) : null;
+    if (!this.#gate.access.isOn || (answer === null && this.#gate.ignores(this.#principal, credentials))) {
       if (credentials !== null) this.#gate.greet(this.#principal, credentials);
       this.#replies.fail(request, binaryStatus.unknownCommand, 'Unknown command');
     } else if (answer === null) this.#refuse(request, unauthenticated);

@@ -1,3 +1,4 @@
+import { parseToken } from '../../../common/token.ts';
 import { assert } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { KvraftError } from '../../../common/errors.ts';
@@ -65,7 +66,18 @@ export class MemcachedHandler implements RequestHandler<MemcachedRequest> {
     if (kind === 'line' || kind === 'stats') return 'other';
     if (kind === 'set' && this.#awaitsLogin)
       return credentialsOfSet(request.value) === null ? 'other' : 'login';
+    if (kind === 'set' && this.#isLoginOfLegacyClient(request.value)) return 'login';
     return opOf(request, this.#clock.wallMs()) ?? 'read';
+  }
+
+  /** A client that is admitted without a login can log in with a token, which no ordinary value looks like. */
+  #isLoginOfLegacyClient(value: Parameters<typeof credentialsOfSet>[0]): boolean {
+    if (!this.#principal.isSilent || !this.#gate.legacy.admitsAnonymous(this.#principal)) return false;
+    const credentials = credentialsOfSet(value);
+    return (
+      credentials !== null &&
+      parseToken('token' in credentials ? credentials.token : credentials.password) !== null
+    );
   }
 
   /** True if a `set` carries credentials, as in a memcached started with `-Y`. */

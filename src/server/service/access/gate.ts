@@ -1,3 +1,4 @@
+import { DEFAULT_USER } from '../../../api/access-change.ts';
 import { silentLogger, type Logger } from '../../../base/logger.ts';
 import { Refusals } from '../refusals.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -19,10 +20,10 @@ import { Principal, tokenOf, unauthenticated, type Login, type PrincipalHost } f
 import { Auditor } from './auditor.ts';
 import type { TokenUses } from './token-uses.ts';
 
-export interface GateSetup extends Pick<LegacySetup, 'legacyScope'> {
+export interface GateSetup extends Pick<LegacySetup, 'legacyScope' | 'keepsAuthentication'> {
   /** Receives the refusals for a limit. Default: none. */
   readonly logger?: Logger;
-  readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas' | 'settings'>;
+  readonly machine: Pick<KvStateMachine, 'access' | 'lease' | 'quotas' | 'settings' | 'chosenSettings'>;
   readonly clock: Clock;
   readBarrier(deadlineMs: number, done: (outcome: ReadOutcome) => void): void;
   /** Absent if there is no audit log. */
@@ -92,6 +93,18 @@ export class Gate implements PrincipalHost {
   countUnknown({ address }: Peer): void {
     if (this.#unknown.size >= UNKNOWN_MAX && !this.#unknown.has(address)) return;
     this.#unknown.set(address, (this.#unknown.get(address) ?? 0) + 1);
+  }
+
+  /**
+   * Whether credentials have no effect: while authentication is disabled, and afterwards for a legacy client that keeps sending those
+   * of no user, such as the ones for a proxy. Null stands for credentials in an unknown form.
+   */
+  ignores(principal: Principal, credentials: Credentials | null): boolean {
+    if (!this.access.isOn) return true;
+    if (!this.legacy.admitsAnonymous(principal)) return false;
+    if (credentials === null) return true;
+    if ('token' in credentials) return parseToken(credentials.token) === null;
+    return credentials.user === DEFAULT_USER || !this.access.users.has(credentials.user);
   }
 
   /**

@@ -6,11 +6,16 @@ import type { Peer } from './peer.ts';
 
 const SCOPE = { protocols: ['redis'], plaintext: true, addresses: ['127.0.0.1', '10.0.0.10'] };
 
-function legacyWith(legacyScope: LegacyScope | undefined, settings = {}, passwordProtocol?: string) {
+function legacyWith(legacyScope: LegacyScope | undefined, changes = {}, more = {}, ofDefault = {}) {
   const time = { nowMs: 0 };
-  const machine = { settings: { ...DEFAULT_SETTINGS, legacyClients: 1, anonymousClients: 1, ...settings } };
+  const chosenSettings = { legacyClients: 1, anonymousClients: 1, ...changes };
+  const users = new Map([
+    ['default', { roles: ['admin'], password: null, ...ofDefault }],
+    ['web', { roles: ['admin'] }],
+  ]) as never;
+  const machine = { settings: { ...DEFAULT_SETTINGS, ...chosenSettings }, chosenSettings, access: { users } };
   const clock = { monotonicMs: () => time.nowMs };
-  return { time, legacy: new LegacyClients({ machine, clock, legacyScope, passwordProtocol }) };
+  return { time, legacy: new LegacyClients({ machine, clock, legacyScope, ...more }) };
 }
 
 const caller = (peer: Partial<Peer> = {}, protocol = 'redis') => ({
@@ -23,8 +28,8 @@ const admitted = (legacy: LegacyClients, from = caller()): number[] =>
   [
     legacy.admitsConnection(from),
     legacy.admitsAnonymous(from),
-    legacy.admitsUser(from, 'default', true),
-    legacy.admitsUser(from, 'exporter', false),
+    legacy.admitsUser(from, 'default', 'redis-password'),
+    legacy.admitsUser(from, 'exporter', 'none'),
   ].map(Number);
 
 test('legacy clients are admitted only with the protocols and at the addresses that they had', () => {
@@ -34,7 +39,7 @@ test('legacy clients are admitted only with the protocols and at the addresses t
   assert.deepEqual(admitted(legacy, caller({ localAddress: '203.0.113.1' })), [0, 0, 0, 0]);
   assert.deepEqual(admitted(legacy, caller({}, 'http')), [0, 0, 0, 0]);
   assert.deepEqual(admitted(legacy, caller({ isEncrypted: true }, 'http')), [1, 0, 0, 0]);
-  assert.ok(legacy.admitsUser(caller({ isEncrypted: true }, 'http'), 'app', true));
+  assert.ok(legacy.admitsUser(caller({ isEncrypted: true }, 'http'), 'app', 'redis-password'));
 });
 
 test('each setting ends its part', () => {
@@ -44,7 +49,7 @@ test('each setting ends its part', () => {
 });
 
 test('before it is installed, a server in the place of a Redis admits no anonymous client at its own ports', () => {
-  const { legacy } = legacyWith(undefined, {}, 'redis');
+  const { legacy } = legacyWith(undefined, {}, { passwordProtocol: 'redis' });
   assert.deepEqual(
     [legacy.admitsAnonymous(caller()), legacy.admitsAnonymous(caller({}, 'rpc'))],
     [true, false],
@@ -62,4 +67,28 @@ test('the list keeps the latest clients, for a day', () => {
   assert.deepEqual([addresses().length, addresses().slice(-2)], [100, ['10.1.0.299', '10.0.0.5']]);
   time.nowMs = 26 * 3_600_000;
   assert.deepEqual(addresses(), []);
+});
+
+test('a password for default ends anonymous access, as does disabling it', () => {
+  for (const change of [{ password: { input: 'sha256' } }, { isOff: true }])
+    for (const scope of [SCOPE, undefined])
+      assert.equal(legacyWith(scope, {}, {}, change).legacy.admitsAnonymous(caller()), false);
+});
+
+test("the password of one of Redis's administrators works only where it did", () => {
+  const { legacy } = legacyWith(SCOPE);
+  const elsewhere = caller({ isEncrypted: true }, 'http');
+  assert.ok(legacy.admitsUser(caller(), 'web', 'redis-password'));
+  assert.ok(!legacy.admitsUser(elsewhere, 'web', 'redis-password'));
+  assert.ok(legacy.admitsUser(elsewhere, 'web', 'other'));
+});
+
+test('the end of an adoption outlasts the setting legacyAccess', () => {
+  const admits = (legacyClients: number | undefined, keepsAuthentication: boolean): boolean =>
+    legacyWith(undefined, { legacyClients }, { keepsAuthentication }).legacy.admitsUser(
+      caller(),
+      'default',
+      'other',
+    );
+  assert.deepEqual([admits(0, true), admits(undefined, true), admits(0, false)], [false, true, true]);
 });

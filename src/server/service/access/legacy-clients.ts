@@ -3,9 +3,10 @@
  * They are admitted only where they were before, and only until the operator ends that (docs/adr/0082-adoption.md).
  */
 import { DEFAULT_USER } from '../../../api/access-change.ts';
-import type { SettingValues } from '../../../api/settings.ts';
+import type { ChosenSettings, SettingValues } from '../../../api/settings.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { isLoopback, withoutMapping } from '../../../base/loopback.ts';
+import { ADMIN, type AccessView } from '../../../state/access/access.ts';
 import type { Peer } from './peer.ts';
 
 /** Where a server admits legacy clients. */
@@ -37,13 +38,22 @@ export interface LegacyStatus {
 }
 
 export interface LegacySetup {
-  readonly machine: { readonly settings: SettingValues };
+  readonly machine: {
+    readonly settings: SettingValues;
+    readonly chosenSettings: ChosenSettings;
+    readonly access: Pick<AccessView, 'users'>;
+  };
   readonly clock: Pick<Clock, 'monotonicMs'>;
   /** Absent on a server that has not been installed from an adopted cluster's bundle. */
   readonly legacyScope?: LegacyScope | undefined;
   /** See `GateSetup`. */
   readonly passwordProtocol?: string | undefined;
+  /** True on the servers of a secure cluster. */
+  readonly keepsAuthentication?: boolean | undefined;
 }
+
+/** What a login rests on. `redis-password` is one of a `redis.conf` or of ACL SETUSER. */
+export type Credential = 'none' | 'redis-password' | 'other';
 
 interface Caller {
   readonly peer: Peer;
@@ -54,6 +64,9 @@ const CLIENTS_MAX = 100;
 /** Long enough for a nightly job to stay listed. */
 const LISTED_MS = 25 * 3_600_000;
 
+const reasonOf = (user: string, credential: Credential): LegacyReason | null =>
+  credential === 'none' ? 'anonymous' : user === DEFAULT_USER ? 'shared-user' : null;
+
 export class LegacyClients {
   readonly #setup: LegacySetup;
   /** The oldest first. */
@@ -63,9 +76,16 @@ export class LegacyClients {
     this.#setup = setup;
   }
 
+  /** As in Redis, giving the user `default` a password or disabling it ends anonymous access. */
   get hasAnonymous(): boolean {
-    const { legacyClients, anonymousClients } = this.#setup.machine.settings;
-    return legacyClients === 1 && anonymousClients === 1;
+    const { settings, access } = this.#setup.machine;
+    const user =
+      settings.legacyClients === 1 && settings.anonymousClients === 1
+        ? access.users.get(DEFAULT_USER)
+        : undefined;
+    return (
+      user !== undefined && user.isOff !== true && (user.password === null || user.password.input === 'none')
+    );
   }
 
   /** Whether a client that has not logged in is the user `default`. */
@@ -84,10 +104,29 @@ export class LegacyClients {
     return this.#note(caller, 'plaintext', legacyScope.plaintext && this.#covers(caller));
   }
 
-  /** Whether the client can be this user. It lists one that is not a user of its own. */
-  admitsUser(caller: Caller, user: string, hasCredential: boolean): boolean {
-    if (this.#setup.legacyScope === undefined || (user !== DEFAULT_USER && hasCredential)) return true;
-    return this.#note(caller, hasCredential ? 'shared-user' : 'anonymous', this.#covers(caller));
+  /** Whether the client can be this user. It lists a legacy client that it refuses. */
+  admitsUser(caller: Caller, user: string, credential: Credential): boolean {
+    const { machine, legacyScope, keepsAuthentication } = this.#setup;
+    // Deleting `legacyAccess` after the end of an adoption must not make the old password valid again.
+    if (legacyScope === undefined)
+      return (
+        user !== DEFAULT_USER || keepsAuthentication !== true || machine.chosenSettings.legacyClients !== 0
+      );
+    const reason = reasonOf(user, credential);
+    if (reason !== null) return this.#covers(caller) || this.#note(caller, reason, false);
+    // Such a user stays an administrator only until the end of the adoption, and only where its password has worked before.
+    const isProvisional =
+      credential === 'redis-password' &&
+      machine.settings.legacyClients === 1 &&
+      machine.access.users.get(user)?.roles.includes(ADMIN) === true;
+    return !isProvisional || this.#covers(caller);
+  }
+
+  /** Lists an admitted client if it lacks a user of its own. */
+  noteUser(caller: Caller, user: string, credential: Credential): void {
+    if (this.#setup.legacyScope === undefined) return;
+    const reason = reasonOf(user, credential);
+    if (reason !== null) this.#note(caller, reason, true);
   }
 
   /** Undefined without a scope. */

@@ -140,6 +140,7 @@ export class Policy {
     }
     const permissions = principal.permissions;
     if (permissions === null) return authenticationRequired();
+    principal.noteRequest();
     if (this.#setup.keepsAuthentication === true && machine.access.roles.has(AWAITING_RESTORE)) {
       const writesKeys = request.type === 'write' && request.ops.some(({ op }) => op !== 'access');
       if (writesKeys || !permissions.mayAll('manage')) return awaitingRestore();

@@ -7,7 +7,7 @@ import type { AccessView } from '../../../state/access/access.ts';
 import { ALL_PERMISSIONS, NO_PERMISSIONS, type Permissions } from '../../../state/access/permissions.ts';
 import type { PermissionLevel } from '../../../api/access-change.ts';
 import { SERVER } from '../../../state/commands.ts';
-import type { LegacyClients } from './legacy-clients.ts';
+import type { Credential, LegacyClients } from './legacy-clients.ts';
 import { isOfPassword } from './login-tokens.ts';
 import { UNKNOWN_PEER, type Peer } from './peer.ts';
 import type { TokenUses } from './token-uses.ts';
@@ -67,6 +67,7 @@ export class Principal {
   #seenSettings: object | null = null;
   #seenPeriod = -1;
   #isCounted = false;
+  #hasRequested = false;
 
   constructor(host: PrincipalHost, peer = UNKNOWN_PEER, protocol = 'rpc') {
     this.#host = host;
@@ -105,6 +106,7 @@ export class Principal {
   enter(login: Login | null): void {
     this.#login = login;
     this.#goesByCertificate = false;
+    this.#hasRequested = false;
     this.#seenVersion = -1;
   }
 
@@ -192,16 +194,31 @@ export class Principal {
   }
 
   /** False if the client would be a legacy client with this login, and the cluster does not admit that here. */
-  isAdmittedAs({ user, by }: Login): boolean {
+  isAdmittedAs(login: Login): boolean {
     const { legacy } = this.#host;
-    const hasCredential =
-      by === 'certificate' ? this.peer.certificate === user : 'token' in by || by.password.input !== 'none';
-    return legacy.admitsConnection(this) && legacy.admitsUser(this, user, hasCredential);
+    return legacy.admitsConnection(this) && legacy.admitsUser(this, login.user, this.#credentialOf(login));
+  }
+
+  /** Call this for each admitted request. Until its first, a client that has not logged in may still be about to. */
+  noteRequest(): void {
+    if (this.#hasRequested) return;
+    this.#hasRequested = true;
+    this.noteIfLegacy();
   }
 
   /** Lists the client again if it is a legacy client, because it can stay connected for longer than it stays listed. */
   noteIfLegacy(): void {
-    if (this.#login !== null && this.#permissions !== null) this.isAdmittedAs(this.#login);
+    const { login } = this;
+    if (login === null) return;
+    const credential = this.#credentialOf(login);
+    this.#host.legacy.admitsConnection(this);
+    if (this.#hasRequested || credential !== 'none') this.#host.legacy.noteUser(this, login.user, credential);
+  }
+
+  #credentialOf({ user, by }: Login): Credential {
+    if (by === 'certificate') return this.peer.certificate === user ? 'other' : 'none';
+    const input = 'token' in by ? undefined : by.password.input;
+    return input === undefined ? 'other' : input === 'none' ? 'none' : 'redis-password';
   }
 
   #permissionsNow(): Permissions | null {

@@ -149,7 +149,8 @@ export function authAnswers(backend: EtcdBackend): Answers<'etcdserverpb.Auth'> 
 
     Authenticate({ name, password }, call) {
       const logIn = (): void => {
-        if (!access.isOn) return call.fail(refusal('authNotEnabled'));
+        if (gate.ignores(call.principal, { user: name, password }))
+          return call.fail(refusal('authNotEnabled'));
         const principal = gate.principal(call.principal.peer, 'etcd');
         gate.enter(principal, { user: name, password }, call.deadlineMs, (reason) => {
           if (reason?.code === 'UNAUTHENTICATED') return call.fail(refusal('authFailed'));
