@@ -85,6 +85,19 @@ test('--redis goes back to Redis if kvraft does not start', { skip }, async () =
   await untilSucceeds(machine, `[ ! -e ${DROP_IN} ] && ${REDIS} get job | grep -x waiting`);
 });
 
+test('--redis reports a stop at which Redis does not save', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  await startDebianRedis(machine, 'secret');
+  await machine.run('echo shutdown-on-sigterm nosave >> /etc/redis/redis.conf');
+  assert.match((await machine.try(SWAP)).stderr, /nothing was changed: .*shutdown-on-sigterm/);
+  // Redis ignores this signal, as it does SIGTERM while its save fails.
+  await machine.run(`sed -i '$d' /etc/redis/redis.conf; mkdir /etc/systemd/system/redis-server.service.d
+    printf '[Service]\\nKillSignal=SIGHUP\\nTimeoutStopSec=1\\n' > /etc/systemd/system/redis-server.service.d/stop.conf`);
+  assert.match((await machine.try(SWAP)).stderr, /Redis has not stopped normally[^]*runs Redis again/);
+  assert.equal(await programOf(machine), 'Redis');
+});
+
 test("a configuration's own data is moved or refused, and its secret stays", { skip }, async () => {
   await using site = new Site('10.0.0.1');
   const machine = await site.boot(HOST);
