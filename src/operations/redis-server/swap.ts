@@ -1,6 +1,6 @@
 /** `kvraft install --redis`: makes the systemd unit of a Redis run `kvraft redis-server`, or else leaves it running Redis. */
-import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { basename, dirname } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { replaceFile } from '../../base/replace-file.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
@@ -109,13 +109,17 @@ async function start(
   runsRedis: boolean,
 ): Promise<void> {
   run('systemctl', 'daemon-reload');
-  // systemd kills a Redis whose last save fails or takes too long, and would then restart the unit as if nothing had happened.
-  if (runsRedis) run('systemctl', 'stop', unit);
-  if (runsRedis && outputOf('systemctl', 'show', '--property=Result', unit) !== 'Result=success')
-    throw failure(
-      `Redis has not stopped normally, so its files may lack its latest writes. The log ends with:\n${logOf(unit)}`,
-    );
+  const { directory, files } = translation;
+  const savedAtMs = (): number | undefined =>
+    statSync(join(directory, files.snapshot), { throwIfNoEntry: false })?.mtimeMs;
+  const before = savedAtMs();
+  // Unlike a stop and a start, this also brings back the units that require Redis.
   const hasStarted = !restarts || outputOf('systemctl', 'restart', unit) !== null;
+  // systemd kills a Redis whose last save fails or takes too long, and the restart still succeeds.
+  if (runsRedis && !files.isAppendOnly && savedAtMs() === before)
+    throw failure(
+      `Redis has not saved at its stop, so its files may lack its latest writes. The log ends with:\n${logOf(unit)}`,
+    );
   if (!hasStarted || !(await becomesReady(unit, () => isServing(translation), Infinity)))
     throw failure(
       `kvraft has not started: correct the cause, and repeat this command. The log ends with:\n${logOf(unit)}`,

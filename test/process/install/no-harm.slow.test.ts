@@ -94,7 +94,7 @@ test('--redis reports a stop at which Redis does not save', { skip }, async () =
   // Redis ignores this signal, as it does SIGTERM while its save fails.
   await machine.run(`sed -i '$d' /etc/redis/redis.conf; mkdir /etc/systemd/system/redis-server.service.d
     printf '[Service]\\nKillSignal=SIGHUP\\nTimeoutStopSec=1\\n' > /etc/systemd/system/redis-server.service.d/stop.conf`);
-  assert.match((await machine.try(SWAP)).stderr, /Redis has not stopped normally[^]*runs Redis again/);
+  assert.match((await machine.try(SWAP)).stderr, /Redis has not saved at its stop[^]*runs Redis again/);
   assert.equal(await programOf(machine), 'Redis');
 });
 
