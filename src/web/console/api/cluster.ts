@@ -29,7 +29,7 @@ export const ownState = computed(() => {
 
 const SHOWN_ID_CHARS = 8;
 
-/** The start of the cluster's ID, which tells it from others. Empty until it is known. */
+/** The start of the cluster's ID, which distinguishes it from others. Empty until it is known. */
 export const shortClusterId = computed(() => ownState.value?.clusterId?.slice(0, SHOWN_ID_CHARS) ?? '');
 
 /** The number of Redis databases. */
