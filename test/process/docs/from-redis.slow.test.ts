@@ -125,7 +125,7 @@ const JOURNEY: Readonly<Record<string, Procedure>> = {
     );
     await assert.rejects(cluster.sessionsAreKept());
     const { stdout, stderr } = await site.try(preview);
-    assert.match(stdout + stderr, /FLUSHDB[^]*--into-db/);
+    assert.match(stderr + stdout, /FLUSHDB[^]*--into-db/);
     const undo = blocks('sh', RECOVERY).find((block) => block.includes('--into-db 9')) ?? '';
     await follow(cluster, undo.trim().split('\n'), prng);
     const [requeue = ''] = blocks('js', RECOVERY);
