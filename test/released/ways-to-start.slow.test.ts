@@ -73,6 +73,22 @@ test('dev gains a configuration and a secret, and can be rolled back', { skip },
   assert.equal(await run(cwd, `get key --servers ${server.captured}`), 'value');
 });
 
+test('a server still joins dev without a secret', async () => {
+  const [cwd, other] = ['dev-', 'joining-'].map((name) => mkdtempSync(join(parent, name))) as [
+    string,
+    string,
+  ];
+  const [client, log] = await freePorts(2);
+  await using server = await start(root, cwd, 'dev', /running at (localhost:\d+)/);
+  await run(
+    other,
+    `member add 1 localhost --client-port ${client} --log-port ${log} --servers ${server.captured}`,
+  );
+  await using joined = new Servers();
+  await joined.start(root, other, `server 1 --join ${server.captured}`);
+  await run(other, `put key value --servers localhost:${client}`);
+});
+
 test('redis-server keeps its data and its token, and can be rolled back', { skip }, async () => {
   const cwd = mkdtempSync(join(parent, 'redis-'));
   const released = await releasedBuild(newestRelease.commit);
