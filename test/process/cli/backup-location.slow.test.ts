@@ -6,6 +6,8 @@ import { buffer } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { decodeObject, encodeObject } from '#dist/backup/archive/object-format.js';
+import { reconnecting, type Connector } from '#dist/backup/servers.js';
+import { connect } from '#dist/client/index.js';
 import { compress } from '#dist/state/backup/format.js';
 import { chunksOf } from '../../support/backup-world.ts';
 import { Command, commandIn, kvraft, type Program } from '../../support/command.ts';
@@ -183,6 +185,15 @@ test('a continuous backup takes snapshots after its only server has been replace
   const { cluster, location, ok } = await withLocation(t);
   const backup = startBackup(cluster, location, '--every', '8s', '--timeout', '2s');
   await restorable(location, 1);
+  // The command may reconnect by chance while both servers run. This connection does not.
+  const connector: Connector = {
+    connect: () => connect({ servers: `127.0.0.1:${cluster.address(0).ClientPort}`, connectTimeout: 2_000 }),
+    connectTo: (server, options) => connect({ servers: [server], ...options, connectTimeout: 30_000 }),
+    isUnavailable: () => true,
+    notice: assert.fail,
+  };
+  const reconnect = await reconnecting(await connector.connect(t.signal), connector, t.signal);
+  await using lasting = await reconnect();
   const [clientPort, logPort] = (await freePorts(2)).map(String) as [string, string];
   await ok('member', 'add', '1', '127.0.0.1', '--client-port', clientPort, '--log-port', logPort);
   const cwd = join(cluster.folder, 'new');
@@ -191,8 +202,8 @@ test('a continuous backup takes snapshots after its only server has been replace
   await until('server 1 votes', async () => (await cluster.status(0))?.voters.length === 2);
   await ok('member', 'remove', '0');
   await cluster.kill('SIGKILL', 0);
-  const put = await succeeds('put', 'orders', '2', '--servers', `127.0.0.1:${clientPort}`, '--json');
-  const { version } = JSON.parse(put) as { version: number };
+  const { version } = await lasting.put('orders', '2', { timeout: 60_000 });
+  await (await reconnect()).close();
   const isSaved = async () =>
     (await restorable(location, version)).timeline.snapshots.at(-1)?.version === version;
   await until('a snapshot has the write', isSaved);
