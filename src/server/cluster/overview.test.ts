@@ -7,7 +7,7 @@ import { readOverview, visibleOverview, type Overview } from './overview.ts';
 const status = (id: number, more: Partial<ServerStatus> = {}): ServerStatus =>
   ({
     ...{ id, role: 'follower', term: 3, leaderId: 2, commitIndex: 100, lastApplied: 100 },
-    ...{ clusterId: 'c', voters: [0, 1, 2], refusal: '', waiting: '' },
+    ...{ clusterId: 'c', voters: [0, 1, 2], learners: [], refusal: '', waiting: '' },
     ...more,
   }) as ServerStatus;
 
