@@ -196,6 +196,26 @@ test('every restore gives the requested state or names a cause, whatever two clu
       assert.ok(seen.has(outcome), outcome);
 });
 
+test("a selection among a cluster's own ids ignores the others that cover the point", async () => {
+  const location = new MemoryLocation();
+  const other = new MemoryCluster(location, 'a');
+  const step = other.start();
+  for (let count = 0; count < 3; count++) await step(HOUR_MS).then(() => other.write());
+  await step();
+  const inventory = await readInventory(location);
+  const { end } = select(inventory, {}, '').period;
+  for (const by of ['version', 'timeMs'] as const) {
+    const chosen = (selection: PointSelection): string =>
+      select(inventory, { to: { by, value: end[by] }, ...selection }, '').period.timeline.clusterId;
+    assert.throws(
+      () => chosen({ ownClusters: ['b'] }),
+      /no continuous backup of this cluster.*--from-cluster/,
+    );
+    assert.equal(chosen({ ownClusters: ['b', 'a'] }), 'a');
+    assert.equal(chosen({ ownClusters: ['b'], fromCluster: 'a' }), 'a');
+  }
+});
+
 test('a cluster frees the expired objects of its ancestor only after that has been silent for eight days', async () => {
   const location = new MemoryLocation();
   const [old, restored] = [new MemoryCluster(location, 'a'), new MemoryCluster(location, 'b')];

@@ -121,6 +121,15 @@ export async function copyCollection(source: Source, to: Destination): Promise<b
   return false;
 }
 
+/** Copies the rows to the writer's temporary key, which the caller must finish or discard. Resolves with false if the source no longer exists. */
+export async function stageCollection(source: Source, writer: CollectionWriter): Promise<boolean> {
+  for await (const { rows, hasMore } of readParts(source)) {
+    await writer.add(rows);
+    if (!hasMore) return true;
+  }
+  return false;
+}
+
 /** The error for a command that needs the value of a key. */
 export const wrongType = (key: string, type: string, consequence: string): KvraftError =>
   new KvraftError('WRONG_TYPE', `${JSON.stringify(key)} is a Redis ${type}: ${consequence}`);

@@ -6,6 +6,32 @@ import { FIELD_EXPIRY_MS_MAX, type Row } from './read.ts';
 
 /** The temporary key of an interrupted write expires after this time. */
 const PARTIAL_TTL_MS = 600_000;
+/** The interval at which a writer that waits for others must call `keepAlive`. */
+export const KEEP_ALIVE_MS = PARTIAL_TTL_MS / 10;
+
+/**
+ * Takes pairs of a temporary and a final key, and a TTL or 0 for each pair. Returns 0 if it has renamed them all, the number of the
+ * first pair whose final key exists, or -1 if a temporary key is gone. A block cannot do this, because it has no conditions.
+ */
+const RENAME_ALL = `for n = 1, #ARGV do
+  if redis.call('EXISTS', KEYS[2 * n - 1]) == 0 then return -1 end
+  if redis.call('EXISTS', KEYS[2 * n]) == 1 then return n end
+end
+for n = 1, #ARGV do
+  redis.call('RENAME', KEYS[2 * n - 1], KEYS[2 * n])
+  if ARGV[n] == '0' then redis.call('PERSIST', KEYS[2 * n]) else redis.call('PEXPIRE', KEYS[2 * n], ARGV[n]) end
+end
+return 0`;
+
+const ttlText = (ttlMs: number): string => String(Math.max(1, Math.round(ttlMs)));
+
+const partialLost = (): KvraftError =>
+  new KvraftError('NOT_FOUND', 'the temporary key of a collection has expired or was deleted');
+
+interface Staged {
+  readonly writer: CollectionWriter;
+  readonly ttlMs: () => number | null;
+}
 
 const claimWith =
   (option: 'IDLE' | 'TIME') =>
@@ -112,8 +138,30 @@ export class CollectionWriter {
       ...(this.#type === 'stream' ? this.#readCounts(rows) : []),
       ['PEXPIRE', partial, String(PARTIAL_TTL_MS)],
     );
-    if (existed === 0 && !isFirst)
-      throw new KvraftError('NOT_FOUND', 'the temporary key of a collection has expired or was deleted');
+    if (existed === 0 && !isFirst) throw partialLost();
+  }
+
+  /** Tries to postpone the expiry of the temporary key. The rename reports it if the key is gone. */
+  async keepAlive(): Promise<void> {
+    const command = ['PEXPIRE', this.#partial, String(PARTIAL_TTL_MS)];
+    await this.#send(this.#key.database, [command]).catch(() => undefined);
+  }
+
+  /**
+   * Finishes lists, sorted sets or streams of one database in one atomic request. If one of their keys exists, it discards them
+   * all and resolves with that one.
+   */
+  static async finishTogether<Each extends Staged>(all: readonly Each[]): Promise<Each | null> {
+    const first = all[0] as Each;
+    if (all.length === 1) return (await first.writer.finish(first.ttlMs(), false)) ? null : first;
+    const keys = all.flatMap(({ writer }) => [writer.#partial, writer.#key.name]);
+    const ttls = all.map(({ ttlMs }) => ttlMs()).map((ttlMs) => (ttlMs === null ? '0' : ttlText(ttlMs)));
+    const [taken] = await first.writer.#call(
+      ['EVAL', RENAME_ALL, String(keys.length), ...keys, ...ttls],
+      ['DEL', ...all.map(({ writer }) => writer.#partial)],
+    );
+    if (taken === -1) throw partialLost();
+    return all[Number(taken) - 1] ?? null;
   }
 
   /** Resolves with false if the key exists and is not to be replaced. */
@@ -171,7 +219,7 @@ export class CollectionWriter {
     const partial = this.#partial;
     const replies = await this.#call(
       ...before,
-      ttlMs === null ? ['PERSIST', partial] : ['PEXPIRE', partial, String(Math.max(1, Math.round(ttlMs)))],
+      ttlMs === null ? ['PERSIST', partial] : ['PEXPIRE', partial, ttlText(ttlMs)],
       [replaces ? 'RENAME' : 'RENAMENX', partial, this.#key.name],
       ['DEL', partial],
       ...this.#anchorRemoval,

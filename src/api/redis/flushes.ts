@@ -16,8 +16,22 @@ export interface Flush {
 /** The limit for each database keeps one that is flushed regularly from displacing the records of the others. */
 const KEPT = { all: 32, ofDatabase: 4 } as const;
 
-/** Returns the flushes to keep after a new one, oldest first. */
+/** The flush that has deleted the most keys, and among equals the latest. */
+export const largestOf = (flushes: readonly Flush[]): Flush | undefined =>
+  flushes.toSorted((a, b) => a.keys - b.keys).at(-1);
+
+/** Returns the flushes to keep after a new one, oldest first. Small flushes never displace the largest. */
 export function withFlush(flushes: readonly Flush[], flush: Flush): Flush[] {
-  const displaced = flushes.filter(({ database }) => database === flush.database).at(-KEPT.ofDatabase);
-  return [...flushes.filter((each) => each !== displaced), flush].slice(-KEPT.all);
+  const trimmed = (all: readonly Flush[], group: readonly Flush[], max: number): Flush[] => {
+    const largest = largestOf(group);
+    const displaced = group.length > max ? group.find((each) => each !== largest) : undefined;
+    return all.filter((each) => each !== displaced);
+  };
+  const all = [...flushes, flush];
+  const kept = trimmed(
+    all,
+    all.filter(({ database }) => database === flush.database),
+    KEPT.ofDatabase,
+  );
+  return trimmed(kept, kept, KEPT.all);
 }

@@ -28,6 +28,10 @@ export interface PointSelection {
   readonly to?: Point | undefined;
   /** A cluster id, or the start of one. */
   readonly fromCluster?: string | undefined;
+  /** The only cluster ids that count, unless `fromCluster` is present. */
+  readonly ownClusters?: readonly string[];
+  /** Returns the options with which the command selects another version. Default: `--to` alone. */
+  readonly optionsFor?: (version: number) => string;
 }
 
 export interface Plan {
@@ -65,15 +69,30 @@ export const endOf = ({ end }: Period): Point => ({ by: 'index', value: end.inde
 /** `prefix` is that of the storage. */
 export function select(
   { timelines: all, lineage }: Pick<Inventory, 'timelines' | 'lineage'>,
-  { to, fromCluster = '' }: PointSelection,
+  { to, fromCluster = '', ownClusters, optionsFor = toOption }: PointSelection,
   prefix: string,
 ): Plan {
-  // A version belongs to one cluster of a family, but a time does not.
-  const isOpen = fromCluster === '' && (to === undefined || to.by === 'timeMs');
-  const head = isOpen ? lineage.requireOneHead(prefix, to?.value) : undefined;
-  const wanted = (to === undefined && head?.clusterId) || fromCluster;
-  const timelines = timelinesOf({ timelines: all, lineage }, wanted, prefix);
-  return to === undefined ? selectNewest(timelines, prefix) : selectPoint(timelines, to, prefix);
+  const candidates = (): Timeline[] => {
+    if (fromCluster === '' && ownClusters !== undefined) return ownTimelines(all, ownClusters, prefix);
+    // A version belongs to one cluster of a family, but a time does not.
+    const isOpen = fromCluster === '' && (to === undefined || to.by === 'timeMs');
+    const head = isOpen ? lineage.requireOneHead(prefix, to?.value) : undefined;
+    const wanted = (to === undefined && head?.clusterId) || fromCluster;
+    return timelinesOf({ timelines: all, lineage }, wanted, prefix);
+  };
+  const timelines = candidates();
+  return to === undefined ? selectNewest(timelines, prefix) : selectPoint(timelines, to, prefix, optionsFor);
+}
+
+const toOption = (version: number): string => `--to ${version}`;
+
+function ownTimelines(all: readonly Timeline[], ids: readonly string[], prefix: string): Timeline[] {
+  const timelines = all.filter(({ clusterId }) => ids.includes(clusterId));
+  if (timelines.length > 0) return timelines;
+  throw new KvraftError(
+    'NOT_FOUND',
+    `${prefix || '.'} has no continuous backup of this cluster; for the keys of another one, see kvraft backup list, and add --from-cluster`,
+  );
 }
 
 /** Returns the timelines of the one cluster whose id starts with `cluster`, or all if that is empty. Throws if there are none. */
@@ -103,15 +122,20 @@ function selectNewest(timelines: readonly Timeline[], prefix: string): Plan {
   const newest = timelines.at(-1) as Timeline;
   const period = periodsOf(newest).at(-1);
   if (period?.end.index === newest.end.index) return planFor(period, endOf(period));
-  throw whyUnavailable(timelines, { by: 'timeMs', value: newest.end.timeMs }, prefix);
+  throw whyUnavailable(timelines, { by: 'timeMs', value: newest.end.timeMs }, prefix, toOption);
 }
 
-function selectPoint(timelines: readonly Timeline[], to: Point, prefix: string): Plan {
+function selectPoint(
+  timelines: readonly Timeline[],
+  to: Point,
+  prefix: string,
+  optionsFor: typeof toOption,
+): Plan {
   const periods = timelines
     .flatMap(periodsOf)
     .filter(({ start, end }) => start[to.by] <= to.value && to.value <= end[to.by]);
   const period = periods.at(-1);
-  if (period === undefined) throw whyUnavailable(timelines, to, prefix);
+  if (period === undefined) throw whyUnavailable(timelines, to, prefix, optionsFor);
   const other = periods.findLast(({ timeline }) => timeline.clusterId !== period.timeline.clusterId);
   if (other !== undefined) throw ambiguous([other.timeline.end, period.timeline.end], prefix);
   return planFor(period, to);
@@ -130,7 +154,12 @@ export function refuseSkippedVersion({ value }: Point, before: number, after: nu
   );
 }
 
-function whyUnavailable(timelines: readonly Timeline[], to: Point, prefix: string): KvraftError {
+function whyUnavailable(
+  timelines: readonly Timeline[],
+  to: Point,
+  prefix: string,
+  optionsFor: typeof toOption,
+): KvraftError {
   const { by, value } = to;
   const periods = timelines.flatMap(periodsOf);
   const before = periods.findLast(({ end }) => end[by] <= value);
@@ -148,7 +177,9 @@ function whyUnavailable(timelines: readonly Timeline[], to: Point, prefix: strin
   const bounds = [
     ...(before === undefined ? [] : [`; the last restorable time before it is ${markText(before.end)}`]),
     ...(after === undefined
-      ? ['; omit --to for the newest state']
+      ? [
+          `; if the backup is running, try again when it has caught up${before === undefined ? '' : `; otherwise use ${optionsFor(before.end.version)}`}`,
+        ]
       : [`; the first restorable time after it is ${markText(after.start)}`]),
   ];
   return new KvraftError(

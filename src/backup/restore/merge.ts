@@ -3,9 +3,9 @@ import { counted } from '../../base/counted.ts';
 import type { Client } from '../../client/index.ts';
 import { KvraftError } from '../../common/errors.ts';
 import type { Progress } from '../../common/reporter.ts';
-import { compare, writeKeys, type Comparison, type Existing } from './prefix-keys.ts';
-import { isQueueType, type QueueCheck } from './queue-check.ts';
-import type { KeySource, SavedKey } from './saved-keys.ts';
+import { compare, writeKeys, writeQueues, type Comparison, type Existing } from './prefix-keys.ts';
+import { isQueueType } from './queue-check.ts';
+import type { KeySource } from './saved-keys.ts';
 
 /** Newer values that keep a merge from starting: of a queue with this prefix, or with a null `queue`, of any key. */
 export interface Conflict {
@@ -42,6 +42,8 @@ export interface MergePlan {
   /** The number of keys to write. */
   readonly total: number;
 }
+
+const NAMED_QUEUES_MAX = 20;
 
 const quoted = (key: Buffer): string => JSON.stringify(String(key));
 
@@ -81,34 +83,59 @@ export async function runMerge(merge: Merge, { found, conflict, total }: MergePl
   if (total === 0) return 0;
   let restored = 0;
   const onWritten = (keys: number): void => progress.update((restored += keys), total);
-  const pass = async (writes: (key: SavedKey) => boolean): Promise<QueueCheck> => {
+  const counting = async <T>(pass: (keys: KeySource) => Promise<T>): Promise<T> => {
     try {
-      return await writeKeys(client, await merge.open(), { existing, signal, writes, onWritten });
+      return await pass(await merge.open());
     } catch (error) {
-      throw partialRestoreError(error, restored, total);
+      throw error instanceof KvraftError ? new InterruptedMerge(error, restored, total) : error;
     }
   };
-  const stopAt = async (key: Buffer, queue: Buffer | null): Promise<void> => {
-    if (merge.allowMixing) return;
-    const message = `another client wrote ${quoted(key)} meanwhile, so earlier jobs of that queue have not come back; ${await merge.advise({ key, queue: queue ?? key })}`;
+  const stop = async (facts: string, key: Buffer, queue: Buffer): Promise<never> => {
+    const message = `another client wrote ${facts}; ${await merge.advise({ key, queue })}`;
     throw new KvraftError('EXISTS', message, { outcome: 'unknown' });
   };
-  if (!merge.isInPlace || existing === 'replace' || found.check.queues.missing === 0) await pass(() => true);
-  else {
-    // A running worker must not find the ID of a job before the job itself.
-    const { mixed } = await pass(({ collection }) => !isQueueType(collection?.type));
-    if (mixed !== null) await stopAt(mixed.key, mixed.prefix);
-    const { queues, changedQueue } = await pass(({ collection }) => isQueueType(collection?.type));
-    if (changedQueue !== null && queues.changed > found.check.queues.changed)
-      await stopAt(changedQueue, null);
+  const pass = { existing, signal, onWritten };
+  if (!merge.isInPlace || existing === 'replace' || found.check.queues.missing === 0) {
+    await counting((keys) => writeKeys(client, keys, { ...pass, writes: () => true }));
+    return restored;
   }
-  return restored;
+  // A running worker must not find the ID of a job before the job itself.
+  const passOf = (isQueue: boolean) => (keys: KeySource) =>
+    writeKeys(client, keys, {
+      ...pass,
+      writes: ({ collection }) => isQueueType(collection?.type) === isQueue,
+    });
+  const { mixed } = await counting(passOf(false));
+  if (merge.allowMixing) {
+    await counting(passOf(true));
+    return restored;
+  }
+  if (mixed !== null)
+    await stop(`${quoted(mixed.key)} meanwhile, so no queue has come back`, mixed.key, mixed.prefix);
+  const taken = await counting((keys) => writeQueues(client, keys, found.check, pass));
+  const [first] = taken;
+  if (first === undefined) return restored;
+  const more = taken.length > NAMED_QUEUES_MAX ? ` and ${taken.length - NAMED_QUEUES_MAX} more` : '';
+  return stop(
+    `${taken.slice(0, NAMED_QUEUES_MAX).map(quoted).join(', ')}${more} meanwhile, so no earlier job of ${taken.length === 1 ? 'that queue' : 'those queues'} has come back; all other queues have, so do not requeue them`,
+    first,
+    first,
+  );
 }
 
-function partialRestoreError(error: unknown, written: number, total: number): unknown {
-  if (!(error instanceof KvraftError)) return error;
-  const message =
-    `${error.message}; at least ${written} of ${counted(total, 'key')} were restored: ` +
-    'run the same command again to restore the rest';
-  return new KvraftError(error.code, message, { outcome: 'unknown', cause: error });
+/** A failure while keys were being written. */
+export class InterruptedMerge extends KvraftError {
+  readonly restored: number;
+  /** The cause and the count, without advice. */
+  readonly facts: string;
+
+  constructor(cause: KvraftError, restored: number, total: number) {
+    const facts = `${cause.message}; at least ${restored} of ${counted(total, 'key')} were restored`;
+    super(cause.code, `${facts}: run the same command again to restore the rest`, {
+      outcome: 'unknown',
+      cause,
+    });
+    this.restored = restored;
+    this.facts = facts;
+  }
 }

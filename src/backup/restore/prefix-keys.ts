@@ -6,8 +6,9 @@ import { KvraftError } from '../../common/errors.ts';
 import type { Client, Entry } from '../../client/index.ts';
 import { KvClient } from '../../client/kv-client.ts';
 import { copyCollection, digestOf, hasExpiredWhole, redisOf } from '../../client/collections.ts';
-import { QueueCheck, type Finding } from './queue-check.ts';
+import { isQueueType, QueueCheck, type Finding } from './queue-check.ts';
 import type { KeySource, SavedKey } from './saved-keys.ts';
+import { settled, StagedQueues, type QueueKey } from './staged-queues.ts';
 
 /** The ways to handle an existing key whose value differs from the backup. */
 export const existingChoices = ['keep', 'replace'] as const;
@@ -53,7 +54,7 @@ interface Pass {
   readonly signal: AbortSignal;
   /** The other keys are only compared. */
   readonly writes: (key: SavedKey) => boolean;
-  /** Receives the number of keys that each batch has written. */
+  /** Receives the number of keys written since its last call. */
   readonly onWritten: (keys: number) => void;
 }
 
@@ -68,17 +69,37 @@ export async function writeKeys(
   for await (const saved of keys.batches()) {
     const compared = await inCluster(client, saved, signal);
     // The client sends calls from the same event-loop iteration together.
-    const results = await Promise.all(
+    let count = 0;
+    const results = await settled(
       compared.map(async ([key, how]) => {
         const isWanted = how === 'missing' || (existing === 'replace' && how === 'changed');
-        return isWanted && writes(key) ? write(writer, key, existing, signal) : null;
+        const isWritten = isWanted && writes(key) ? await write(writer, key, existing, signal) : null;
+        if (isWritten === true) count++;
+        return isWritten;
       }),
-    );
+    ).finally(() => onWritten(count));
     for (const [at, [{ key, collection }, how]] of compared.entries())
       check.add(key, collection?.type, results[at] === false ? 'changed' : how);
-    onWritten(results.filter(Boolean).length);
   }
   return check;
+}
+
+/**
+ * Restores the lists, sorted sets and streams that `planned` has found missing, each queue as a whole. Returns a key of each queue
+ * that was left out because another client has created that key.
+ */
+export async function writeQueues(
+  client: Client,
+  keys: KeySource,
+  planned: QueueCheck,
+  { signal, onWritten }: Pick<Pass, 'signal' | 'onWritten'>,
+): Promise<Buffer[]> {
+  const isPlanned = (saved: SavedKey): saved is QueueKey =>
+    isQueueType(saved.collection?.type) && !planned.existingQueues.has(textOf(saved.key));
+  await using queues = new StagedQueues(redisOf(client, signal).write, onWritten);
+  for await (const saved of keys.batches()) await queues.add(saved.filter(isPlanned));
+  await queues.finish();
+  return queues.taken;
 }
 
 async function inCluster(

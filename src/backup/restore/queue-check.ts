@@ -20,6 +20,8 @@ export class QueueCheck {
   readonly queues: Record<Finding, number> = { missing: 0, same: 0, changed: 0 };
   /** The first of those that has changed. */
   changedQueue: Buffer | null = null;
+  /** The names of those that are not missing, with one byte per character. */
+  readonly existingQueues = new Set<string>();
   #prefix = '';
   #seen: Partial<Record<`${Finding} ${'queue' | 'job'}`, Buffer>> = {};
 
@@ -28,6 +30,7 @@ export class QueueCheck {
     if (isQueue) this.queues[finding]++;
     if (isQueue && finding === 'changed') this.changedQueue ??= key;
     const text = textOf(key);
+    if (isQueue && finding !== 'missing') this.existingQueues.add(text);
     const prefix = text.slice(0, text.indexOf(':') + 1);
     if (type === 'set' || redisKeyOf(prefix) === null) return;
     if (prefix !== this.#prefix) [this.#prefix, this.#seen] = [prefix, {}];

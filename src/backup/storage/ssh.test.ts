@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,7 +29,7 @@ test('a directory of another machine reads like a local one, over one connection
     rmSync(root, { recursive: true });
   });
   // This stand-in runs the command here, after a login message.
-  const ssh = `#!/bin/sh\necho "$1" >> ${root}/hosts; printf Welcome; exec sh -c "$2"\n`;
+  const ssh = `#!/bin/sh\necho "$1" >> ${root}/hosts; printf Welcome; shift; exec sh -c "$*"\n`;
   writeFileSync(join(root, 'ssh'), ssh, { mode: 0o755 });
   writeFileSync(join(root, 'sudo'), '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });
   process.env['PATH'] = `${root}:${PATH}`;
@@ -50,6 +51,10 @@ test('a directory of another machine reads like a local one, over one connection
     listed(await openStorage(`ssh://host${root}/absent`, signal)),
     /absent.*check that ssh host/,
   );
+  const absent = join(directory, 'absent; false');
+  const failure = await listed(await openStorage(`ssh://host${absent}`, signal)).catch(String);
+  mkdirSync(join(absent, 'found'), { recursive: true });
+  assert.equal(String(execSync(/check that (.*) works/.exec(String(failure))?.[1] ?? '')), 'Welcomefound\n');
   assert.equal(await localDirectoryOf(publicLocation(local, '127.0.0.1')), `${directory}/`);
   assert.equal(await localDirectoryOf(publicLocation(local, '192.0.2.1')), null);
 });

@@ -56,7 +56,8 @@ export class SshStorage implements Storage {
       child.once('close', () => {
         if (signal.aborted) return resolve(new KvraftError('ABORTED', 'interrupted'));
         const cause = errors.trim().split('\n').at(-1) || 'the connection has ended';
-        const advice = `check that ssh ${remote.host} sudo ls ${shellWord(remote.directory)} works, or name another location`;
+        // The local and the remote shell each remove one level of quotes.
+        const advice = `check that ssh ${remote.host} sudo ls ${shellWord(shellWord(remote.directory))} works, or name another location`;
         resolve(new StorageError('UNREACHABLE', `cannot read ${this.prefix} (${cause}): ${advice}`));
       }),
     );

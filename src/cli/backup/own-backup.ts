@@ -6,13 +6,25 @@ import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { backupFactsOf, type BackupFacts } from '../../backup/cluster-notes.ts';
 import { isUrl, localDirectoryOf } from '../../backup/storage/location.ts';
+import { lineText } from '../../base/escape.ts';
 import { PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import type { Client } from '../../client/index.ts';
 import { invalid, isSystemError } from '../../common/errors.ts';
 import { findContext, type ClusterOptions } from '../connection/contexts.ts';
 
 const FILE = 'backup-location';
+
+/** The backup's user chooses the location, and an administrator's command opens it, possibly through `ssh` and `sudo`. */
+const PLAIN = /^(?:ssh:\/\/(?:\w[\w.-]*@)?\[[\da-f:.]+\])?[\w./:@%+=,-]+$/i;
+
+const shown = (location: string): string =>
+  PLAIN.test(location) ? location : shellWord(lineText(Buffer.from(location)));
+
+interface Options extends ClusterOptions {
+  readonly dryRun?: true;
+}
 
 function fileOf(options: ClusterOptions): string | null {
   const context = findContext(options, process.env);
@@ -22,15 +34,20 @@ function fileOf(options: ClusterOptions): string | null {
 const recall = (file: string | null): string | null =>
   file !== null && existsSync(file) ? readFileSync(file, 'utf8').trim() || null : null;
 
-/** Returns the location in a server's status, and remembers it. Only administrators see it. */
+/** Remembers the location in a server's status, and returns it for display, quoted if necessary. Only administrators see it. */
 export function noteBackupLocation(
-  { backupReport }: Pick<BackupFacts, 'backupReport'>,
-  options: ClusterOptions,
+  facts: Pick<BackupFacts, 'backupReport'>,
+  options: Options,
 ): string | null {
+  const location = remember(facts, options);
+  return location && shown(location);
+}
+
+function remember({ backupReport }: Pick<BackupFacts, 'backupReport'>, options: Options): string | null {
   const { location = '' } = backupReport?.period ?? {};
   if (!isAbsolute(location) && !location.includes('://')) return null;
   try {
-    const file = fileOf(options);
+    const file = options.dryRun ? null : fileOf(options);
     if (file !== null && recall(file) !== location) replaceFile(file, `${location}\n`, PRIVATE_FILE);
   } catch (error) {
     // The directory can be read-only.
@@ -42,14 +59,18 @@ export function noteBackupLocation(
 /** The location that the cluster reports, or else the one that it last reported. Without a client, only the latter. */
 export async function findOwnBackup(
   client: Client | null,
-  options: ClusterOptions,
+  options: Options,
   signal: AbortSignal,
 ): Promise<string> {
   const facts = client === null ? {} : await backupFactsOf(client, signal);
-  const location = noteBackupLocation(facts, options) ?? recall(fileOf(options));
+  const location = remember(facts, options) ?? recall(fileOf(options));
   if (location === null)
     throw invalid(
       'no continuous backup of this cluster is known to this user: specify a backup, such as a file, ssh://<host>/var/lib/kvraft-backups/ or s3://bucket/path/',
+    );
+  if (!PLAIN.test(location))
+    throw invalid(
+      `the location that the backup has reported contains special characters: if you trust it, specify ${shown(location)}`,
     );
   const local = await localDirectoryOf(location);
   if (local !== null || isUrl(location)) return local ?? location;

@@ -132,12 +132,18 @@ export function withStoredPrefixes<Options extends Destination>(options: Options
   };
 }
 
-function checkOptions(file: string | undefined, { prefix, into, existing, discard }: RestoreOptions): void {
+function checkOptions(
+  file: string | undefined,
+  { prefix, into, existing, discard, to }: RestoreOptions,
+): void {
   const refuse = (fault: string): never => {
     throw invalid(fault);
   };
   if (discard && (file !== undefined || prefix !== undefined))
     refuse('--discard cannot be combined with a file or --prefix');
+  // The newest state of the backup is only an older copy of the live keys.
+  if (file === undefined && prefix !== undefined && to === undefined)
+    refuse("without a file, --prefix and --db read the cluster's continuous backup, and require --to");
   if (existing !== undefined && prefix === undefined)
     refuse('--existing requires --prefix, because a full restore needs an empty cluster');
   if (into !== undefined && prefix === undefined)

@@ -107,7 +107,9 @@ function checkOptions(
   { flush, prefix, to, db, intoDb, backup, fromCluster }: UndoOptions,
 ): void {
   if (flush && key !== undefined) throw invalid('--flush takes no key: select keys with --db and --prefix');
-  if (flush && db === undefined && (prefix ?? intoDb) !== undefined)
+  const isStoredPrefix =
+    to !== undefined && intoDb === undefined && prefix?.startsWith(REDIS_PREFIX) === true;
+  if (flush && db === undefined && (prefix ?? intoDb) !== undefined && !isStoredPrefix)
     throw invalid('with --flush, --prefix and --into-db require --db');
   if (flush) return;
   if ((intoDb ?? backup ?? fromCluster) !== undefined)

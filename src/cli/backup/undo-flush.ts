@@ -1,14 +1,15 @@
 /** `kvraft undo --flush`: a restore whose source is the history, or else the cluster's backup. */
-import type { Flush } from '../../api/redis/flushes.ts';
+import { largestOf, type Flush } from '../../api/redis/flushes.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { timeText } from '../../backup/archive/timelines.ts';
 import { backupFactsOf } from '../../backup/cluster-notes.ts';
-import { planMerge, runMerge, type MergeRules } from '../../backup/restore/merge.ts';
+import { InterruptedMerge, planMerge, runMerge, type MergeRules } from '../../backup/restore/merge.ts';
 import { restoreBackup, type RestoreRequest, type RestoreResult } from '../../backup/restore/restore.ts';
 import { counted } from '../../base/counted.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { requireDatabase } from '../../client/databases.ts';
 import type { Client, Moment } from '../../client/index.ts';
-import { KvraftError, messageOf } from '../../common/errors.ts';
+import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { ClusterOptions } from '../connection/contexts.ts';
 import type { ClientSession } from '../connection/session.ts';
@@ -51,7 +52,7 @@ export async function undoFlush(
 ): Promise<void> {
   const { json, intoDb } = options;
   if (intoDb !== undefined) await requireDatabase(client, intoDb, { signal });
-  const flush = options.to === undefined ? await findFlush(client, options, signal) : null;
+  const flush = await (options.to === undefined ? findFlush : flushAt)(client, options, signal);
   const to = options.to ?? (flush as Flush).versionBefore;
   const db = options.db ?? flush?.database ?? undefined;
   const { to: _, ...others } = options;
@@ -66,8 +67,13 @@ export async function undoFlush(
     ...{ prefix: REDIS_PREFIX, ...stored, reporter, signal, advise },
     ...(options.keepNewer && ({ existing: 'keep' } as const)),
   };
-  const fromBackup = async (location: string): Promise<RestoreResult> =>
-    restoreBackup(client, location, { ...request, to: pointOf(to) });
+  const optionsFor = (version: number): string =>
+    `${db === undefined ? `--prefix ${shellWord(request.prefix)}` : `--db ${db}`} --to ${version}`;
+  const fromBackup = async (location: string): Promise<RestoreResult> => {
+    const { formerClusterIds = [] } = await backupFactsOf(client, signal);
+    const ownClusters = [client.clusterId, ...formerClusterIds];
+    return restoreBackup(client, location, { ...request, to: pointOf(to), ownClusters, optionsFor });
+  };
   const restore = async (): Promise<RestoreResult> => {
     const { backup } = options;
     if (backup !== undefined)
@@ -77,12 +83,13 @@ export async function undoFlush(
     } catch (error) {
       // The history can also end while it is being read. The backup then continues where it has stopped.
       if (!(error instanceof KvraftError && ['COMPACTED', 'WRONG_TYPE'].includes(error.code))) throw error;
-      const location = await findOwnBackup(client, options, signal).catch((cause: unknown) => {
-        const message = `the history no longer has these keys, and ${messageOf(cause)}, with --backup`;
-        throw new KvraftError('COMPACTED', message, { outcome: error.outcome, cause });
+      return continueAfter(error, async () => {
+        const location = await findOwnBackup(client, options, signal).catch((cause: unknown) => {
+          throw new KvraftError('COMPACTED', `${messageOf(cause)}, with --backup`, { cause });
+        });
+        reporter.info("the history no longer has these keys, so they come from the cluster's backup");
+        return fromBackup(location);
       });
-      reporter.info("the history no longer has these keys, so they come from the cluster's backup");
-      return fromBackup(location);
     }
   };
   const result = await restore().catch((error: unknown) => {
@@ -91,23 +98,72 @@ export async function undoFlush(
   await printResult(session, result, { ...request, decidedBy: '--keep-newer or --into-db' }, naming);
 }
 
-/** The latest flush of the selected database, or of any. It also names the earlier ones. */
-async function findFlush(client: Client, { db, json }: FlushOptions, signal: AbortSignal): Promise<Flush> {
+/** The result or failure of `fromBackup` includes what the history has restored before it failed with `failure`. */
+async function continueAfter(
+  failure: KvraftError,
+  fromBackup: () => Promise<RestoreResult>,
+): Promise<RestoreResult> {
+  const { restored, facts } =
+    failure instanceof InterruptedMerge ? failure : { restored: 0, facts: failure.message };
+  const result = await fromBackup().catch((cause: unknown) => {
+    if (!(cause instanceof KvraftError)) throw cause;
+    const message = `the history no longer has these keys (${facts}); as for the backup: ${cause.message}`;
+    const outcome = failure.outcome === 'unknown' ? failure.outcome : cause.outcome;
+    throw new KvraftError(cause.code, message, { outcome, cause });
+  });
+  if (result.kind !== 'prefix') return result;
+  const { found } = result;
+  const same = { ...found.same, count: Math.max(0, found.same.count - restored) };
+  return { ...result, restored: result.restored + restored, found: { ...found, same } };
+}
+
+async function recordedFlushes(
+  client: Client,
+  db: number | undefined,
+  signal: AbortSignal,
+): Promise<readonly Flush[]> {
   // This read makes the connected server catch up, before it reports its own state.
   await versionAt(client, new KeyNaming(db).base || REDIS_PREFIX, undefined, signal);
-  const { redisFlushes = [] } = await backupFactsOf(client, signal);
+  return (await backupFactsOf(client, signal)).redisFlushes ?? [];
+}
+
+/** The flush right after `--to`, which selects the database. Returns null if the options select the keys. */
+async function flushAt(
+  client: Client,
+  { db, prefix, to }: FlushOptions,
+  signal: AbortSignal,
+): Promise<Flush | null> {
+  if ((db ?? prefix) !== undefined) return null;
+  // One request can flush several databases.
+  const flushes = (await recordedFlushes(client, db, signal)).filter(
+    ({ versionBefore }) => versionBefore === to,
+  );
+  const flush = flushes.length === 1 ? flushes[0] : flushes.find(({ database }) => database === null);
+  if (flush !== undefined) return flush;
+  throw invalid(
+    `--to is not the version before ${flushes.length === 0 ? 'a recorded' : 'a single'} flush: select a database with --db, or all of them with --prefix ${REDIS_PREFIX}`,
+  );
+}
+
+/** The latest flush of the selected database, or of any. It also names the earlier ones, and warns of a larger one. */
+async function findFlush(client: Client, { db, json }: FlushOptions, signal: AbortSignal): Promise<Flush> {
+  const redisFlushes = await recordedFlushes(client, db, signal);
   const [latest, ...earlier] = redisFlushes
     .filter(({ database }) => db === undefined || database === null || database === db)
     .reverse();
   if (latest === undefined)
     throw new KvraftError(
       'NOT_FOUND',
-      `no flush${db === undefined ? '' : ` of database ${db}`} is known: from cluster version 6, administrators see the latest ones; otherwise, find the version before it with kvraft history or kvraft backup deletions, and add --to`,
+      `no flush${db === undefined ? '' : ` of database ${db}`} is known: from cluster version 6, administrators see the latest ones; otherwise, find the version before it with kvraft history or kvraft backup deletions, and add --to with --db`,
     );
   const reporter = reporterFor(new KeyNaming(), { json });
   reporter.notice(`found ${flushText(latest)}`);
-  for (const flush of earlier.slice(0, EARLIER_SHOWN_MAX))
-    reporter.notice(`before it: ${flushText(flush)}; to undo that one, use ${selectorOf(flush, db)}`);
+  const largest = largestOf(earlier.filter(({ keys }) => keys > latest.keys).reverse());
+  const describe = (flush: Flush): string =>
+    `${flushText(flush)}; to undo that one, use ${selectorOf(flush, db)}`;
+  for (const flush of earlier.filter((each) => each !== largest).slice(0, EARLIER_SHOWN_MAX))
+    reporter.notice(`before it: ${describe(flush)}`);
+  if (largest !== undefined) reporter.notice(`warning: an earlier flush was larger: ${describe(largest)}`);
   return latest;
 }
 

@@ -25,6 +25,22 @@ test('a flush that deletes keys is recorded with the version before it, however 
   );
 });
 
+test('small flushes do not displace the largest, of the same database or of others', () => {
+  const flush = (database: number | null, keys: number): Flush => ({
+    versionBefore: 1,
+    timeMs: 1,
+    database,
+    keys,
+    user: '',
+  });
+  for (const databaseOf of [() => 0, () => null, (at: number) => at]) {
+    const large = flush(databaseOf(0), 1_000);
+    const small = Array.from({ length: 50 }, (_, at) => flush(databaseOf(at), 50 - at));
+    const kept = [large, ...small].reduce<Flush[]>(withFlush, []);
+    assert.deepEqual(kept, [large, ...small.slice(databaseOf(1) === 1 ? -31 : -3)]);
+  }
+});
+
 test('a database that is flushed regularly does not displace the records of the others', () => {
   const after = (databases: number[]): (number | null)[] =>
     databases

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { planMerge, runMerge } from '#dist/backup/restore/merge.js';
+import type { SavedKey } from '#dist/backup/restore/saved-keys.js';
+import { undoFlush } from '#dist/cli/backup/undo-flush.js';
+import type { ClientSession } from '#dist/cli/connection/session.js';
 import { partsWithHistory, PastKeys } from '#dist/cli/keys/past-keys.js';
 import { connect } from '#dist/client/index.js';
 import { noProgress } from '#dist/common/reporter.js';
@@ -29,6 +32,19 @@ test('after a flush', async (t) => {
     const { code, stderr } = await run(...args);
     assert.deepEqual([code, await mark()], [1, before + 1], stderr);
     return stderr;
+  };
+
+  /** Undoes a flush of two batches of keys, and compacts the history while the first is being written. Returns the JSON output. */
+  const undoWhileCompacting = async (t: TestContext): Promise<string> => {
+    const getMany = db.getMany.bind(db);
+    let [calls, output] = [0, ''];
+    t.mock.method(db, 'getMany', async (...args: Parameters<typeof getMany>) => {
+      if (calls++ === 2) await ok('compact', '--yes');
+      return getMany(...args);
+    });
+    const session = { write: async (text: string) => void (output += text) } as unknown as ClientSession;
+    await undoFlush(session, db, { json: true, config: cluster.configFile }, t.signal);
+    return output;
   };
 
   await t.test('an unknown flush or backup is reported', async () => {
@@ -114,6 +130,93 @@ test('after a flush', async (t) => {
       },
     );
 
+  for (const isTaken of [false, true])
+    await t.test(
+      `the collections of a queue come back together${isTaken ? ', or not at all' : ', while a worker runs'}`,
+      async () => {
+        await redis.flushall();
+        for (const queue of ['bull:mail:', 'bull:sms:']) {
+          await redis.multi().zadd(`${queue}delayed`, 1, 'later').xadd(`${queue}events`, '*', 'a', 1).exec();
+          await redis.multi().rpush(`${queue}wait`, 'old').rpush(`${queue}old:logs`, 'line').exec();
+        }
+        await redis.expire('bull:sms:events', 5_000);
+        const [at, prefix, { signal }] = [await mark(), 'redis/', new AbortController()];
+        await redis.flushall();
+        const { parts } = await partsWithHistory(db, prefix, signal);
+        const past = () => new PastKeys(db, { prefix, parts, at, signal });
+        let passes = 0;
+        // The other client runs after each key of the pass that writes the collections.
+        async function* batches(): AsyncGenerator<SavedKey[], undefined> {
+          const isLast = ++passes === 2;
+          for await (const batch of past().batches())
+            for (const key of batch) {
+              yield [key];
+              if (isLast && (isTaken || (await redis.exists('bull:mail:delayed')) === 1))
+                await redis
+                  .multi()
+                  .del('bull:mail:delayed')
+                  .lrem('bull:mail:wait', 0, 'new')
+                  .rpush('bull:mail:wait', 'new')
+                  .exec();
+            }
+        }
+        const open = async () => ({ expired: 0, batches });
+        const merge = {
+          client: db,
+          signal,
+          open,
+          isInPlace: true,
+          progress: noProgress,
+          warn: assert.fail,
+          advise: async () => '',
+        };
+        const merging = runMerge(merge, await planMerge(merge, past()));
+        if (isTaken) await assert.rejects(merging, /wrote "redis\/0\/bull:mail:wait" meanwhile/);
+        else assert.equal(await merging, 8);
+        assert.deepEqual(await redis.lrange('bull:mail:wait', 0, -1), isTaken ? ['new'] : ['old', 'new']);
+        assert.equal(await redis.exists('bull:mail:events'), isTaken ? 0 : 1);
+        assert.equal((await redis.keys('bull:sms:*')).length, 4);
+        assert.deepEqual(await redis.keys('*partial*'), []);
+        assert.equal(await redis.ttl('bull:sms:wait'), -1);
+        assert.ok((await redis.ttl('bull:sms:events')) > 4_000);
+      },
+    );
+
+  await t.test('--to undoes only the database of its flush, and a larger flush is pointed out', async () => {
+    await redis.flushall();
+    await redis.multi().select(1).set('deleted', 1).select(0).exec();
+    await redis.mset(Array.from({ length: 40 }, (_, at) => at));
+    const before = String(await mark());
+    await redis.flushdb();
+    await redis.multi().select(1).del('deleted').select(0).exec();
+    await ok('undo', '--flush', '--to', before);
+    assert.deepEqual([await redis.dbsize(), await contentsIn(1)], [20, {}]);
+    const unrecorded = ['undo', '--flush', '--to', String(Number(before) - 1)];
+    assert.match((await run(...unrecorded)).stderr, /recorded flush.*--db.*--prefix redis\//);
+    await ok(...unrecorded, '--prefix', 'redis/');
+    assert.deepEqual(Object.keys(await contentsIn(1)), ['deleted']);
+    await redis.select(2);
+    await redis.mset(Array.from({ length: 20_000 }, (_, at) => at));
+    const large = await mark();
+    await redis.flushdb();
+    for (let count = 0; count < 5; count++) await redis.set('a', 1).then(() => redis.flushdb());
+    await redis.select(0);
+    assert.match(
+      (await run('undo', '--flush', '--db', '2')).stderr,
+      new RegExp(`warning: an earlier flush was larger: .* use --to ${large}\n`),
+    );
+  });
+
+  await t.test('an undo that loses the history reports the cause and how far it has come', async (t) => {
+    await redis.flushall();
+    await redis.mset(Array.from({ length: 1_200 }, (_, at) => at));
+    await redis.flushdb();
+    await assert.rejects(undoWhileCompacting(t), {
+      outcome: 'unknown',
+      message: /compacted.*at least 500 of 600 keys were restored.*with --backup$/,
+    });
+  });
+
   await t.test('a hash whose fields have all expired does not replace a newer key', async () => {
     await redis.hset('fields', 'a', 'old');
     await redis.call('HPEXPIRE', 'fields', 1_000, 'FIELDS', 1, 'a');
@@ -163,6 +266,29 @@ test('after a flush', async (t) => {
       assert.equal(await redis.get('sess:29999'), '29999');
     },
   );
+
+  await t.test("the backup continues an undo, and only this cluster's backup serves", async (t) => {
+    const location = join(cluster.folder, 'backup');
+    await redis.flushall();
+    await redis.mset(Array.from({ length: 1_200 }, (_, at) => at));
+    await redis.flushdb();
+    await restorable(location, await mark());
+    const { restored, same } = JSON.parse(await undoWhileCompacting(t)) as Record<string, number>;
+    assert.deepEqual([restored, same], [600, 0]);
+    assert.match((await run('restore', '--db', '0', '--existing', 'replace')).stderr, /require --to/);
+    const { stderr } = await run('undo', '--flush', '--backup', '--db', '0', '--to', '99999999');
+    const [, advice = ''] =
+      /does not cover.*otherwise use (--db 0 --to \d+)/.exec(stderr) ?? assert.fail(stderr);
+    assert.doesNotMatch(
+      (await run('undo', '--flush', '--backup', ...advice.split(' '))).stderr,
+      /cover|--to/,
+    );
+    const other = await redisCluster(t);
+    assert.match(
+      (await other.run('undo', '--flush', '--backup', location, ...advice.split(' '))).stderr,
+      /no continuous backup of this cluster/,
+    );
+  });
 
   await t.test('the subcommands of backup write no file, and ./list is still one', async () => {
     const here = (...args: string[]) =>

@@ -107,7 +107,11 @@ test("a script that enables a bundle's own unit gets the same installation", { s
   await site.eventually('kvraft put greeting hello');
   await site.eventually('ssh 10.0.0.10 kvraft backup --list /var/lib/kvraft-backups', /\d{4}-\d\d-\d\d/);
   await site.eventually('kvraft status', /ssh:\/\/10\.0\.0\.10\/var\/lib\/kvraft-backups\//);
-  await site.eventually('kvraft restore --prefix greeting --into restored; kvraft get restored', /^hello$/);
+  const [version] = /\d+/.exec(await site.run('kvraft put greeting hello')) ?? [];
+  await site.eventually(
+    `kvraft restore --to ${version} --prefix greeting --into restored; kvraft get restored`,
+    /^hello$/,
+  );
   await machine.run('systemctl stop kvraft');
   assert.match(await site.run('kvraft backup verify --timeout 1s'), /^ssh:.* is valid/);
   await machine.run('systemctl enable --now /etc/kvraft/kvraft.service');
