@@ -21,6 +21,8 @@ export interface KnownAddressesOptions {
   readonly serverId: number;
   /** The endpoints in the current configuration, which must include this server. */
   readonly configured: ReadonlyMap<number, ServerEndpoints>;
+  /** See `ConfiguredAddresses`. */
+  readonly recorded?: ConfiguredAddresses['recorded'];
   readonly logger: FailureLog;
 }
 
@@ -60,7 +62,8 @@ export class KnownAddresses {
 
   /** The addresses with which the replica starts. */
   get addresses(): ConfiguredAddresses {
-    return { own: this.own, servers: this.#options.configured, changed: this.changed };
+    const { configured: servers, recorded } = this.#options;
+    return { own: this.own, servers, recorded, changed: this.changed };
   }
 
   /** Saves the addresses if they have changed. Call this after every change of the address book. */

@@ -74,14 +74,26 @@ export async function openServer(
   }
 }
 
+const endpointsIn = ({ servers }: OpenSetup['config']) =>
+  new Map(servers.map((server) => [server.id, endpointsOf(server)]));
+
 /** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
-function knownAddresses(
-  { config, serverId, logger }: OpenSetup,
+export function knownAddresses(
+  { config, record, serverId, logger }: Pick<OpenSetup, 'config' | 'record' | 'serverId' | 'logger'>,
   dataDirectory: string,
 ): KnownAddresses | null {
   if (config.engine !== 'raft') return null;
-  const configured = new Map(config.servers.map((server) => [server.id, endpointsOf(server)]));
-  return new KnownAddresses({ vfs: nodeVfs, directory: dataDirectory, serverId, configured, logger });
+  // The recorded members would hide an edit of the file that the cluster has not accepted yet.
+  const configured = endpointsIn(record?.afterDataLoss ?? config);
+  const recorded = endpointsIn(config);
+  return new KnownAddresses({
+    vfs: nodeVfs,
+    directory: dataDirectory,
+    serverId,
+    configured,
+    recorded,
+    logger,
+  });
 }
 
 const identitySetup = ({ config, serverId }: ServerSetup): IdentitySetup => ({

@@ -117,3 +117,11 @@ test('the entry of a removed server is deleted, and that of an expected server i
   assert.deepEqual([...new AddressBook(storage).entries.keys()], [0, 2]);
   assert.deepEqual(hosts(addressBook.addresses.get(1)), []);
 });
+
+test('recorded members are peers only until the state has addresses', () => {
+  const recorded = new Map([...configured().servers, [2, at('removed')]]);
+  const addressBook = new AddressBook(new MemoryStorage(), { ...configured(), recorded });
+  assert.deepEqual(hosts(addressBook.addresses.get(2)), ['removed']);
+  addressBook.apply({ record: 'servers', entries: { 0: { at: at('a') }, 1: { at: at('b') } } });
+  assert.deepEqual([...addressBook.addresses.keys()], [0, 1]);
+});

@@ -9,11 +9,15 @@ const PREFIX = `${namespaces.replica}member/`;
 /** The exclusive end of the `PREFIX` range: `0` is the character after the slash. */
 const END = `${namespaces.replica}member0`;
 
+const NO_SERVERS: ReadonlyMap<number, ServerEndpoints> = new Map();
+
 /** The addresses in this server's configuration. */
 export interface ConfiguredAddresses {
   readonly own: ServerEndpoints;
   /** The endpoints of all configured servers, by id. */
   readonly servers: ReadonlyMap<number, ServerEndpoints>;
+  /** The last known members. They replace `servers` until the state has addresses, as after a rebuild. */
+  readonly recorded?: ReadonlyMap<number, ServerEndpoints> | undefined;
   /**
    * The servers whose address was edited since this server last read the configuration. The state may not
    * have the edits yet.
@@ -28,7 +32,7 @@ export interface ConfiguredAddresses {
  */
 export class AddressBook {
   readonly #storage: StateStorage;
-  readonly #configured: ReadonlyMap<number, ServerEndpoints>;
+  readonly #given: ConfiguredAddresses | undefined;
   readonly #changed: Set<number>;
   /** This server's endpoints. Undefined for servers without managed addresses, such as those of `kvraft/raft`. */
   #own: ServerEndpoints | undefined;
@@ -46,9 +50,14 @@ export class AddressBook {
   constructor(storage: StateStorage, configured?: ConfiguredAddresses) {
     this.#storage = storage;
     this.#own = configured?.own;
-    this.#configured = configured?.servers ?? new Map();
+    this.#given = configured;
     this.#changed = new Set(configured?.changed);
     this.#read();
+  }
+
+  get #configured(): ReadonlyMap<number, ServerEndpoints> {
+    const { servers = NO_SERVERS, recorded = servers } = this.#given ?? {};
+    return this.isReplicated ? servers : recorded;
   }
 
   /** Whether the replicated state holds the addresses. */
