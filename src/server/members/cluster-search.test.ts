@@ -12,13 +12,19 @@ const statusOf = (id: number, more: Partial<ServerStatus>) =>
   ({ id, clusterId: 'c', closed: 'no users', uptimeMs: 60_000, voters: [0, 1], ...more }) as ServerStatus;
 
 /** Decides on server 0. Server 1 has a newer record, and gives no answer to the request `unanswered`. */
-async function decide(t: TestContext, own: Partial<ServerStatus>, unanswered: string) {
+async function decide(
+  t: TestContext,
+  own: Partial<ServerStatus>,
+  unanswered: string,
+  other: Partial<ServerStatus> = {},
+) {
   const { address } = await startServer(t, {
     serverId: 1,
     clock: new ManualClock(),
     onAdmin(request, respond) {
       const { ask } = request as { ask: string };
-      const answer = ask === 'status' ? statusOf(1, { isFirstStart: false }) : recordOf('current', 2);
+      const answer =
+        ask === 'status' ? statusOf(1, { isFirstStart: false, ...other }) : recordOf('current', 2);
       respond(ask === unanswered ? null : answer);
     },
   });
@@ -35,4 +41,11 @@ test('a lost cluster is founded again only with the records of all its servers',
 test('a cluster is not taken for new while a connected server has not responded', async (t) => {
   assert.equal(await decide(t, { isFirstStart: true, connectedServers: [1] }, 'status'), 'undecided');
   assert.equal(await decide(t, { isFirstStart: true, connectedServers: [] }, 'status'), 'new');
+});
+
+test('the status of a server counts even if its record is missing', async (t) => {
+  const own = { isFirstStart: true, connectedServers: [] };
+  assert.equal(await decide(t, own, 'administrators'), 'undecided');
+  assert.equal(await decide(t, own, 'administrators', { isFirstStart: true, closed: '' }), 'undecided');
+  assert.equal(await decide(t, own, 'administrators', { isFirstStart: true }), 'new');
 });

@@ -26,9 +26,11 @@ export async function foundingOf(
   const statuses = [own, ...answers.map(({ status }) => status)];
   if (statuses.some(isInUse) || (own.uptimeMs ?? 0) < DISCOVERY_MS) return 'undecided';
   const isNew = statuses.every(({ isFirstStart }) => isFirstStart !== false);
+  const responding = isNew ? answers : answers.filter(({ recorded }) => recorded !== null);
   // The server that is slow to respond can have the only record, or the newest.
   const needed = [...(own.connectedServers ?? []), ...(isNew ? [] : own.voters)];
-  if (!needed.every((id) => statuses.some((status) => status.id === id))) return 'undecided';
+  if (!needed.every((id) => id === own.id || responding.some(({ status }) => status.id === id)))
+    return 'undecided';
   if (isNew) return 'new';
   // A server that was down when a token was revoked still has it in its record.
   const [newest] = [record.administrators, ...answers.map(({ recorded }) => recorded)]
@@ -37,17 +39,15 @@ export async function foundingOf(
   return { administrators: newest?.administrators ?? null };
 }
 
-/** Empty unless the server answers both requests. */
+/** Empty if the server gives no status. `recorded` is null if only the other request fails. */
 async function recordAt(
   address: Address,
-): Promise<{ status: ServerStatus; recorded: RecordedAdministrators }[]> {
+): Promise<{ status: ServerStatus; recorded: RecordedAdministrators | null }[]> {
   const [[status], recorded] = await Promise.all([
     statusesOf<ServerStatus>([address]),
     askAt(address)({ ask: 'administrators' }).catch(() => null),
   ]);
-  return status === undefined || recorded === null
-    ? []
-    : [{ status, recorded: recorded as RecordedAdministrators }];
+  return status === undefined ? [] : [{ status, recorded: recorded as RecordedAdministrators | null }];
 }
 
 export interface Seeker {
