@@ -62,7 +62,8 @@ export function registerRecover(program: Command): void {
         options.config,
         command.getOptionValueSource('config') === 'default',
       );
-      const config = withCurrentMembers(configOf(given, file, environment));
+      const configured = configOf(given, file, environment);
+      const config = withCurrentMembers(configured);
       await runChange(options, async (change) => {
         const recovery: Recovery = {
           config,
@@ -71,7 +72,7 @@ export function registerRecover(program: Command): void {
           confirm: async () => (options.yes ? undefined : confirm('recover', 'recovery')),
           onFatal: (error) => process.exit(reportError(error, options.json === true)),
         };
-        const local = (): number => given ?? ownId('server', config.servers, environment);
+        const local = (): number => given ?? ownId('server', configured.servers, environment);
         if (options.skipEntry) await skipFatalRequests(recovery, given, local);
         else await withTarget(recovery, local(), (target) => recover(recovery, target, options));
       });

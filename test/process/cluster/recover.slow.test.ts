@@ -1,11 +1,14 @@
 /** `kvraft recover` in unusual situations. docs/recovery-doc.slow.test.ts runs the usual procedures. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'kvraft/client';
 import { supports } from '#dist/common/releases.js';
+import { readConfig } from '#dist/server/config/config.js';
+import { ClusterRecord } from '#dist/server/members/cluster-record.js';
 import { askAt } from '#dist/server/peers/admin-client.js';
 import { commandIn, kvraftIn, type CommandResult } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -253,3 +256,17 @@ for (const { release, commit } of earlierReleases) {
     },
   );
 }
+
+test('the only server in the configuration is the default, although it has recorded other members', async (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), 'kvraft-test-'));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  const [ClientPort, LogPort, logPort = 0] = await freePorts(3);
+  const file = join(cwd, 'config.json');
+  const servers = [{ Id: 0, Hostname: '127.0.0.1', ClientPort, LogPort }];
+  writeFileSync(file, JSON.stringify({ path: cwd, servers }));
+  mkdirSync(join(cwd, 'server-0'));
+  new ClusterRecord(readConfig(file), 0).update([
+    { id: 1, at: { host: '127.0.0.1', logPort, clients: ['kvraft:8000'] } },
+  ]);
+  await expect(kvraftIn({ cwd }, 'recover', '--dry-run'), 2, /server 0 does not respond/);
+});
