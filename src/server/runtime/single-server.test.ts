@@ -75,6 +75,23 @@ test('a refused start leaves no files', async () => {
   assert.equal(existsSync('~'), false);
 });
 
+test('a failed start removes the files that it has created, unless it has also created data', async () => {
+  const createData = (volume: string): void => {
+    mkdirSync(join(volume, 'server-0'));
+    writeFileSync(join(volume, 'server-0/identity.json'), '{}');
+  };
+  for (const data of ['none', 'earlier', 'new']) {
+    const volume = newVolume();
+    if (data === 'earlier') createData(volume);
+    const fail = async (): Promise<never> => {
+      if (data === 'new') createData(volume);
+      throw new Error('failed');
+    };
+    await assert.rejects(new SingleServer({ volume, ports }).start(fail, assert.fail), /failed/);
+    assert.equal(existsSync(join(volume, 'single-server')), data === 'new', data);
+  }
+});
+
 test('the default ports of etcd and Redis are left free unless they are requested', async () => {
   const config = await start(localSettings({ dataDir: newVolume() }));
   const chosen = config.servers.flatMap(({ listeners }) => listeners.map(({ port }) => port));

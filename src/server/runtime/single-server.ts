@@ -9,6 +9,8 @@ import { orNull } from '../../base/or-null.ts';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { messageOf, misconfigured } from '../../common/errors.ts';
+import { Identity } from '../../replication/replica/members/identity.ts';
+import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import { parseConfig, serverDirectory, type ClusterConfig, type ConfigContext } from '../config/config.ts';
 import { Variables, type Environment } from '../config/fields.ts';
 import { configFileText, newSecret, saveConfig, SECRET_FILE } from '../config/generated-config.ts';
@@ -47,14 +49,12 @@ export class SingleServer {
   readonly #given: SingleSettings;
   readonly #file: string;
   readonly #secretFile: string;
-  readonly #isNew: boolean;
   #ports: Ports;
 
   constructor(given: SingleSettings) {
     this.#given = given;
     this.#file = singleFileOf(given.volume);
     this.#secretFile = join(dirname(this.#file), SECRET_FILE);
-    this.#isNew = !existsSync(this.#file);
     this.#ports = given.ports;
   }
 
@@ -75,6 +75,22 @@ export class SingleServer {
     start: (config: ClusterConfig) => Promise<Server>,
     stop: (server: Server) => Promise<void>,
   ): Promise<Server> {
+    const directory = dirname(this.#file);
+    const hasData = (): boolean => Identity.exists(nodeVfs, serverDirectory(this.config, ALONE));
+    const [hadFiles, hadData] = [existsSync(directory), hasData()];
+    try {
+      return await this.#start(start, stop);
+    } catch (error) {
+      // New data keeps the files, by which its volume is recognized.
+      if (!hadFiles && (hadData || !hasData())) orNull(() => rmSync(directory, { recursive: true }));
+      throw error;
+    }
+  }
+
+  async #start<Server extends Started>(
+    start: (config: ClusterConfig) => Promise<Server>,
+    stop: (server: Server) => Promise<void>,
+  ): Promise<Server> {
     const startOn = (ports: Ports): Promise<Server> => {
       this.#ports = ports;
       this.#create();
@@ -85,7 +101,6 @@ export class SingleServer {
     const voters = this.#given.staysAlone === true ? (await server.status()).voters : [];
     if (voters.some((id) => id !== ALONE)) {
       await stop(server);
-      if (this.#isNew) rmSync(dirname(this.#file), { recursive: true, force: true });
       throw misconfigured(
         `${serverDirectory(this.config, ALONE)} belongs to a cluster with the servers ${voters.toSorted((a, b) => a - b).join(', ')}: ` +
           'start them with their configuration, or use another data directory',
