@@ -80,10 +80,12 @@ test('a server still joins dev without a secret', async () => {
   ];
   const [client, log] = await freePorts(2);
   await using server = await start(root, cwd, 'dev', /running at (localhost:\d+)/);
-  await run(
+  const advice = await run(
     other,
     `member add 1 localhost --client-port ${client} --log-port ${log} --servers ${server.captured}`,
   );
+  assert.match(advice, /--join/);
+  assert.doesNotMatch(advice, /secret/);
   await using joined = new Servers();
   await joined.start(root, other, `server 1 --join ${server.captured}`);
   await run(other, `put key value --servers localhost:${client}`);

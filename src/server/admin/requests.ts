@@ -469,7 +469,7 @@ async function changeMembers(host: AdminHost, change: MemberChange, isTrial: boo
     voters,
     running,
     refusals: new Map(servers.flatMap((row) => (row.up ? [[row.id, row.refusal]] : []))),
-    hasSecret: own?.secret != null,
+    hasSecret: own?.secret?.isRequired === true,
     hasTls: own?.tls != null,
     isSecure: isOfSecureCluster(host.status()),
   });

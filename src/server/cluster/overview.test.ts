@@ -110,3 +110,21 @@ test('the leader lags only if it is late in applying its own entries', async () 
     [0, 13, 60],
   );
 });
+
+test('an expected server is told to copy the cluster secret only if that is required', async () => {
+  const to = { host: 'new', logPort: 9_000, clients: ['kvraft:8000'] };
+  for (const isRequired of [true, false]) {
+    const { expected } = await readOverview({
+      clock: { wallMs: () => 0 },
+      engine: 'raft',
+      monitors: [],
+      directory: {
+        servers: [{ id: 2 }],
+        addressOf: () => ({ ...to, port: 1, secret: { isRequired, current: () => [] } }),
+      },
+      status: () => status(2, { places: [{ id: 3, at: null, to }] }),
+      ask: async () => null,
+    });
+    assert.equal(JSON.stringify(expected).includes('copy the cluster secret'), isRequired);
+  }
+});

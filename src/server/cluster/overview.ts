@@ -104,7 +104,7 @@ function expectedOf(
   keys: Partial<ClusterKeys> | null | undefined,
 ): ExpectedServer[] {
   const needs = {
-    hasSecret: keys?.secret != null,
+    hasSecret: keys?.secret?.isRequired === true,
     hasTls: keys?.tls != null,
     isSecure: servers.some((row) => row.up && isOfSecureCluster(row)),
   };
