@@ -1,4 +1,4 @@
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import { hostOptions } from '../common/host-options.ts';
 import type { Tls } from '../common/tls/tls.ts';
 import { AddressRotation } from './address-rotation.ts';
@@ -11,8 +11,12 @@ const socketOptions = {
   keepAliveInitialDelay: 60_000,
 };
 
-/** Connects over TCP, or TLS if `tls` is given. `lookup` resolves host names. */
-export function tcpDial(tls: Tls | null, lookup = hostOptions.lookup): Dial {
+/** Connects over TCP, or TLS if `tls` is given. `lookup` resolves host names, and `onSocket` observes each new socket. */
+export function tcpDial(
+  tls: Tls | null,
+  lookup = hostOptions.lookup,
+  onSocket?: (socket: Socket) => void,
+): Dial {
   const rotation = new AddressRotation(lookup);
   return ({ host, port }, handler) => {
     const options = { host, port, ...socketOptions, ...hostOptions, lookup: rotation.lookup };
@@ -23,6 +27,7 @@ export function tcpDial(tls: Tls | null, lookup = hostOptions.lookup): Dial {
     socket.on('data', (chunk) => handler.received(chunk));
     socket.on('error', (error) => (failure = error));
     socket.on('close', () => handler.closed(failure, rotation.hasOthers(host)));
+    onSocket?.(socket);
     return {
       write: (bytes) => {
         socket.write(bytes);

@@ -58,7 +58,12 @@ export function locate(
     throw refused("this command uses the administrator's credentials instead of --config: omit it");
   const shown = relative('.', root).startsWith('..') ? resolve(root) : relative('.', root) || '.';
   const located = hasOwnLogin ? options : { ...options, context: resolve(clientDirectory(root, 'admin')) };
-  return { root: shown, options: located, connect: () => adminClientOf(located), ...change };
+  return {
+    root: shown,
+    options: located,
+    connect: (patience) => adminClientOf(located, patience),
+    ...change,
+  };
 }
 
 /** Whether `member add` and `member remove` keep a cluster's directory up to date. With other options they work as without one. */

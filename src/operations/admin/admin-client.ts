@@ -95,7 +95,7 @@ export class AdminClient {
 
   /** A client with the members and the status of this moment. It does not ask the members that were silent. */
   async again(): Promise<AdminClient> {
-    const patience = this.patience.renew();
+    const patience = this.patience.nextBatch();
     if (this.#discovery === null)
       return new AdminClient({ ...this.members, ...this.#files }, this.#keys, null, patience);
     const { ports, described } = this.#discovery;
@@ -199,7 +199,7 @@ export class AdminClient {
     const servers = this.#servers(rows);
     const isUser = this.#discovery !== null;
     const atPeerPorts = isUser
-      ? await markRefusals(await statusesAt(servers, this.patience.renew()), servers)
+      ? await markRefusals(await statusesAt(servers, this.patience.nextBatch()), servers)
       : rows;
     const absent = atPeerPorts.filter((row) => !row.up);
     if (absent.length < atPeerPorts.length) return { rows, servers, monitors: this.#monitors };
@@ -218,7 +218,7 @@ export class AdminClient {
 }
 
 const describe = (address: ServerAddress, ports: ClientPorts, patience: Patience): Promise<Described> =>
-  patience.wait(address, (signal) => ports.describe(address, signal));
+  patience.wait(address, (impatience) => ports.describe(address, impatience));
 
 const refusalAt = ({ address }: PeerPort<unknown>, reason: string): Promise<string | null> =>
   refusalIn(reason, attemptAt([address], address.tls));
@@ -279,7 +279,7 @@ async function absenceWithoutCertificate(
   const [isSecured, clientError, peerError] = await Promise.all([
     clientPort !== undefined && completesTls(clientPort),
     clientPort && connectionError(clientPort),
-    patience.wait(address, (signal) => connectionError(address, signal)),
+    patience.wait(address, (impatience) => connectionError(address, impatience)),
   ]);
   if (isSecured) return absent(NOT_SERVING);
   if (peerError !== null)

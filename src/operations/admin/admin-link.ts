@@ -9,6 +9,7 @@ import type { Credentials } from '../../client/credentials.ts';
 import { Link } from '../../client/link.ts';
 import { tcpDial } from '../../client/tcp-dial.ts';
 import { timings } from '../../client/timings.ts';
+import type { Impatience } from '../../replication/net/tcp-sockets.ts';
 import type { ServerDescription } from '../../server/status/description.ts';
 import type { RequestOf, ResponseOf, RpcRequestName } from '../../server/admin/admin.ts';
 
@@ -28,6 +29,12 @@ type Request =
 /** The fields of a request. The server has defaults for some. */
 export type Fields<Name extends RpcRequestName> = Partial<RequestOf<Name>> & object;
 
+interface Limits {
+  /** Without a timeout, a request waits for as long as the server answers pings. */
+  readonly timeoutMs?: number | undefined;
+  readonly impatience?: Impatience | undefined;
+}
+
 /** One connection to a client port. */
 export class AdminLink {
   readonly #link: Link;
@@ -37,10 +44,13 @@ export class AdminLink {
   /** Resolves with an error if the connection closes first. */
   readonly #welcome: Promise<RpcWelcome | KvraftError>;
   #error: KvraftError | null = null;
-  #hasReceived = false;
 
-  /** Without a timeout, a request waits for as long as the server answers pings. */
-  constructor(address: ServerAddress, tls: Tls | null, credentials: Credentials | null, timeoutMs?: number) {
+  constructor(
+    address: ServerAddress,
+    tls: Tls | null,
+    credentials: Credentials | null,
+    { timeoutMs, impatience }: Limits = {},
+  ) {
     let opened: (result: RpcWelcome | KvraftError) => void;
     this.#welcome = new Promise((resolve) => (opened = resolve));
     this.#name = `server ${addressText(address)}`;
@@ -48,15 +58,9 @@ export class AdminLink {
     this.#ticker = setInterval(() => this.#link.tick(), TICK_MS);
     this.#link = new Link({
       server: { address, id: null, isGiven: true, failures: 0, retryAtMs: 0, lastError: null },
-      dial: (to, handler) =>
-        tcpDial(outgoingTls(tls))(to, {
-          opened: () => handler.opened(),
-          received: (chunk) => {
-            this.#hasReceived = true;
-            handler.received(chunk);
-          },
-          closed: (error, hasOthers) => handler.closed(error, hasOthers),
-        }),
+      dial: tcpDial(outgoingTls(tls), undefined, (socket) =>
+        impatience?.(socket, (reason) => this.#link.close(reason)),
+      ),
       clock: nodeClock,
       clusterId: '',
       credentials: credentials && ((done) => done(credentials)),
@@ -71,14 +75,6 @@ export class AdminLink {
         serversChanged: () => undefined,
       },
     });
-  }
-
-  /** Closes the link with the reason of the signal, unless the server has sent something by then. */
-  giveUpOn(impatience: AbortSignal | undefined): this {
-    impatience?.addEventListener('abort', () => {
-      if (!this.#hasReceived) this.#link.close(impatience.reason as KvraftError);
-    });
-    return this;
   }
 
   /** The timeout includes connecting. */

@@ -3,6 +3,7 @@ import type { Tls } from '../../common/tls/tls.ts';
 import type { ServerAddress } from '../../client/address.ts';
 import type { Credentials } from '../../client/credentials.ts';
 import { tryLogin } from '../../common/input/credentials.ts';
+import type { Impatience } from '../../replication/net/tcp-sockets.ts';
 import type { ResponseOf, RpcRequestName } from '../../server/admin/admin.ts';
 import { AdminLink, type Described, type Fields } from './admin-link.ts';
 import { attemptAt, explainRefusal, isOfClosedServer } from './refusals.ts';
@@ -44,9 +45,9 @@ export class ClientPorts {
   }
 
   /** Requests a server's status and member list. Rejects with the cause of the failure. */
-  describe(address: ServerAddress, impatience?: AbortSignal): Promise<Described> {
+  describe(address: ServerAddress, impatience?: Impatience): Promise<Described> {
     return tryLogin(this.#setup.credentials, async (login) => {
-      using link = new AdminLink(address, this.tls, login).giveUpOn(impatience);
+      using link = new AdminLink(address, this.tls, login, { impatience });
       const described = await link.describe(DESCRIBE_MS_MAX);
       if (described.status.leaderId !== null) this.#setup.onMembers?.(described.clientAddresses);
       return described;
@@ -83,7 +84,7 @@ export class ClientPorts {
     name: Name,
     request: Fields<Name>,
     address?: ServerAddress,
-    impatience?: AbortSignal,
+    impatience?: Impatience,
   ): Promise<ResponseOf<Name>> {
     const [response, link] = await (address
       ? this.#openAt(address, name, request, impatience)
@@ -96,10 +97,10 @@ export class ClientPorts {
     address: ServerAddress,
     name: Name,
     request: Fields<Name>,
-    impatience?: AbortSignal,
+    impatience?: Impatience,
   ): Promise<Opened<Name>> {
     return tryLogin(this.#setup.credentials, async (login): Promise<Opened<Name>> => {
-      const link = new AdminLink(address, this.tls, login, this.#setup.timeoutMs).giveUpOn(impatience);
+      const link = new AdminLink(address, this.tls, login, { timeoutMs: this.#setup.timeoutMs, impatience });
       try {
         return [await link.request(name, request), link];
       } catch (error) {

@@ -31,7 +31,7 @@ export class PeerPort<Status = ServerStatus> {
     const { id, address } = this;
     if (patience === undefined) return statusRow(id, askAt(address));
     return statusRow(id, (message) =>
-      patience.wait(address, (signal) => askAt(address, undefined, signal)(message)),
+      patience.wait(address, (impatience) => askAt(address, undefined, impatience)(message)),
     );
   }
 

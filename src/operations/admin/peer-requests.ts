@@ -74,11 +74,8 @@ export const peerRequests: {
       isSecure: up.some(isOfSecureCluster),
     });
     for (const cost of plan.costs) onLine(cost);
-    // Each attempt at a server that has timed out would take as long again.
-    const asked = addresses.filter(
-      ({ id }) => !rows.some((row) => row.id === id && !row.up && row.reason !== undefined),
-    );
-    return isTrial ? [] : [plan.done(await askServers(plan.change, asked.length > 0 ? asked : addresses))];
+    const silent = rows.flatMap((row) => (!row.up && row.reason !== undefined ? row.id : []));
+    return isTrial ? [] : [plan.done(await askServers(plan.change, addresses, silent))];
   },
 
   'cluster-finish-upgrade': ({ servers, monitors }, { ofMonitors }) =>

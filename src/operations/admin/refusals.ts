@@ -9,6 +9,7 @@ import { addressText, type ServerAddress } from '../../client/address.ts';
 import { encodeHello, RPC_PREAMBLE, RPC_VERSION } from '../../api/rpc/rpc-handshake.ts';
 import { namesTlsFault } from '../../common/tls/tls-faults.ts';
 import { outgoingTls, type TlsMode } from '../../common/tls/tls-mode.ts';
+import type { Impatience } from '../../replication/net/tcp-sockets.ts';
 
 /** How a command is given its TLS files. */
 export const CLIENT_TLS = 'use --ca, --cert and --key, or the tls setting of the configuration';
@@ -75,13 +76,13 @@ export const completesTls = async (address: ServerAddress): Promise<boolean> =>
 /** Why a port accepts no TCP connection, or null if it does. Nothing is sent. */
 export function connectionError(
   { host, port }: ServerAddress,
-  impatience?: AbortSignal,
+  impatience?: Impatience,
 ): Promise<Error | null> {
   const socket = connect({ host, port, ...hostOptions });
   const timeout = new Error(`connecting to ${addressText({ host, port })} timed out`);
   return probe<Error | null>(socket, timeout, (resolve) => {
     socket.once('connect', () => resolve(null)).once('error', resolve);
-    impatience?.addEventListener('abort', () => resolve(timeout));
+    impatience?.(socket, () => resolve(timeout));
   });
 }
 

@@ -6,8 +6,10 @@ import { hashOfToken } from '../../common/token.ts';
 import { CONFIGURED_ROLE_PREFIX } from '../../server/protocols/redis/acl/stored-users.ts';
 import { SELF_CHECK_EVERY_MS } from '../../server/runtime/self-checks.ts';
 import type { LegacyClient } from '../../server/service/access/legacy-clients.ts';
+import { idsOf, listed } from '../../server/status/facts.ts';
 import { describeLegacy, legacyClientsOf } from '../../server/status/subsystems/legacy.ts';
 import { ADMIN } from '../../state/access/access.ts';
+import { Patience } from '../admin/patience.ts';
 import { OPERATOR } from '../config/layout.ts';
 import { refused } from '../refused.ts';
 import { adoptionIn, readText } from './bundles.ts';
@@ -32,20 +34,29 @@ interface Step {
   readonly run: () => Promise<void>;
 }
 
-async function admittedClients({ connect }: LocatedCluster): Promise<LegacyClient[]> {
-  const running = (await (await connect()).status()).rows.filter((row) => row.up);
+async function admittedClients(
+  { connect }: LocatedCluster,
+  { force }: FinishOptions,
+): Promise<LegacyClient[]> {
+  const { rows } = await (await connect(Patience.unlimited())).status();
+  const running = rows.filter((row) => row.up);
   if (running.every(({ legacy }) => legacy === undefined)) throw refused('this cluster has not been adopted');
+  const absent = rows.filter((row) => !row.up);
+  if (force !== true && absent.length > 0)
+    throw refused(
+      `there is no status from ${listed('server', idsOf(absent))}, so some clients may still lack TLS or a user of their own. Repeat the command when all servers respond, or use --force`,
+    );
   return legacyClientsOf(running).filter(({ isRefused }) => !isRefused);
 }
 
-/** Throws if a legacy client is connected, or keeps connecting. */
-async function checkClients(located: LocatedCluster, { force }: FinishOptions): Promise<void> {
+/** Throws if a legacy client is connected, or keeps connecting, or if a server cannot be asked. */
+export async function checkClients(located: LocatedCluster, options: FinishOptions): Promise<void> {
   const isActive = ({ agoMs }: LegacyClient): boolean => agoMs < WATCH_MS;
-  let clients = await admittedClients(located);
-  if (force !== true && clients.some(isActive)) {
+  let clients = await admittedClients(located, options);
+  if (options.force !== true && clients.some(isActive)) {
     // Such a client may have just been restarted with its new settings.
     await pause(WATCH_MS);
-    clients = await admittedClients(located);
+    clients = await admittedClients(located, options);
     if (clients.some(isActive))
       throw refused(
         `these clients still lack TLS or a user of their own: ${describeLegacy(clients.filter(isActive)).join('; ')}. Move them, or shut them out with --force`,

@@ -27,6 +27,7 @@ import type { RpcRequestName } from '../../server/admin/admin.ts';
 import { poll } from '../../base/retry.ts';
 import type { Fields } from '../admin/admin-link.ts';
 import type { ClientPorts } from '../admin/client-ports.ts';
+import type { Patience } from '../admin/patience.ts';
 import { refused } from '../refused.ts';
 import type { Change } from '../change.ts';
 
@@ -41,7 +42,7 @@ export type KeyPart = 'certificate' | 'ca' | 'secret';
 export interface LocatedCluster extends Change {
   readonly root: string;
   /** Discovers the members again with each call. */
-  readonly connect: () => Promise<AdminClient>;
+  readonly connect: (patience?: Patience) => Promise<AdminClient>;
 }
 
 export class ManagedCluster {
@@ -83,7 +84,8 @@ export class ManagedCluster {
       cluster.#unreachable = messageOf(error);
       return cluster;
     }
-    await Promise.all(cluster.servers.map((server) => cluster.#report(server)));
+    const patience = cluster.discovered?.patience.nextBatch();
+    await Promise.all(cluster.servers.map((server) => cluster.#report(server, patience)));
     cluster.#checkDirectory();
     if (!located.isDryRun) cluster.#writeMembers();
     return cluster;
@@ -157,8 +159,8 @@ export class ManagedCluster {
       .toSorted((a, b) => a.id - b.id);
   }
 
-  async #report(server: NamedServer): Promise<void> {
-    const report = await this.#ask(server, 'server-keys', {}).catch((error: unknown) => {
+  async #report(server: NamedServer, patience?: Patience): Promise<void> {
+    const report = await this.#ask(server, 'server-keys', {}, patience).catch((error: unknown) => {
       if (error instanceof KvraftError && error.code === 'PERMISSION_DENIED') throw error;
       return messageOf(error);
     });
@@ -166,15 +168,17 @@ export class ManagedCluster {
     this.#reports.set(server.id, isOther ? `server ${report.server} runs at its address` : report);
   }
 
-  #ask<Name extends RpcRequestName>(server: NamedServer, name: Name, request: Fields<Name>) {
+  #ask<Name extends RpcRequestName>(
+    server: NamedServer,
+    name: Name,
+    request: Fields<Name>,
+    patience?: Patience,
+  ) {
     const { admin } = this;
-    if (admin === null || this.discovered === null) return Promise.reject(new Error(this.#unreachable));
+    if (admin === null) return Promise.reject(new Error(this.#unreachable));
     const address = rpcAddress(server);
-    // A server that has reported its keys is running, and can be slow while it reloads them.
-    if (this.reportOf(server.id) !== null) return admin.ask(name, request, address);
-    return this.discovered.patience
-      .renew()
-      .wait(address, (signal) => admin.ask(name, request, address, signal));
+    if (patience === undefined) return admin.ask(name, request, address);
+    return patience.wait(address, (impatience) => admin.ask(name, request, address, impatience));
   }
 
   #checkDirectory(): void {

@@ -12,6 +12,7 @@ import type { PlainServer } from '../../server/config/plain-config.ts';
 import { RECORD_FILE } from '../../server/members/cluster-record.ts';
 import { movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import type { KnownAddress } from '../../server/status/member-status.ts';
+import { Patience } from '../admin/patience.ts';
 import { isOfClosedServer } from '../admin/refusals.ts';
 import { changeText, checkMember, checkPorts } from '../admin/membership.ts';
 import { configFileText, newSecret, SECRET_FILE, type Files } from '../config/new-config.ts';
@@ -158,7 +159,7 @@ export async function provision(
 /** Describes a server of the cluster that may still have data. Empty if there is none. */
 async function whatRuns({ connect }: LocatedCluster): Promise<string> {
   try {
-    const { rows } = await (await connect()).status();
+    const { rows } = await (await connect(Patience.unlimited())).status();
     const server = rows.find((row) => row.up && row.awaitsRestore !== true && row.lastApplied > 0);
     return server === undefined ? '' : `server ${server.id} is running with data`;
   } catch (error) {

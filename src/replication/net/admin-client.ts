@@ -7,7 +7,7 @@ import { unpack } from '../../common/msgpack.ts';
 import { timerDelay } from '../../base/node-clock.ts';
 import { netLimits } from './net-limits.ts';
 import { FramedSocket } from './tcp-framed-socket.ts';
-import { addressText, dial, unansweredText, type Address } from './tcp-sockets.ts';
+import { addressText, dial, unansweredText, type Address, type Impatience } from './tcp-sockets.ts';
 
 /** A server responded on its peer port (LogPort), but one side rejected the handshake. */
 export class Unwelcome extends KvraftError {}
@@ -15,8 +15,7 @@ export class Unwelcome extends KvraftError {}
 export interface AdminAddress extends Address {
   /** Covers connecting, sending and receiving. The DNS lookup, which may be slow, has its own timeout. */
   readonly timeoutMs: number;
-  /** Ends the request with its reason, unless the server has sent something. */
-  readonly impatience?: AbortSignal | undefined;
+  readonly impatience?: Impatience | undefined;
 }
 
 /**
@@ -80,10 +79,8 @@ function ask(address: AdminAddress, request: Buffer, version?: SpokenVersion): P
     connection.once('connect', () => {
       introduction = new Introduction(socket, { kind: 'admin' }, address.secret ?? null, version);
     });
-    const { impatience } = address;
-    impatience?.addEventListener('abort', () => {
-      if (socket.receivedBytes > 0) return;
-      reject(impatience.reason as Error);
+    address.impatience?.(connection, (reason) => {
+      reject(reason);
       socket.destroy(null);
     });
     const limitTime = (): void =>

@@ -1,6 +1,6 @@
 /** The sockets between servers. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { messageOf } from '../../common/errors.ts';
+import { messageOf, type KvraftError } from '../../common/errors.ts';
 import { hostOptions } from '../../common/host-options.ts';
 import type { Tls } from '../../common/tls/tls.ts';
 import { outgoingTls } from '../../common/tls/tls-mode.ts';
@@ -23,6 +23,9 @@ export interface Address extends Partial<ClusterKeys> {
   readonly host: string;
   readonly port: number;
 }
+
+/** Watches the new socket of a request, and calls `giveUp` to reject the request early if the server sends nothing. */
+export type Impatience = (socket: Socket, giveUp: (reason: KvraftError) => void) => void;
 
 export const addressText = ({ host, port }: Address): string =>
   host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;

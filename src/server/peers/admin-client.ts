@@ -2,7 +2,7 @@
 import type { MissingServer } from '../../api/http/usage.ts';
 import { invalid, KvraftError, messageOf } from '../../common/errors.ts';
 import { askAdmin } from '../../replication/net/admin-client.ts';
-import { isRefusedByMachine, type Address } from '../../replication/net/tcp-sockets.ts';
+import { isRefusedByMachine, type Address, type Impatience } from '../../replication/net/tcp-sockets.ts';
 import type { ChangeAnswer, MemberChange } from '../../replication/replica/members/changes.ts';
 import { poll } from '../../base/retry.ts';
 import type { Survivor } from '../recovery/survivor.ts';
@@ -20,7 +20,7 @@ const QUORUM_MS_MAX = 15_000;
 export type Ask = (message: object) => Promise<unknown>;
 
 export const askAt =
-  (address: Address, timeoutMs = ASK_MS_MAX, impatience?: AbortSignal): Ask =>
+  (address: Address, timeoutMs = ASK_MS_MAX, impatience?: Impatience): Ask =>
   (message) =>
     askAdmin({ ...address, timeoutMs, impatience }, message);
 
@@ -120,19 +120,20 @@ export async function askToFinish(members: readonly Address[]): Promise<FinishRe
 }
 
 /**
- * Requests a membership change at the LogPorts of these servers. The affected server is asked last, because
- * it is often down.
+ * Requests a membership change at the LogPorts of these servers. The affected server is often down, so it is asked after
+ * the others. The `silent` ones come last, because each attempt can take the whole timeout.
  */
-export const askServers = (
+export function askServers(
   change: MemberChange,
   servers: readonly (Address & { readonly id: number })[],
-): Promise<readonly number[]> =>
-  askLeader(
+  silent: readonly number[] = [],
+): Promise<readonly number[]> {
+  const rank = (id: number): number => (silent.includes(id) ? 2 : Number(id === change.server));
+  return askLeader(
     change,
-    servers
-      .toSorted((a, b) => Number(a.id === change.server) - Number(b.id === change.server))
-      .map((address) => askAt(address)),
+    servers.toSorted((a, b) => rank(a.id) - rank(b.id)).map((address) => askAt(address)),
   );
+}
 
 /**
  * Sends a change to each server in turn until the leader has committed or refused it. Returns the remaining voters after a removal.
