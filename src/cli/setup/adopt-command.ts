@@ -127,9 +127,10 @@ const planText = (root: string, { servers, users, notes }: Adopted): string =>
   ].join('\n');
 
 const stepsText = (root: string, { servers, users: [, app], notes }: Adopted, context: string): string =>
-  `Wrote ${root}. Keep it, and keep ${authorityDirectory(root)} off the servers: its key can issue certificates for any of them.
+  `The cluster's directory is ${root}. Keep it, and keep ${authorityDirectory(root)} off the servers: its key can issue certificates for any of them.
 
-Install the servers one after the other, and the backup on any machine. Each running server restarts once:
+Install the servers one after the other, and the backup on any machine. Each running server restarts once,
+and your commands reach it from then on:
 ${servers.map(({ id, host }) => `  ${installStep(serverDirectory(root, id), host)}`).join('\n')}
   ${installStep(clientDirectory(root, 'backup'), '<host>')}
   kvraft status --wait 1h${context}

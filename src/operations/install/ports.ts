@@ -53,7 +53,8 @@ export async function checkPorts(server: ServerConfig, replaced: readonly number
   }
 }
 
-const OTHER_PORT = 'stop the program that uses it, or configure another port';
+const OTHER_PORT =
+  'stop the program that uses it, or configure another port, as with --http-port of kvraft adopt or kvraft member replace';
 
 function holderText(pid: number): string {
   const name = unitOf(pid) ?? `process ${pid}`;

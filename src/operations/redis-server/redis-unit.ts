@@ -64,7 +64,7 @@ export function findRedisUnit(given: string | undefined): RedisUnit {
   const [unit, ...others] = running.length > 0 ? running : all;
   if (unit === undefined)
     throw refused(
-      'no unit of Redis or Valkey was found: name it after --redis; without systemd, see docs/redis-server.md',
+      'no unit of Redis or Valkey was found: unless kvraft install has already taken over from it, name it after --redis; without systemd, see docs/redis-server.md',
     );
   if (others.length > 0)
     throw refused(

@@ -1,5 +1,6 @@
 /** Compares a running Redis with its configuration, which is all that kvraft gets. CONFIG SET can have changed it since its start. */
-import { realpathSync } from 'node:fs';
+import { realpathSync, statfsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { ReplyError, type Commands, type RedisReply } from '../../api/collections/commands.ts';
 import { decodeUtf8 } from '../../base/byte-strings.ts';
 import { hasCode, messageOf } from '../../common/errors.ts';
@@ -9,11 +10,14 @@ import { askOnce } from '../../migration/redis/redis-socket.ts';
 import { DEFAULT_USER } from '../../api/access-change.ts';
 import type { Step } from '../install/steps.ts';
 import { failure } from '../install/system.ts';
+import { megabytes } from '../install/takeover-plan.ts';
 import { refused } from '../refused.ts';
 import type { ConfiguredUsers } from './configured-users.ts';
 import type { Translation } from './translate.ts';
 
 const TIMEOUT_MS = 10_000;
+const LOAD_SPACE_FACTOR = 2;
+const LOAD_BYTES_MIN = 32 * 1024 * 1024;
 const REWRITE = 'run CONFIG REWRITE in Redis, or correct the file';
 /** Any rule makes Redis save at its stop. This one never applies before. */
 const DISTANT_RULE = '86400 1000000000';
@@ -63,6 +67,10 @@ export async function checkRunningRedis(
     if (actual.has(name) && decodeUtf8(actual.get(name) ?? '') !== value)
       throw refused(`the running Redis has another ${name} than its configuration: ${REWRITE}`);
   if (typeof info === 'string') checkInfo(info);
+  checkSpace(
+    translation,
+    typeof info === 'string' ? parseInfo(info).fields.get('used_memory_dataset') : undefined,
+  );
   if (actual.size < names.length)
     reporter.warn(
       'cannot ask Redis for its settings: kvraft will not have those that CONFIG SET has changed',
@@ -82,6 +90,18 @@ export async function checkRunningRedis(
     if (reply instanceof ReplyError) throw failure(`CONFIG SET save has failed: ${reply.message}`);
   };
   return [{ what: 'make Redis save its keys at its stop', run: enable }];
+}
+
+/** A load that runs out of space has kept the clients out for nothing. Without Redis's figure, that of its snapshot has to do. */
+function checkSpace({ directory, files }: Translation, reported: string | undefined): void {
+  const dataBytes = Number(
+    reported ?? statSync(join(directory, files.snapshot), { throwIfNoEntry: false })?.size ?? 0,
+  );
+  const [needed, { bavail, bsize }] = [LOAD_SPACE_FACTOR * dataBytes + LOAD_BYTES_MIN, statfsSync(directory)];
+  if (bavail * bsize < needed)
+    throw refused(
+      `loading Redis's data needs about ${megabytes(needed)} in ${directory}, which has ${megabytes(bavail * bsize)}: add space there (docs/operations.md#size-the-disk)`,
+    );
 }
 
 function checkInfo(text: string): void {

@@ -20,7 +20,16 @@ import { refused } from '../refused.ts';
 import { planAdoption, type AdoptionPlan, type PlanOptions } from './adoption-plan.ts';
 import { Authorities } from './authorities.ts';
 import { Authority, keyText } from './authority.ts';
-import { bundleIds, entryOf, readText, recordFor, replaceKeys } from './bundles.ts';
+import {
+  adoptionIn,
+  bundleIds,
+  entryOf,
+  newestBundle,
+  readText,
+  recordFor,
+  replaceKeys,
+  serversIn,
+} from './bundles.ts';
 import { issueClient } from './certificates.ts';
 import {
   authorityDirectory,
@@ -148,6 +157,30 @@ async function writeDirectory(
   }
 }
 
+/** The result for a complete directory whose cluster cannot be adopted again, as when a server is installed. */
+function unchanged(
+  root: string,
+  hosts: readonly string[],
+  written: Adopted,
+  { message }: KvraftError,
+  reporter: Reporter,
+): Adopted {
+  const servers = serversIn(newestBundle(root)).map(({ id, hostname: host }) => ({
+    id,
+    host,
+    isNew: adoptionIn(root, id) === null,
+  }));
+  const known = servers.map(({ host }) => host.toLowerCase());
+  if (hosts.some((host) => !known.includes(host)))
+    throw refused(
+      `${root} has ${servers.map(({ id, host }) => `server ${id} at ${host}`).join(', ')}, and cannot be written again (${message}). Once the first server is installed, change a host with kvraft member replace <id> <host>, or add one with kvraft member add`,
+    );
+  reporter.notice(
+    `nothing was changed, because ${root} is complete, and its servers may be installed (${message})`,
+  );
+  return { ...written, servers };
+}
+
 /** `ask` sends a message to the running cluster. */
 export async function adopt(
   hosts: readonly string[],
@@ -164,10 +197,7 @@ export async function adopt(
   const { written } = progress ?? {};
   const trial = await ask({ users }).catch((error: unknown) => {
     if (written === undefined || !(error instanceof KvraftError)) throw error;
-    reporter.notice(
-      `${root} stays as it is, because it is complete, and the servers may be installed (${error.message})`,
-    );
-    return written;
+    return unchanged(root, hosts, written, error, reporter);
   });
   if (!('survey' in trial)) return trial;
   const { survey, secret } = trial;

@@ -55,6 +55,7 @@ export async function checkClients(located: LocatedCluster, options: FinishOptio
   let clients = await admittedClients(located, options);
   if (options.force !== true && clients.some(isActive)) {
     // Such a client may have just been restarted with its new settings.
+    located.reporter.notice(`watching for ${WATCH_MS / 1_000} s whether legacy clients still connect`);
     await pause(WATCH_MS);
     clients = await admittedClients(located, options);
     if (clients.some(isActive))

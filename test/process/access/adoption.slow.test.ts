@@ -179,6 +179,9 @@ test('a Redis keeps its data, users and clients, until the operator shuts the ol
     /already managed/,
   );
 
+  const typo = await adopter.try(adopt.replace(HOSTS[2]!, '127.0.0.9'));
+  assert.match(typo.stderr, /nothing was changed: .*server 2 at 127\.0\.0\.3.*member replace/);
+
   const app = { port, ...adopter.app('kvraft-app') };
   for (const host of HOSTS)
     for (const login of [
@@ -203,7 +206,10 @@ test('a Redis keeps its data, users and clients, until the operator shuts the ol
 
   const lingering = service.client({ password: 'old' });
   await lingering.ping();
-  await adopter.reports('legacy-clients', /127\.0\.0\.1 \(redis\) without TLS and as the user default/);
+  await adopter.reports(
+    'legacy-clients',
+    /127\.0\.0\.1 \(redis\) without TLS and as the user default \(users: app\)/,
+  );
   assert.match(
     (await adopter.try('adopt --finish')).stderr,
     /nothing was changed: these clients still lack.*127\.0\.0\.1/,

@@ -85,6 +85,16 @@ test('--redis goes back to Redis if kvraft does not start', { skip }, async () =
   await untilSucceeds(machine, `[ ! -e ${DROP_IN} ] && ${REDIS} get job | grep -x waiting`);
 });
 
+test('--redis leaves Redis running if its data would not fit', { skip }, async () => {
+  await using site = new Site('10.0.0.1');
+  const machine = await site.boot(HOST);
+  await machine.run('mkdir /var/lib/redis; mount -t tmpfs -o size=40m tmpfs /var/lib/redis');
+  await startDebianRedis(machine, 'secret');
+  await machine.run(`${REDIS} setrange large 9000000 x`);
+  assert.match((await machine.try(SWAP)).stderr, /nothing was changed: .*needs about \d+ MiB.*has 40 MiB/);
+  assert.equal(await programOf(machine), 'Redis');
+});
+
 test('--redis reports a stop at which Redis does not save', { skip }, async () => {
   await using site = new Site('10.0.0.1');
   const machine = await site.boot(HOST);

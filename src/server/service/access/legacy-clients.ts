@@ -25,6 +25,8 @@ export interface LegacyClient {
   readonly address: string;
   readonly protocol: string;
   readonly reason: LegacyReason;
+  /** Absent until a connection has logged in. */
+  readonly user?: string;
   readonly isRefused: boolean;
   /** The time since it last connected or was found connected. */
   readonly agoMs: number;
@@ -97,11 +99,11 @@ export class LegacyClients {
   }
 
   /** Whether the connection can be used at all. It lists one without TLS. */
-  admitsConnection(caller: Caller): boolean {
+  admitsConnection(caller: Caller, user?: string): boolean {
     const { legacyScope } = this.#setup;
     const { isEncrypted, isOwner } = caller.peer;
     if (legacyScope === undefined || isEncrypted === true || isOwner === true) return true;
-    return this.#note(caller, 'plaintext', legacyScope.plaintext && this.#covers(caller));
+    return this.#note(caller, 'plaintext', legacyScope.plaintext && this.#covers(caller), user);
   }
 
   /** Whether the client can be this user. It lists a legacy client that it refuses. */
@@ -156,12 +158,19 @@ export class LegacyClients {
   }
 
   /** Returns `isAdmitted`. */
-  #note({ peer, protocol }: Caller, reason: LegacyReason, isAdmitted: boolean): boolean {
+  #note({ peer, protocol }: Caller, reason: LegacyReason, isAdmitted: boolean, user?: string): boolean {
     const address = withoutMapping(peer.address);
-    const key = `${address} ${protocol} ${reason}`;
+    const key = `${address} ${protocol} ${reason} ${user}`;
     this.#seen.delete(key);
     const atMs = this.#setup.clock.monotonicMs();
-    this.#seen.set(key, { address, protocol, reason, isRefused: !isAdmitted, atMs });
+    this.#seen.set(key, {
+      address,
+      protocol,
+      reason,
+      isRefused: !isAdmitted,
+      atMs,
+      ...(user !== undefined && { user }),
+    });
     if (this.#seen.size > CLIENTS_MAX) this.#seen.delete(this.#seen.keys().next().value as string);
     return isAdmitted;
   }

@@ -211,7 +211,7 @@ export class Principal {
     const { login } = this;
     if (login === null) return;
     const credential = this.#credentialOf(login);
-    this.#host.legacy.admitsConnection(this);
+    this.#host.legacy.admitsConnection(this, login.user);
     if (this.#hasRequested || credential !== 'none') this.#host.legacy.noteUser(this, login.user, credential);
   }
 

@@ -140,7 +140,9 @@ export const problems = {
         ...outsiders.map(({ id }) => ({
           servers: [id],
           summary: `server ${id} is in the configuration, but is not running and is not a member`,
-          nextStep: `${removalOf(id, facts)}, or start it if it is new`,
+          nextStep: facts.running.some(isOfSecureCluster)
+            ? `if it is new, install its bundle, which ${facts.command(`member replace ${id} <host>`)} writes again; otherwise ${removalOf(id, facts)}`
+            : `${removalOf(id, facts)}, or start it if it is new`,
         })),
       ];
     },

@@ -1,4 +1,5 @@
 /** The clients of an adopted cluster that have not moved to TLS and to users of their own. */
+import { DEFAULT_USER } from '../../../api/access-change.ts';
 import { ageText } from '../../../base/age-text.ts';
 import type { LegacyClient, LegacyReason, LegacyStatus } from '../../service/access/legacy-clients.ts';
 import { groupBy, perCluster } from '../facts.ts';
@@ -29,7 +30,10 @@ export const legacyClientsOf = (servers: readonly LegacyFields[]): LegacyClient[
 export const describeLegacy = (clients: readonly LegacyClient[]): string[] =>
   groupBy(clients, ({ address, protocol }) => [`${address} (${protocol})`]).map(([name, rows]) => {
     const reasons = [...new Set(rows.map(({ reason }) => REASONS[reason]))].toSorted().toReversed();
-    return `${name} ${reasons.join(' and ')}, last seen ${ageText(Math.min(...rows.map(({ agoMs }) => agoMs)))} ago`;
+    const users = [
+      ...new Set(rows.flatMap(({ user = DEFAULT_USER }) => (user === DEFAULT_USER ? [] : user))),
+    ];
+    return `${name} ${reasons.join(' and ')}${users.length === 0 ? '' : ` (users: ${users.join(', ')})`}, last seen ${ageText(Math.min(...rows.map(({ agoMs }) => agoMs)))} ago`;
   });
 
 export const problems = {
