@@ -45,7 +45,7 @@ async function complete(site: Site, printed: string, edit = (step: string): stri
   };
   assert.deepEqual(
     servers.map((row) => row.up && [row.voters.length, row.listeners.some(({ name }) => name === 'http')]),
-    Array(3).fill([3, true]),
+    HOSTS.map(() => [3, true]),
   );
   assert.deepEqual(
     problems.filter(({ code }) => /config|settings|tls|member/.test(code)),

@@ -78,7 +78,7 @@ const JOURNEY: Readonly<Record<string, Procedure>> = {
     const { servers } = await cluster.status();
     assert.deepEqual(
       servers.map((row) => row.up && [row.voters.length, row.tls?.mode]),
-      Array(3).fill([3, 'require']),
+      IDS.map(() => [3, 'require']),
     );
     assert.match(
       (await cluster.reports('legacy-clients')).summary,
