@@ -3,6 +3,7 @@ import { redisKeyOf } from '../../api/collections/commands.ts';
 import { databasePrefix } from '../../api/redis/request.ts';
 import type { Conflict } from '../../backup/restore/merge.ts';
 import { textOf } from '../../base/byte-strings.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { databaseCount } from '../../client/databases.ts';
 import type { Client } from '../../client/index.ts';
 import { hasCode } from '../../common/errors.ts';
@@ -37,8 +38,11 @@ export const adviceOf =
     const { database } = redisKeyOf(textOf(key)) ?? {};
     if (database === undefined) return choices;
     const other = await emptyDatabase(client, database, signal);
-    const apart = `to bring the earlier keys back into an empty database, ${intoOther(database, String(other ?? '<number>'))}`;
+    // The other keys belong where the application looks for them.
+    const name = queue === null ? '' : (redisKeyOf(queue.toString())?.name ?? '');
+    const target = `${other ?? '<number>'}${name === '' ? '' : ` --prefix ${shellWord(name)}`}`;
+    const apart = `to bring the earlier keys back into an empty database, ${intoOther(database, target)}`;
     return queue === null
       ? `${choices}; ${apart}`
-      : `${apart}, and requeue the jobs from there (docs/recovery.md); for keys outside the queue, narrow --prefix; if it is no queue, add --allow-mixing`;
+      : `${apart}, and requeue the jobs from there (docs/recovery.md); bring the other keys back in place, each with its own --prefix; if it is no queue, add --allow-mixing`;
   };

@@ -273,7 +273,7 @@ const atPeerPort: PeerRow<AdoptionHost, AdoptRequest, AdoptResponse> = {
       const own = host.addressOf(host.serverId);
       if (host.service.gate.access.isOn && own?.secret?.isRequired !== true && own?.tls?.mode !== 'require')
         throw invalid(
-          "without a cluster secret or TLS, the server cannot tell who is asking: use --servers, and an administrator's credentials",
+          "without a cluster secret or TLS, the server cannot authenticate this command: use --servers, and an administrator's credentials",
         );
       return { survey: await adopt(host, request) };
     } catch (error) {

@@ -238,7 +238,7 @@ test('a Redis keeps its data, users and clients, until the operator shuts the ol
     ['kvraft-admin'],
   );
 
-  // Repeating the first command admits nobody again, but the advice of the status does.
+  // Repeating the first command admits no client again, but the advice of the status does.
   assert.equal((await adopter.run(adopt)).split('\n').at(-2), steps.split('\n').at(-2));
   const { nextStep } = await adopter.reports('legacy-client-refused', /\(redis\) without TLS/);
   await adopter.run(/`kvraft (settings set \S+ 1)/.exec(nextStep)?.[1] ?? assert.fail(nextStep));

@@ -90,7 +90,10 @@ test('after a flush', async (t) => {
         const keepNewer = ['undo', '--prefix', 'redis/', '--to', to, '--keep-newer'];
         const keep = ['restore', backup, '--prefix', 'redis/', '--existing', 'keep'];
         for (const args of [['undo', '--flush'], ['undo', '--flush', '--keep-newer'], keep])
-          assert.match(await refusal(...args), /"redis\/0\/bull:".*strand jobs.*--db 0 --into-db 15/);
+          assert.match(
+            await refusal(...args),
+            /"redis\/0\/bull:".*strand jobs.*--db 0 --into-db 15 --prefix bull:/,
+          );
         assert.match(await ok('undo', '--flush', '--dry-run'), /would restore 0 keys.*\nwould refuse: /);
         const [, advice = ''] = /run kvraft (.*?), and/.exec(await refusal(...keepNewer)) ?? [];
         await ok(...advice.split(' '));
