@@ -249,6 +249,6 @@ test('a server takes its settings and its ID from the environment', async () => 
   const wrong = await kvraftIn({ cwd, env: { ...env, KVRAFT_KEY_BYTES_MAX: 'many' } }, 'server');
   assert.deepEqual(
     [wrong.code, wrong.stderr],
-    [2, 'kvraft: KVRAFT_KEY_BYTES_MAX: expected an integer, got "many"\n'],
+    [2, 'kvraft: KVRAFT_KEY_BYTES_MAX: must be a size such as 500, 64KiB, 1.5GiB or 20GB, got "many"\n'],
   );
 });
