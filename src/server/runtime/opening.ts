@@ -85,7 +85,9 @@ export class Opening {
     const { record, logger } = this.#setup;
     const { replica, machine, directory } = this.#parts;
     if (record === null || (record.isFoundedOnce && !this.isInUse) || replica.damage.isQuarantined) return;
-    if (replica.leaderServer() === null && (record.exists || !record.isFoundedOnce)) return;
+    // A first record that only repeats the configuration is written at the start, because a disk that hangs would block a running server.
+    const canBeFirst = !record.exists && (record.isFoundedOnce || !directory.isReplicated);
+    if (replica.leaderServer() === null && !canBeFirst) return;
     try {
       const current = record.isFoundedOnce
         ? { administrators: administratorsIn(machine.access), changedAtMs: nodeClock.wallMs() }
