@@ -1,6 +1,7 @@
 /** The cluster as a Redis port sees it. */
 import type { ClientsRequest } from '../../service/redis/clients.ts';
 import type { ConfiguredAcl } from './acl/configured.ts';
+import type { Replication } from './replication.ts';
 import type { Snapshots } from './snapshots.ts';
 
 export type Fields = Readonly<Record<string, string | number>>;
@@ -46,6 +47,7 @@ export interface RedisCluster {
   readonly snapshots?: Snapshots;
   /** Present on such a server too. */
   readonly acl?: ConfiguredAcl;
+  readonly replication?: Replication;
   /** How long a leader can be silent before it is replaced. */
   readonly failureTimeoutMs: number;
   /** This server, with the port of this listener. */

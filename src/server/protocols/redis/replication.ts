@@ -1,0 +1,32 @@
+/** What the ports of `redis-server` need to know about `replicaof` and its relatives (docs/adr/0083-replicaof-joins-a-cluster.md). */
+import type { Endpoint, Fields } from './cluster-view.ts';
+
+/** The option of REPLCONF with which one server contacts another. Its value and the reply are JSON. */
+export const CONTACT_OPTION = 'kvraft';
+
+/** The connection on which another server has logged in. */
+export interface Contact {
+  /** The address at which it has reached this server. */
+  readonly localHost: string;
+  readonly isEncrypted: boolean;
+}
+
+/** The getters can change at any time. */
+export interface Replication {
+  /** The server of `replicaof`, until this one has joined its cluster. */
+  readonly awaitedPrimary: Endpoint | null;
+  /** The error for every command that uses keys or channels, with its code, or an empty string. */
+  readonly refusal: string;
+  /** Until it resolves, those commands wait. Null afterwards. */
+  readonly delay: Promise<void> | null;
+  /** `min-replicas-to-write`. */
+  readonly replicasMin: number;
+  /** `replica-priority`. */
+  readonly priority: number;
+  /** The users who can contact this server, although they are not administrators. */
+  readonly users: readonly string[];
+  /** For CONFIG GET. */
+  readonly parameters: Fields;
+  /** Answers the request of another server. Rejects with a `KvraftError`. */
+  answer(request: string, contact: Contact): Promise<string>;
+}
