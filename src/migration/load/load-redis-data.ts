@@ -27,6 +27,8 @@ export interface RedisLoadOptions {
   readonly databases?: DatabaseMap;
   readonly signal?: AbortSignal;
   readonly reporter?: Reporter;
+  /** Receives all that the files contain, once. */
+  readonly onItems?: (items: readonly RdbItem[]) => void;
 }
 
 export interface RedisLoadResult {
@@ -66,7 +68,7 @@ export async function loadRedisData(
     }
     return {
       name,
-      ...(await writeKeys(keys, write, destination, nowMs)),
+      ...(await writeKeys(keys, write, destination, nowMs, options.onItems)),
     };
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
@@ -84,6 +86,7 @@ async function writeKeys(
   write: Send,
   destination: Destination,
   nowMs: number,
+  onItems: RedisLoadOptions['onItems'],
 ): Promise<Omit<RedisLoadResult, 'name'>> {
   await using loader = new KeyLoader((database, commands) =>
     write(destination.map.targetOf(database), commands),
@@ -95,7 +98,10 @@ async function writeKeys(
     if (item.isFirst) expired++;
     return false;
   };
-  for await (const items of source.items()) await loader.add(items.filter(isLoaded));
+  for await (const items of source.items()) {
+    onItems?.(items);
+    await loader.add(items.filter(isLoaded));
+  }
   await loader.finish();
   return { keys: loader.keys, expired };
 }
