@@ -219,6 +219,8 @@ const FEATURES = {
   flushRecords: 6,
   /** A live import reports whether it is working, blocked or has ended. */
   importReports: 6,
+  /** The entry of a server can leave it to the leader whether that server votes. */
+  assignedVotes: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

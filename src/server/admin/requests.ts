@@ -89,13 +89,15 @@ const topRows = whole(1, TOP_ROWS_MAX);
 const topOrder = oneOf('rate', 'time', 'bytes');
 const TOP_ROWS = 20;
 
-const kinds = oneOf('add', 'move', 'remove', 'forget', 'transfer');
+const kinds = oneOf('add', 'move', 'remove', 'forget', 'transfer', 'enlist');
+const enlistment = fields({ place: endpoints, copy: flag, replicasMin: whole(0), isNew: flag });
 
 const memberChange: Shape<MemberChange> = {
   schema: {},
   read(value, at) {
     const { kind, server } = fields({ kind: kinds, server: serverId }).read(value, at);
     if (kind === 'add') return { kind, server, ...fields({ place: endpoints, copy: flag }).read(value, at) };
+    if (kind === 'enlist') return { kind, server, ...enlistment.read(value, at) };
     if (kind === 'move') return { kind, server, ...fields({ place: endpoints }).read(value, at) };
     return { kind, server };
   },

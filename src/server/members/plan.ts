@@ -90,6 +90,8 @@ export function planChange(change: MemberChange, members: PresentMembers): Chang
     case 'remove':
     case 'forget':
       return planRemoval(server, members);
+    case 'enlist':
+      throw invalid('only a server can enlist, by starting with replicaof');
   }
 }
 

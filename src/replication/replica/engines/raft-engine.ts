@@ -11,6 +11,7 @@ import { handOver } from '../members/hand-over.ts';
 import { Joining } from '../members/joining.ts';
 import { foundingConf, membersOf, refusalOf, type Membership } from '../members/membership.ts';
 import { Moving } from '../members/moving.ts';
+import { VoteAssigner } from '../members/vote-assigner.ts';
 import type { EngineParts, Loop, ReplicaEngine } from './replica-engine.ts';
 import { VoteHold } from './vote-hold.ts';
 import type { Voters } from '../members/voters.ts';
@@ -33,6 +34,7 @@ export class RaftEngine implements ReplicaEngine {
   readonly #joining: Joining;
   readonly #moving: Moving;
   readonly #recorder: AddressRecorder;
+  readonly #votes: VoteAssigner;
   readonly #succession: Succession;
   readonly #voteHold: VoteHold;
   /** Called when a later incarnation of this server has taken over. */
@@ -52,9 +54,10 @@ export class RaftEngine implements ReplicaEngine {
     this.#joining = new Joining({
       ...parts,
       logTimeMs,
-      copies: (server) => parts.addressBook.entryOf(server)?.copy === true,
+      entryOf: (server) => parts.addressBook.entryOf(server),
       isThere: (member) => this.#moving.isThere(member),
     });
+    this.#votes = new VoteAssigner({ ...parts, logTimeMs, recorder: this.#recorder });
     this.#succession = new Succession(parts, loop.fitness);
     this.#voteHold = new VoteHold(parts.clock, (message) => {
       loop.schedule();
@@ -114,6 +117,7 @@ export class RaftEngine implements ReplicaEngine {
     this.#moving.tick();
     this.#joining.tick();
     this.#recorder.tick();
+    this.#votes.tick();
     if (this.#wasReplaced || !this.isReplaced) return;
     this.#wasReplaced = true;
     this.onReplaced();
@@ -236,9 +240,12 @@ export class RaftEngine implements ReplicaEngine {
 
   /** Handles the join request of a new or rebuilt server: first binds its data directory, then adds it as a learner. */
   #join(from: MemberId): void {
-    const { membership } = this.#parts;
+    const { membership, addressBook } = this.#parts;
     const incarnation = this.#identities.get(from);
     if (this.node.role !== 'leader' || incarnation === undefined || membership.hasLeft(from)) return;
+    // A server whose entry was forgotten must enlist again. Otherwise it would get a vote at once.
+    const isExpected = addressBook.entryOf(serverOf(from)) !== undefined && !this.#recorder.isInFlight;
+    if (addressBook.assignsVotes && !isExpected) return;
     if (membership.incarnationOf(from) === incarnation) this.#joining.onJoin(from);
     else this.#append({ record: 'bind', member: from, incarnation });
   }

@@ -69,8 +69,10 @@ export interface ServerEntry {
   readonly at: ServerEndpoints | null;
   /** The target endpoints of a pending addition or move. */
   readonly to?: ServerEndpoints;
-  /** Set for a read replica, which never votes. */
+  /** Set for a read replica, which never votes. With `voting`, the server keeps a vote that it has until a spare can take it. */
   readonly copy?: true;
+  /** Set if the leader decides whether the server votes. `replicasMin` is its `min-replicas-to-write`. Since release 6. */
+  readonly voting?: { readonly replicasMin: number };
 }
 
 /** Updates the entries of servers by id. A null entry is deleted. Since release 2. */

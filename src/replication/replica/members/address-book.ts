@@ -44,6 +44,8 @@ export class AddressBook {
   readonly #heard = new Map<MemberId, OwnAddress>();
   /** Whether the log has had a record with addresses, which may not be applied yet. */
   #isLogged = false;
+  /** See `replicasMin`. Null if no entry has `voting`. */
+  #replicasMin: number | null = null;
   /** Called when the set of servers or any of their addresses has changed. */
   onChange: () => void = () => undefined;
 
@@ -71,6 +73,16 @@ export class AddressBook {
    */
   get #mayHaveMoves(): boolean {
     return this.isReplicated || this.#isLogged;
+  }
+
+  /** Whether the leader decides for at least one server if it votes. */
+  get assignsVotes(): boolean {
+    return this.#replicasMin !== null;
+  }
+
+  /** The highest `replicasMin` of the servers that have joined. */
+  get replicasMin(): number {
+    return this.#replicasMin ?? 0;
   }
 
   /** The address that this server announces in handshakes. */
@@ -152,6 +164,7 @@ export class AddressBook {
       }
       this.#changed.delete(server);
     }
+    this.#summarize();
     this.onChange();
   }
 
@@ -164,6 +177,7 @@ export class AddressBook {
     const servers = members.map(serverOf);
     const gone = [...this.#entries].filter(([server, { at }]) => at !== null && !servers.includes(server));
     for (const [server] of gone) this.#forget(server);
+    this.#summarize();
     const isOver = (incarnation: MemberId): boolean =>
       !members.includes(incarnation) && (hasLeft(incarnation) || !isLatest(incarnation, conf));
     const over = [...this.#heard.keys()].filter(isOver);
@@ -204,6 +218,15 @@ export class AddressBook {
       const entry = JSON.parse(Buffer.from(value).toString('utf8')) as ServerEntry;
       this.#entries.set(Number(key.slice(PREFIX.length)), entry);
     }
+    this.#summarize();
+  }
+
+  /** The results are stored, because every Redis write needs them. */
+  #summarize(): void {
+    const wanted = [...this.#entries.values()].flatMap(({ at, voting }) =>
+      voting === undefined ? [] : at === null ? 0 : voting.replicasMin,
+    );
+    this.#replicasMin = wanted.length === 0 ? null : Math.max(...wanted);
   }
 }
 

@@ -96,10 +96,15 @@ export class AddressRecorder {
 }
 
 /**
- * The incarnation whose address is recorded: the voting one or, for a read replica, the oldest, until its
+ * The incarnation whose address is recorded: the voting one or, for a read replica or a spare, the oldest, until its
  * successor has caught up.
  */
-function recordedIncarnation(conf: ConfState, server: number, { copy }: ServerEntry): MemberId | undefined {
+function recordedIncarnation(
+  conf: ConfState,
+  server: number,
+  { copy, voting }: ServerEntry,
+): MemberId | undefined {
   const isOne = (member: MemberId): boolean => serverOf(member) === server;
+  if (voting !== undefined) return conf.voters.findLast(isOne) ?? conf.learners.find(isOne);
   return copy === true ? conf.learners.find(isOne) : conf.voters.findLast(isOne);
 }

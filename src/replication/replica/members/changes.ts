@@ -1,4 +1,4 @@
-import { supports } from '../../../common/releases.ts';
+import { releaseOf, supports } from '../../../common/releases.ts';
 import { isLoopback } from '../../../base/loopback.ts';
 import { isSameEndpoints, portOf, type ServerEndpoints } from '../../net/server-address.ts';
 import type { RawNode } from '../../raft/raw-node.ts';
@@ -9,10 +9,23 @@ import type { ServerEntry } from '../log/envelope.ts';
 import type { AddressBook } from './address-book.ts';
 import type { AddressRecorder } from './address-recorder.ts';
 
+/** A server's own request to be a member whose vote the leader assigns. A member sends it again to update its entry. */
+export interface Enlistment {
+  readonly kind: 'enlist';
+  readonly server: number;
+  readonly place: ServerEndpoints;
+  /** True if the server must not vote. */
+  readonly copy: boolean;
+  readonly replicasMin: number;
+  /** True if the server has yet to join, under an id that the cluster has never had. */
+  readonly isNew: boolean;
+}
+
 /** A change of the membership or of the leader. The command line, HTTP and the etcd API all use this type. */
 export type MemberChange =
   | { readonly kind: 'add'; readonly server: number; readonly place: ServerEndpoints; readonly copy: boolean }
   | { readonly kind: 'move'; readonly server: number; readonly place: ServerEndpoints }
+  | Enlistment
   /** `forget` cancels the addition of a server that has not joined yet. */
   | { readonly kind: 'remove' | 'forget' | 'transfer'; readonly server: number };
 
@@ -31,7 +44,7 @@ export type ChangeAnswer =
   | { readonly state: 'refused'; readonly reason: string };
 
 /** A change that gives a server new endpoints: an addition or a move. */
-type AddressChange = Extract<MemberChange, { readonly place: ServerEndpoints }>;
+type AddressChange = Extract<MemberChange, { readonly kind: 'add' | 'move' }>;
 
 export interface ChangeOptions {
   readonly node: Pick<
@@ -65,6 +78,7 @@ const IN_PROGRESS = notYet('another membership or leadership change is in progre
 export function beginChange(change: MemberChange, options: ChangeOptions): ChangeAnswer {
   if (change.kind === 'transfer') return transfer(change.server, options);
   if (change.kind === 'remove') return remove(change.server, options);
+  if (change.kind === 'enlist') return enlist(change, options);
   const { node, addressBook, recorder, release } = options;
   if (!supports(release, 'replicatedAddresses')) {
     return refused(
@@ -81,8 +95,45 @@ export function beginChange(change: MemberChange, options: ChangeOptions): Chang
   if (taken !== null) return refused(taken);
   const unreachable = foreignLoopback(change, addressBook);
   if (unreachable !== null) return refused(unreachable);
-  recorder.write({ ...(addressBook.isReplicated ? {} : adopted(conf, addressBook)), [change.server]: entry });
+  return writeEntry(change.server, entry, conf, options);
+}
+
+function writeEntry(
+  server: number,
+  entry: ServerEntry,
+  conf: ConfState,
+  { addressBook, recorder }: ChangeOptions,
+): ChangeAnswer {
+  recorder.write({ ...(addressBook.isReplicated ? {} : adopted(conf, addressBook)), [server]: entry });
   return BEGUN;
+}
+
+/** The address is not compared with those of the others, because containers take over each other's addresses. */
+function enlist(change: Enlistment, options: ChangeOptions): ChangeAnswer {
+  const { server, place: endpoints, copy, replicasMin, isNew } = change;
+  const { node, known, addressBook, recorder, release } = options;
+  if (!supports(release, 'assignedVotes')) {
+    return refused(
+      `the cluster version is ${release}, and replicas need version ${releaseOf('assignedVotes')}: ` +
+        'run kvraft upgrade --finish on the primary',
+    );
+  }
+  if (recorder.isInFlight) return IN_PROGRESS;
+  const conf = node.confStateAt(node.appliedIndex);
+  const isAmong = (members: readonly MemberId[]): boolean => serversOf(members).includes(server);
+  const entry = addressBook.entryOf(server);
+  const recorded = (isNew ? entry?.to : entry?.at) ?? null;
+  const isThere = recorded !== null && isSameEndpoints(recorded, endpoints);
+  if (isNew && (isAmong(membersOf(conf)) || isAmong(known) || (entry !== undefined && !isThere)))
+    return refused(
+      `the server id ${server} is taken: a new server needs an id that the cluster has never had`,
+    );
+  if (!isNew && !isAmong(membersOf(conf))) return refused(`server ${server} is not a member of the cluster`);
+  if (isThere && (entry?.copy === true) === copy && entry?.voting?.replicasMin === replicasMin) return DONE;
+  // The entry would outlast a removal that is in the log.
+  if (!isNew && !isAmong(membersOf(node.confState()))) return IN_PROGRESS;
+  const address = isNew ? { at: null, to: endpoints } : { at: endpoints };
+  return writeEntry(server, { ...address, ...(copy && { copy }), voting: { replicasMin } }, conf, options);
 }
 
 /** The entries of all current members, which the first change copies from the configuration into the state. */
@@ -125,7 +176,8 @@ function entryFor(
   }
   // A move to the current address cancels the pending move.
   const isBack = at !== null && isSameEndpoints(at, endpoints);
-  return { at, ...(!isBack && { to: endpoints }), ...(entry?.copy === true && { copy: true }) };
+  const { to: _to, ...flags } = entry ?? {};
+  return { ...flags, at, ...(!isBack && { to: endpoints }) };
 }
 
 /** Returns an error message if another server already uses one of these ports on the same host, or else null. */

@@ -5,7 +5,7 @@ import type { ConfState } from '../../raft/types.ts';
 import { Joining, type JoiningOptions } from './joining.ts';
 
 const REBUILT = 65_536 + 1;
-const noMoves = { copies: () => false, isThere: () => false };
+const noMoves = { entryOf: () => undefined, isThere: () => false };
 const conf = (voters: number[], votersOutgoing: number[] = []): ConfState => ({
   voters,
   votersOutgoing,

@@ -3,6 +3,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { PeerProgress, RawNode } from '../../raft/raw-node.ts';
 import { generationOf, serverOf, type ConfChangeStep, type MemberId } from '../../raft/types.ts';
 import type { Transport } from '../../net/transport.ts';
+import type { ServerEntry } from '../log/envelope.ts';
 import { isLaterIncarnation, isLatest, membersOf } from './membership.ts';
 
 const ASK_EVERY_MS = 500;
@@ -30,8 +31,7 @@ export interface JoiningOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
   readonly logTimeMs: () => number;
-  /** Whether a server is a read replica, which never votes. */
-  readonly copies: (server: number) => boolean;
+  readonly entryOf: (server: number) => Pick<ServerEntry, 'copy' | 'voting'> | undefined;
   /** On the leader: whether this incarnation of a server is still running. */
   readonly isThere: (member: MemberId) => boolean;
 }
@@ -39,7 +39,8 @@ export interface JoiningOptions {
 /**
  * Adds a new or rebuilt server to the cluster. The server sends a join request, and the leader adds it as a
  * learner. Once it has caught up, one joint configuration change makes it a voter in place of its earlier
- * incarnation, if any. It never votes before that.
+ * incarnation, if any. It never votes before that. A server whose vote the leader assigns (`vote-policy.ts`) only
+ * inherits the vote of an earlier incarnation here.
  */
 export class Joining {
   readonly #options: JoiningOptions;
@@ -121,7 +122,7 @@ export class Joining {
    * removes it later.
    */
   #promote(): void {
-    const { node, copies, isThere } = this.#options;
+    const { node, entryOf, isThere } = this.#options;
     const conf = node.confState();
     if (conf.learners.length === 0) return;
     for (const peer of node.progress()) {
@@ -129,12 +130,13 @@ export class Joining {
       if (!isLearner || generationOf(member) === 0 || !keepsUp(peer, node.lastIndex)) continue;
       if (!isLatest(member, conf)) continue;
       const former = membersOf(conf).filter((incarnation) => isLaterIncarnation(member, incarnation));
-      const isCopy = copies(serverOf(member));
-      if (isCopy && former.length === 0) continue;
+      const { copy, voting } = entryOf(serverOf(member)) ?? {};
+      const votes = voting === undefined ? copy !== true : former.some((each) => conf.voters.includes(each));
+      if (!votes && former.length === 0) continue;
       const steps = former.map((incarnation): ConfChangeStep => {
-        return { type: !isCopy && isThere(incarnation) ? 'add-learner' : 'remove', member: incarnation };
+        return { type: votes && isThere(incarnation) ? 'add-learner' : 'remove', member: incarnation };
       });
-      this.#change(isCopy ? steps : [{ type: 'add-voter', member }, ...steps]);
+      this.#change(votes ? [{ type: 'add-voter', member }, ...steps] : steps);
       return;
     }
   }

@@ -78,7 +78,7 @@ function leader(entry: ServerEntry, first: Partial<ConfState> = {}) {
   const joining = new Joining({
     ...shared,
     logger: silentLogger,
-    copies: (server) => addressBook.entryOf(server)?.copy === true,
+    entryOf: (server) => addressBook.entryOf(server),
     isThere: (member) => moving.isThere(member),
   });
   const tick = (ms = 25): ConfState => {

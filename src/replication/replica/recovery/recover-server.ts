@@ -59,10 +59,11 @@ export async function prepareRecovery(
 /** Turns the other servers into pending additions, so that they can join at their addresses without `kvraft member add`. */
 function expectOthers(addressBook: AddressBook, own: number): void {
   const entries: Record<string, ServerEntry> = {};
-  for (const [server, { at, to, copy }] of addressBook.entries) {
+  for (const [server, { at, to, copy, voting }] of addressBook.entries) {
     const target = to ?? at;
-    if (server === own) entries[server] = { at: at ?? target };
-    else if (target !== null) entries[server] = { at: null, to: target, ...(copy && { copy }) };
+    const flags = { ...(copy && { copy }), ...(voting && { voting }) };
+    if (server === own) entries[server] = { at: at ?? target, ...(voting && flags) };
+    else if (target !== null) entries[server] = { at: null, to: target, ...flags };
   }
   addressBook.apply({ record: 'servers', entries });
 }

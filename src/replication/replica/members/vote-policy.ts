@@ -1,0 +1,99 @@
+/** Decides which servers vote, for the entries with `voting` (docs/adr/0083-replicaof-joins-a-cluster.md). */
+import { isSameEndpoints, type ServerEndpoints } from '../../net/server-address.ts';
+import type { ConfChangeStep, MemberId } from '../../raft/types.ts';
+
+/** After this long, a silent member counts as down. An election or a short stall takes less. */
+export const DOWN_AFTER_MS = 3_000;
+/** After this long, a silent member without a vote is removed, and a server that has not joined is no longer expected. */
+export const REMOVE_AFTER_MS = 600_000;
+
+/** A member, as the leader sees it. */
+export interface ObservedMember {
+  readonly member: MemberId;
+  readonly isVoter: boolean;
+  /** False if the policy must leave the member as it is. */
+  readonly isManaged: boolean;
+  /** False if the member must not get a vote, and gives up the one it has. */
+  readonly isEligible: boolean;
+  /** Whether it responds and has caught up. */
+  readonly isReady: boolean;
+  /** A new leader counts from its election. */
+  readonly silentMs: number;
+  readonly at: ServerEndpoints | null;
+}
+
+export type VoteDecision =
+  | { readonly kind: 'change'; readonly steps: readonly ConfChangeStep[] }
+  /** The leader must give up its vote, which one of these voters can arrange without an interruption. */
+  | { readonly kind: 'hand-over'; readonly successors: readonly MemberId[] };
+
+/** The number of voters for this many available servers. Two voters fail twice as often as one, so they need `replicasMin`. */
+export function voterCount(servers: number, replicasMin: number): number {
+  const count = Math.min(servers, Math.max(3, 2 * replicasMin + 1));
+  return count % 2 === 1 || (count === 2 && replicasMin > 0) ? count : count - 1;
+}
+
+const isDown = ({ silentMs }: ObservedMember): boolean => silentMs >= DOWN_AFTER_MS;
+
+const hasQuorum = (voters: readonly ObservedMember[]): boolean =>
+  2 * voters.filter(({ isReady }) => isReady).length > voters.length;
+
+const step = (type: ConfChangeStep['type'], { member }: ObservedMember): ConfChangeStep => ({ type, member });
+
+/** Returns the next change, or null if there is nothing to do. The configuration must not be joint. */
+export function decideVotes(
+  members: readonly ObservedMember[],
+  leader: MemberId,
+  replicasMin: number,
+): VoteDecision | null {
+  const voters = members.filter(({ isVoter }) => isVoter);
+  const spares = members.filter((each) => !each.isVoter && each.isManaged && each.isEligible && each.isReady);
+  return (
+    replacement(voters, spares[0], leader) ??
+    promotion(voters, spares, replicasMin) ??
+    (hasQuorum(voters) ? removal(members) : null)
+  );
+}
+
+function replacement(
+  voters: readonly ObservedMember[],
+  spare: ObservedMember | undefined,
+  leader: MemberId,
+): VoteDecision | null {
+  const managed = voters.filter(({ isManaged }) => isManaged);
+  const unwilling = managed.filter(({ isEligible }) => !isEligible);
+  const leaving = managed.find(isDown) ?? unwilling.find(({ member }) => member !== leader) ?? unwilling[0];
+  if (leaving === undefined || spare === undefined) return null;
+  const staying = voters.filter((voter) => voter !== leaving);
+  if (!hasQuorum([...staying, spare])) return null;
+  const successors = staying.filter(({ isEligible, isReady }) => isEligible && isReady);
+  if (leaving.member === leader && successors.length > 0)
+    return { kind: 'hand-over', successors: successors.map(({ member }) => member) };
+  return { kind: 'change', steps: [step('add-voter', spare), step('add-learner', leaving)] };
+}
+
+function promotion(
+  voters: readonly ObservedMember[],
+  spares: readonly ObservedMember[],
+  replicasMin: number,
+): VoteDecision | null {
+  const missing = voterCount(voters.length + spares.length, replicasMin) - voters.length;
+  const promoted = spares.slice(0, Math.max(0, missing));
+  if (promoted.length === 0 || !hasQuorum([...voters, ...promoted])) return null;
+  return { kind: 'change', steps: promoted.map((spare) => step('add-voter', spare)) };
+}
+
+/** A container that has lost its data returns at the same address under a new id. */
+function removal(members: readonly ObservedMember[]): VoteDecision | null {
+  const isSucceeded = ({ at }: ObservedMember): boolean =>
+    at !== null &&
+    members.some((other) => other.isReady && other.at !== null && isSameEndpoints(other.at, at));
+  const gone = members.find(
+    (each) =>
+      each.isManaged &&
+      !each.isVoter &&
+      isDown(each) &&
+      (each.silentMs >= REMOVE_AFTER_MS || isSucceeded(each)),
+  );
+  return gone === undefined ? null : { kind: 'change', steps: [step('remove', gone)] };
+}
