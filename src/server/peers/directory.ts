@@ -67,6 +67,16 @@ export class Directory {
     return this.#options.addressBook?.isReplicated === true;
   }
 
+  /** See `AddressBook`. */
+  get assignsVotes(): boolean {
+    return this.#options.addressBook?.assignsVotes === true;
+  }
+
+  /** See `AddressBook`. */
+  get replicasMin(): number {
+    return this.#options.addressBook?.replicasMin ?? 0;
+  }
+
   /** The LogPort of a server. */
   addressOf(server: number | null): Address | undefined {
     const named = this.#servers.find(({ id }) => id === server);

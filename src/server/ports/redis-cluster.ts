@@ -14,6 +14,7 @@ import type { ClusterConfig } from '../config/config.ts';
 import type { NamedServer } from '../config/configured-address.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { processInfo, processParameters } from './redis-facts.ts';
+import { replicaSet } from './replica-set.ts';
 import type { StatusRow } from '../status/status.ts';
 
 /** Null if the server has no Redis port. */
@@ -69,6 +70,7 @@ export function redisCluster(listener: ListenerConfig, context: ListenerContext)
     leader: () => replicator.leaderServer(),
     progress: () => ({ term: replicator.node.term, appliedIndex: context.measured().store.position.index }),
     quorum: () => majorityOf(context.status().voters.length),
+    replicaSet: replicaSet(context),
     info: processInfo(context),
     parameters: processParameters(listener.port, context),
     askAll(request, done) {

@@ -33,6 +33,14 @@ export interface PeerProgress {
   readonly appliedIndex: number;
 }
 
+/** The members of a cluster that `replicaof` has formed, or can form. */
+export interface ReplicaSet {
+  /** The highest `min-replicas-to-write` that a member has recorded. */
+  replicasMin(): number;
+  /** The number of other members to which this server is connected. It is 0 while one voter commits writes alone. */
+  goodReplicas(): number;
+}
+
 /** What a Redis port needs to know about its server and the cluster. */
 export interface RedisCluster {
   /** The version of Redis that HELLO and INFO report. */
@@ -48,6 +56,7 @@ export interface RedisCluster {
   /** Present on such a server too. */
   readonly acl?: ConfiguredAcl;
   readonly replication?: Replication;
+  readonly replicaSet?: ReplicaSet;
   /** How long a leader can be silent before it is replaced. */
   readonly failureTimeoutMs: number;
   /** This server, with the port of this listener. */

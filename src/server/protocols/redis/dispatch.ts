@@ -21,6 +21,7 @@ import { serverHandlers } from './commands/server.ts';
 import { subscribeHandlers } from './commands/subscribe.ts';
 import { syncHandlers } from './commands/sync.ts';
 import { trackingHandlers } from './commands/tracking.ts';
+import { dataRefusal, lacksReplicas, NO_REPLICAS, usesData } from './data-gate.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
 import type { PortMode } from './cluster-view.ts';
@@ -159,6 +160,11 @@ function planCommand(client: RedisClient, args: Args): Step {
   }
   const excess = isPortCommand(command) ? null : valueExcess(client, command, args);
   if (excess !== null) return reject(client, args, excess);
+  if (client.setup.cluster.replication !== undefined && usesData(command)) {
+    const refusal = dataRefusal(client) ?? replicasRefusal(client, command, args);
+    if (refusal !== null) return reject(client, args, refusal);
+    client.connection.closeWithoutLeader();
+  }
   const { activity } = client.setup.service;
   if (activity.feed.isOn) feedMonitors(client, command, args);
   // The service counts data commands when it executes them, and a MULTI block as one.
@@ -171,6 +177,23 @@ function planCommand(client: RedisClient, args: Args): Step {
   if (!command.flags.has('instant')) return () => command.run(client, args);
   const result = command.run(client, args);
   return typeof result === 'function' ? () => result : encodeReply(result as Reply, client.resp);
+}
+
+/** EXEC checks the commands of its block again. */
+function replicasRefusal(client: RedisClient, command: Command | PortCommand, args: Args): RedisError | null {
+  const isRefused =
+    command.name === 'exec'
+      ? client.transaction?.commands.some((queued) =>
+          lacksReplicas(client, lookUp(queued, true) as Command | PortCommand, queued),
+        )
+      : lacksReplicas(client, command, args);
+  return isRefused !== true ? null : client.isGuest ? NO_LOGIN : NO_REPLICAS;
+}
+
+/** Whether a command has to wait for `Replication.delay` before it is planned. */
+export function isDelayed({ principal }: RedisClient, given: Args): boolean {
+  const command = lookUp(principal.enforcedPermissions?.withOriginalName(given) ?? given, false);
+  return !(command instanceof RedisError) && usesData(command);
 }
 
 /** The parser admits any argument that could be a key, so a lower `valueBytesMax` is enforced here. Patterns and options need some space. */

@@ -6,11 +6,11 @@ import { describeRedisStart, type CommandStatistics } from '../../service/kv-ser
 import { commandBytesMax, commandLimit, commandLimitName } from './command-limit.ts';
 import { DataRequest } from './data-request.ts';
 import { logIfDenied } from './denials.ts';
-import { plan, type Step } from './dispatch.ts';
+import { isDelayed, plan, type Step } from './dispatch.ts';
 import { EagerStep } from './eager-step.ts';
 import type { Output } from './output.ts';
 import type { RedisClient, Result, ResultOrTask } from './redis-client.ts';
-import { commandBytes, RespParser } from './wire/resp-parser.ts';
+import { commandBytes, RespFault, RespParser } from './wire/resp-parser.ts';
 import { Confirmations } from './wire/resp-replies.ts';
 
 const KIB = 1_024;
@@ -62,6 +62,9 @@ export class Pipeline {
   /** True if all complete commands have been parsed. */
   #needsInput = true;
   #hasEnded = false;
+  /** The next command, if it has been parsed and waits for `Replication.delay`. */
+  #delayed: readonly string[] | null = null;
+  #awaitsDelay = false;
 
   constructor(client: RedisClient, flow: FlowControl, output: Output, driver: Driver) {
     const { setup, principal } = client;
@@ -120,6 +123,7 @@ export class Pipeline {
   /** Drops the step at this offset from the next one, and all commands after it. */
   dropFrom(offset: number): void {
     this.#parser.close();
+    this.#delayed = null;
     this.#steps.length = this.#next + offset;
   }
 
@@ -199,12 +203,19 @@ export class Pipeline {
     const steps = this.#steps;
     this.#dropAnswered();
     const known = steps.length;
+    const delay = client.setup.cluster.replication?.delay ?? null;
     this.#isGroupOpen = true;
     while (!this.#needsInput && steps.length < GROUP_STEPS_MAX && this.#stepsBytes < GROUP_BYTES_MAX) {
       if (client.isAuthorizing) break;
-      const command = this.#parser.next(client.principal.isAuthenticated);
+      const command = this.#delayed ?? this.#parser.next(client.principal.isAuthenticated);
+      this.#delayed = null;
       this.#needsInput = command === null;
       if (command === null) break;
+      if (delay !== null && !(command instanceof RespFault) && isDelayed(client, command)) {
+        this.#delayed = command;
+        this.#runAfter(delay);
+        break;
+      }
       const step = plan(client, command);
       this.#commands[steps.length] = client.planned;
       steps.push(step);
@@ -222,6 +233,17 @@ export class Pipeline {
     client.activeMs = this.startMs = client.setup.clock.monotonicMs();
     this.#flow.clientActed();
     return true;
+  }
+
+  #runAfter(delay: Promise<void>): void {
+    if (this.#awaitsDelay) return;
+    this.#awaitsDelay = true;
+    const { setup, principal } = this.#client;
+    const run = (): void => {
+      this.#awaitsDelay = false;
+      this.#driver.run();
+    };
+    void delay.then(() => setup.clock.defer(() => principal.guard.run(run)));
   }
 
   #dropAnswered(): void {

@@ -70,6 +70,8 @@ export interface Transfer {
 export interface Connection extends ListedClient, Subscriber, Monitor {
   /** Sends a part of the current reply. If it returns false, the next must wait for `Transfer.resume`. */
   sendPart(part: string | Uint8Array): boolean;
+  /** From now on, the connection closes when its server has lost the leader, so that the client tries another server. */
+  closeWithoutLeader(): void;
 }
 
 /** The number of distinct server ids. */
@@ -186,10 +188,20 @@ export class RedisClient {
     return kinds.reduce((sum, kind) => sum + (this.topics?.[kind].size ?? 0), 0);
   }
 
+  /** True if a command that needs no data must answer from the local state, because `redis-server` has no leader. */
+  get answersLocally(): boolean {
+    return this.setup.cluster.replication !== undefined && !this.setup.service.leader.isKnown;
+  }
+
   /** Builds a reply behind a read barrier. */
-  read(reply: (view: ReadView) => Reply): Task {
+  read(reply: (view: ReadView) => Reply, isStale = false): Task {
     return (done) =>
-      this.setup.service.read(this.principal, this.deadlineMs, (outcome) => done(readWith(outcome, reply)));
+      this.setup.service.read(
+        this.principal,
+        this.deadlineMs,
+        (outcome) => done(readWith(outcome, reply)),
+        isStale,
+      );
   }
 
   /** Returns null if the connection must close instead of replying. */

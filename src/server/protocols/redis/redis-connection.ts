@@ -60,14 +60,23 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
     this.#data = new DataCommands(this.#state, this.#flow, this.#pipeline, this);
   }
 
-  /** Called once the connection is admitted. A server without a majority closes it, so that the client tries another server. */
+  /**
+   * Called once the connection is admitted. A server without a majority closes it, so that the client tries another server.
+   * `redis-server` waits with that until the client uses data, because probes and other servers must still reach it.
+   */
   opened(): void {
     const { leader, redis } = this.#setup.service;
     redis.clients.connected.add(this);
     redis.statistics.totals.admitted++;
+    const needsLeader = this.#setup.cluster.replication === undefined;
     // Waiting for the next tick would leave time to answer a health check, or to name this server as the master.
-    if (leader.isLost || redis.clients.isDraining) this.end();
-    else this.#unregister = leader.onLost(this.principal.guard, () => this.end());
+    if ((needsLeader && leader.isLost) || redis.clients.isDraining) this.end();
+    else if (needsLeader) this.closeWithoutLeader();
+  }
+
+  closeWithoutLeader(): void {
+    if (this.#unregister !== null || this.#state.isGone) return;
+    this.#unregister = this.#setup.service.leader.onLost(this.principal.guard, () => this.end());
   }
 
   // The ClientConnection interface.

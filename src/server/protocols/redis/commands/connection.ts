@@ -1,6 +1,8 @@
 /** The commands that set up and end a client's own connection. */
 import { DEFAULT_USER } from '../../../../api/access-change.ts';
 import { decodeUtf8 } from '../../../../base/byte-strings.ts';
+import type { Credentials } from '../../../../api/wire/credentials.ts';
+import type { KvraftError } from '../../../../common/errors.ts';
 import { parseToken } from '../../../../common/token.ts';
 import { parseInteger } from '../../../../api/redis/numbers.ts';
 import { map, OK, RedisError, status, type Reply } from '../../../../api/redis/reply.ts';
@@ -16,6 +18,8 @@ import { unsubscribeAll } from './subscribe.ts';
 import { stopTracking } from './tracking.ts';
 
 const NAME_BYTES_MAX = 1_024;
+/** How long a login at `redis-server` waits for a quorum. Probes commonly time out after a second. */
+const CONFIRM_MS_MAX = 500;
 
 const PONG = status('PONG');
 const WRONG_PASSWORD = error('WRONGPASS invalid username-password pair or user is disabled.');
@@ -34,6 +38,22 @@ function invalidName(what: string, name: string): RedisError | null {
   return /^[!-~]*$/.test(name)
     ? null
     : error(`ERR ${what} cannot contain spaces, newlines or special characters.`);
+}
+
+/** Without a quorum, `redis-server` goes by its local users, as a Redis replica does. Its probes and its peers must log in. */
+function enter(
+  client: RedisClient,
+  credentials: Credentials,
+  done: (refusal: KvraftError | null) => void,
+): void {
+  const { principal, setup, deadlineMs } = client;
+  const { gate } = setup.service;
+  if (setup.cluster.replication === undefined) return gate.enter(principal, credentials, deadlineMs, done);
+  const enterLocally = (): void => gate.enter(principal, credentials, deadlineMs, done, true);
+  if (client.answersLocally) return enterLocally();
+  gate.enter(principal, credentials, setup.clock.monotonicMs() + CONFIRM_MS_MAX, (refusal) =>
+    refusal?.code === 'TIMEOUT' || refusal?.code === 'NOT_LEADER' ? enterLocally() : done(refusal),
+  );
 }
 
 /** Authenticates the client and replies with `succeed`. As in Redis, a failure keeps the earlier login. */
@@ -60,25 +80,20 @@ function logIn(client: RedisClient, user: string | null, secret: string, succeed
     return WRONG_PASSWORD;
   const before = principal.login;
   return (done) =>
-    gate.enter(
-      principal,
-      isToken ? { token: password } : { user: name, password },
-      client.deadlineMs,
-      (refusal) => {
-        if (refusal?.code === 'UNAUTHENTICATED') principal.enter(before);
-        if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
-        if (refusal === null) client.login = principal.login;
-        if (refusal === null) return done(succeed());
-        if (refusal.code !== 'UNAUTHENTICATED') return done(refusal);
-        if (!gate.access.isOn && name === DEFAULT_USER) return done(user === null ? NO_PASSWORD : succeed());
-        logDenial(
-          client,
-          { reason: 'auth', context: 'toplevel', object: client.lastCommand.toUpperCase() },
-          user ?? DEFAULT_USER,
-        );
-        done(WRONG_PASSWORD);
-      },
-    );
+    enter(client, isToken ? { token: password } : { user: name, password }, (refusal) => {
+      if (refusal?.code === 'UNAUTHENTICATED') principal.enter(before);
+      if (client.tracker !== null) setup.service.redis.tracking.checkPermissions(client.tracker);
+      if (refusal === null) client.login = principal.login;
+      if (refusal === null) return done(succeed());
+      if (refusal.code !== 'UNAUTHENTICATED') return done(refusal);
+      if (!gate.access.isOn && name === DEFAULT_USER) return done(user === null ? NO_PASSWORD : succeed());
+      logDenial(
+        client,
+        { reason: 'auth', context: 'toplevel', object: client.lastCommand.toUpperCase() },
+        user ?? DEFAULT_USER,
+      );
+      done(WRONG_PASSWORD);
+    });
 }
 
 function auth(client: RedisClient, [, first = '', second, ...more]: readonly string[]): ResultOrTask {

@@ -18,7 +18,7 @@ function getParameters(client: RedisClient, args: readonly string[]): ResultOrTa
     const all = parametersOf(client);
     const names = matching(Object.keys(all), patterns);
     return Array.isArray(names) ? map(names.flatMap((name) => [name, String(all[name]?.get(view))])) : names;
-  });
+  }, client.answersLocally);
 }
 
 function setParameters(client: RedisClient, args: readonly string[]): ResultOrTask {

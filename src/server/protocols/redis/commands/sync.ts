@@ -4,21 +4,26 @@
  * accepted one.
  */
 import { randomBytes } from 'node:crypto';
-import { OK, type Reply } from '../../../../api/redis/reply.ts';
+import { OK } from '../../../../api/redis/reply.ts';
 import { KvraftError } from '../../../../common/errors.ts';
 import { option } from '../../../../state/redis/arguments.ts';
 import type { StateDump } from '../../../service/kv-service.ts';
 import type { Handlers, RedisClient, Result, ResultOrTask, Transfer } from '../redis-client.ts';
 import { Encoded, error, SYNTAX_ERROR } from '../wire/resp-replies.ts';
+import { CONTACT_OPTION } from '../replication.ts';
 import { asAdministrator } from './as-administrator.ts';
+import { answerContact } from './contact.ts';
 
 const NO_REPLICAS =
   'kvraft manages replication itself, and sends dumps only to redis-cli --rdb, from version 6';
 
 const OPTIONS = { eof: 'capa eof', noStream: 'rdb-only 1', onlyLibraries: 'rdb-filter-only functions' };
 
-function configureReplication(client: RedisClient, [, ...words]: readonly string[]): Reply {
+function configureReplication(client: RedisClient, [, ...words]: readonly string[]): ResultOrTask {
   if (words.length % 2 !== 0) return SYNTAX_ERROR;
+  const { replication } = client.setup.cluster;
+  if (replication !== undefined && words.length === 2 && option(words[0]) === CONTACT_OPTION)
+    return answerContact(client, replication, words[1] as string);
   const options = words.flatMap((word, at) =>
     at % 2 === 0 ? `${option(word)} ${option(words[at + 1])}` : [],
   );

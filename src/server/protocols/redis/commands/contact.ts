@@ -1,0 +1,40 @@
+/** `REPLCONF kvraft <json>`, with which one `redis-server` contacts another. */
+import { decodeUtf8, encodeUtf8 } from '../../../../base/byte-strings.ts';
+import { withoutMapping } from '../../../../base/loopback.ts';
+import { KvraftError } from '../../../../common/errors.ts';
+import type { RedisClient, ResultOrTask } from '../redis-client.ts';
+import type { Replication } from '../replication.ts';
+import { error } from '../wire/resp-replies.ts';
+
+/** Whether the user has everything that a member has: all keys, and the users. */
+function isFullAdministrator({ principal }: RedisClient): boolean {
+  const permissions = principal.enforcedPermissions;
+  if (permissions === null) return true;
+  if (permissions.mayAll('manage')) return !permissions.denies('acl|setuser');
+  return (
+    !permissions.deniesAny && permissions.grants('acl|setuser') && permissions.patternRules.includes('~*')
+  );
+}
+
+export function answerContact(client: RedisClient, replication: Replication, request: string): ResultOrTask {
+  const { principal, userName } = client;
+  if (!isFullAdministrator(client) && !replication.users.includes(decodeUtf8(userName))) {
+    principal.wasDenied('permission', { command: 'replconf' });
+    return error(
+      `ERR the user ${userName} is not an administrator, and a replica can change every key and user: set masteruser to a ` +
+        `user with all commands on all keys, or list ${userName} in KVRAFT_REPLICA_USERS on the primary`,
+    );
+  }
+  const { localAddress = '', isEncrypted = false } = principal.peer;
+  const { guard } = principal;
+  return (done) =>
+    void replication
+      .answer(decodeUtf8(request), { localHost: withoutMapping(localAddress), isEncrypted })
+      .then(
+        (reply) => guard.run(done, encodeUtf8(reply)),
+        (failure: unknown) =>
+          failure instanceof KvraftError
+            ? guard.run(done, error(`ERR ${encodeUtf8(failure.message)}`))
+            : guard.fail(failure),
+      );
+}

@@ -1,0 +1,40 @@
+/** When the ports of `redis-server` delay or refuse the commands that use keys, scripts or channels. */
+import type { RedisError } from '../../../api/redis/reply.ts';
+import { encodeUtf8 } from '../../../base/byte-strings.ts';
+import type { Command } from '../../../state/redis/command.ts';
+import type { RedisCluster } from './cluster-view.ts';
+import { NO_LOGIN, type PortCommand, type RedisClient } from './redis-client.ts';
+import { error } from './wire/resp-replies.ts';
+
+export const NO_REPLICAS = error('NOREPLICAS Not enough good replicas to write.');
+
+const PORT_COMMANDS = /^(exec|watch|sync|[ps]?subscribe|pubsub\|.*)$/;
+
+export const usesData = (command: Command | PortCommand): boolean =>
+  'access' in command || PORT_COMMANDS.test(command.name);
+
+/** The error for all commands that use data, or null. */
+export function dataRefusal(client: RedisClient): RedisError | null {
+  const refusal = client.setup.cluster.replication?.refusal ?? '';
+  if (refusal === '') return null;
+  return client.isGuest ? NO_LOGIN : error(encodeUtf8(refusal));
+}
+
+/** The `min-replicas-to-write` in effect. */
+export const replicasMinOf = ({ replication, replicaSet }: RedisCluster): number =>
+  replication === undefined ? 0 : Math.max(replication.replicasMin, replicaSet?.replicasMin() ?? 0);
+
+/** As in Redis, messages and the script cache need no replicas. */
+const NO_WRITES = /^(s?publish$|script\|)/;
+
+/** Whether `min-replicas-to-write` refuses a command. A script counts as a write unless it is known to be read-only. */
+export function lacksReplicas(
+  client: RedisClient,
+  command: Command | PortCommand,
+  args: readonly string[],
+): boolean {
+  const { cluster, service } = client.setup;
+  const wanted = replicasMinOf(cluster);
+  if (wanted === 0 || !('access' in command) || !service.redis.scripts.needsLog(command, args)) return false;
+  return (cluster.replicaSet?.goodReplicas() ?? 0) < wanted && !NO_WRITES.test(command.name);
+}
