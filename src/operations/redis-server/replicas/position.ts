@@ -120,7 +120,8 @@ function suspicion(own: Position, loaded: Position | null): string | null {
   return `they have other keys, and were written ${ageText(laterMs)} after the primary's`;
 }
 
-async function digestOf(path: string, startMs: number): Promise<Digest> {
+/** Reads the keys as a load does. */
+export async function digestOf(path: string, startMs: number): Promise<Digest> {
   const { openKeys } = await import('../../../migration/load/key-source.ts');
   const builder = new DigestBuilder(startMs);
   const files: DataFile[] = [];
