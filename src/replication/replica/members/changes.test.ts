@@ -9,6 +9,8 @@ import { AddressBook } from './address-book.ts';
 
 const at = (host: string, logPort = 9_000): ServerEndpoints => ({ host, logPort, clients: ['kvraft:8000'] });
 
+const FORMER_SERVER = 99;
+
 /** A mock leader of servers that still use their configured addresses. Its records are applied immediately. */
 function leaderOf(voters: readonly number[], release = 2, hosts: readonly string[] = []) {
   const servers = new Map(voters.map((server) => [server, at(hosts[server] ?? `kv-${server}`)]));
@@ -31,7 +33,14 @@ function leaderOf(voters: readonly number[], release = 2, hosts: readonly string
     write: (entries: ServersRecord['entries']) => addressBook.apply({ record: 'servers', entries }),
   };
   const change = (wish: MemberChange): ChangeAnswer =>
-    beginChange(wish, { node, addressBook, recorder, release, known: [], logTimeMs: 0 });
+    beginChange(wish, {
+      node,
+      addressBook,
+      recorder,
+      release,
+      known: [memberId(FORMER_SERVER, 1)],
+      logTimeMs: 0,
+    });
   return { change, addressBook, recorder, transfers };
 }
 
@@ -118,4 +127,25 @@ test('leadership is transferred only to a voter that is responding', () => {
   assert.match(to(2), /is not responding/);
   assert.match(to(9), /is not a voter/);
   assert.deepEqual(transfers, [1]);
+});
+
+const enlistment = { kind: 'enlist', server: 7, copy: false, replicasMin: 1, isNew: true } as const;
+
+test('a new server enlists under an unused id, even at the address of a member', () => {
+  const { change, addressBook } = leaderOf([0], 6, ['localhost']);
+  const place = at('10.0.0.1');
+  const own: MemberChange = { ...enlistment, server: 0, place, replicasMin: 0, isNew: false };
+  for (const wish of [own, { ...enlistment, place }])
+    assert.deepEqual([change(wish), change(wish)], [{ state: 'begun' }, { state: 'done' }]);
+  assert.deepEqual(addressBook.entryOf(0), { at: place, voting: { replicasMin: 0 } });
+  assert.deepEqual(addressBook.entryOf(7), { at: null, to: place, voting: { replicasMin: 1 } });
+  assert.equal(addressBook.replicasMin, 0, 'a server that has not joined does not count');
+  change({ ...own, copy: true, replicasMin: 2 });
+  assert.deepEqual(addressBook.entryOf(0), { at: place, copy: true, voting: { replicasMin: 2 } });
+  assert.equal(addressBook.replicasMin, 2);
+  assert.match(reasonOf(change({ ...enlistment, place: at('other') })), /id 7 is taken/);
+  assert.match(reasonOf(change({ ...enlistment, place, server: 0 })), /id 0 is taken/);
+  assert.match(reasonOf(change({ ...enlistment, place, server: FORMER_SERVER })), /is taken/);
+  assert.match(reasonOf(change({ ...enlistment, place, isNew: false })), /7 is not a member/);
+  assert.match(reasonOf(leaderOf([0], 5).change(own)), /version is 5.*kvraft upgrade --finish/);
 });
