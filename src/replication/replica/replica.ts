@@ -494,6 +494,10 @@ export class Replica<Result, Engine extends ReplicaEngine = ReplicaEngine>
     return snapshots.receiver.lacksSpace || reserve.isStuck;
   }
 
+  get isReceivingSnapshot(): boolean {
+    return this.#components.snapshots.receiver.isActive;
+  }
+
   /** Calls back whenever `lacksSpaceToCatchUp` may have become true. */
   watchSpaceToCatchUp(callback: () => void): void {
     const { snapshots, reserve } = this.#components;

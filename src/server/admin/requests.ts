@@ -186,6 +186,22 @@ export const adminRequests = {
         ? answerJoin(server, host, host.clock.monotonicMs() + ELECTION_MS_MAX)
         : host.status(),
   }),
+  /** For WAIT: the number of followers that have an entry. The leader waits up to `waitMs` for `count` of them. */
+  'count-copies': peer({
+    needs: 'secret',
+    shape: fields({ index: whole(0), count: whole(0), waitMs: whole(0, CONFIRM_MS_MAX) }),
+    async handle({ replica: { engine }, clock }: Member, { index, count, waitMs }) {
+      const endMs = clock.monotonicMs() + waitMs;
+      for (let pauseMs = 1; ; pauseMs *= 2) {
+        const { node } = engine;
+        const peers = node.progress().filter(({ member }) => member !== node.id);
+        const copies = peers.filter(({ matchIndex }) => matchIndex >= index).length;
+        const leftMs = endMs - clock.monotonicMs();
+        if (copies >= count || leftMs <= 0) return { copies };
+        await new Promise<void>((resolve) => clock.setTimer(Math.min(pauseMs, leftMs), resolve));
+      }
+    },
+  }),
   survivor: peer({ needs: 'secret', shape: none, handle: ({ survivor }: AdminHost) => survivor() }),
   verify: peer({
     needs: 'secret',

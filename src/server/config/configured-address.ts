@@ -20,6 +20,10 @@ export const endpointsOf = ({ hostname, logPort, listeners }: Omit<NamedServer, 
   clients: listeners.map((listener) => `${listenerName(listener)}:${listener.port}`),
 });
 
+/** Whether this is the address that a `redis-server` announces. Its other ports are reachable only on its own machine. */
+export const hasOnlyRedisPort = ({ listeners }: Pick<NamedServer, 'listeners'>): boolean =>
+  listeners[0]?.protocol === 'redis';
+
 /** Converts endpoints to a server entry. Tolerates unknown protocols, which a newer server may offer. */
 export function serverAt(id: number, { host, logPort, clients }: ServerEndpoints): NamedServer {
   const [first = '', ...others] = clients;

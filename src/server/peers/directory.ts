@@ -5,7 +5,7 @@ import type { AddressBook } from '../../replication/replica/members/address-book
 import { monitorAddress, serverAddress } from '../config/addresses.ts';
 import type { ClusterConfig } from '../config/config.ts';
 import { monitorNode } from '../config/monitors.ts';
-import { endpointsOf, serverAt, type NamedServer } from '../config/configured-address.ts';
+import { endpointsOf, hasOnlyRedisPort, serverAt, type NamedServer } from '../config/configured-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
 
 export interface DirectoryOptions {
@@ -46,6 +46,14 @@ export class Directory {
   /** The servers with the addresses that clients and the command line use. */
   get servers(): readonly NamedServer[] {
     return this.#servers;
+  }
+
+  /** The servers that have a ClientPort. Of those that announce only a Redis port, the configuration can have it. */
+  get withClientPorts(): readonly NamedServer[] {
+    const { servers } = this.#options.config;
+    return this.#servers
+      .map((server) => (hasOnlyRedisPort(server) && servers.find(({ id }) => id === server.id)) || server)
+      .filter((server) => !hasOnlyRedisPort(server));
   }
 
   /** All candidate addresses of the other servers and the monitors, for the transport. */
@@ -95,7 +103,7 @@ export class Directory {
     if (addressBook?.isReplicated !== true) return [];
     return config.servers.flatMap((configured) => {
       const server = this.#servers.find(({ id }) => id === configured.id);
-      if (server === undefined) return [];
+      if (server === undefined || hasOnlyRedisPort(server)) return [];
       const [known, configuredText] = [server, configured].map(textOf);
       return known === configuredText
         ? []

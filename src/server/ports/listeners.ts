@@ -124,7 +124,7 @@ function redirectsOf(dialect: TextDialect, { directory, own, watch }: FactoryCon
   if (redirect === null) return null;
   const linesOf = (): Map<number, string> =>
     new Map(
-      directory.servers.map(({ id, hostname: host, clientPort, listeners }) => {
+      directory.withClientPorts.map(({ id, hostname: host, clientPort, listeners }) => {
         const same = listeners.find((listener) => listenerName(listener) === dialect.name);
         return [id, redirect({ id, host, port: same?.port ?? clientPort })];
       }),

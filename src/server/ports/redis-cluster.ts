@@ -11,10 +11,10 @@ import { majorityOf } from '../status/resilience.ts';
 import { announced } from '../config/announce.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import type { ClusterConfig } from '../config/config.ts';
-import type { NamedServer } from '../config/configured-address.ts';
+import { hasOnlyRedisPort, type NamedServer } from '../config/configured-address.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { processInfo, processParameters } from './redis-facts.ts';
-import { replicaSet } from './replica-set.ts';
+import { Members } from './replica-set.ts';
 import type { StatusRow } from '../status/status.ts';
 
 /** Null if the server has no Redis port. */
@@ -48,6 +48,7 @@ const progressOf = (row: StatusRow): PeerProgress | null =>
 /** What a Redis or Sentinel listener needs to know about its server and the cluster. Throws `INVALID_CONFIG`. */
 export function redisCluster(listener: ListenerConfig, context: ListenerContext): RedisCluster {
   const { config, directory, own, replicator, admin } = context;
+  const members = new Members(context);
   const address: RedisAddress = { id: own.id, host: own.hostname, port: listener.port };
   const self = redisServer({ ...own, listeners: [listener, ...own.listeners] }, config);
   if (self === null)
@@ -66,11 +67,17 @@ export function redisCluster(listener: ListenerConfig, context: ListenerContext)
         ? config.replica.electionTimeoutMs
         : config.timings.pingIntervalMs * config.timings.deadPings,
     own: () => address,
-    servers: () => [self, ...otherMembers(context).flatMap((server) => redisServer(server, config) ?? [])],
-    leader: () => replicator.leaderServer(),
+    servers() {
+      const recorded = directory.servers.find((server) => server.id === own.id && hasOnlyRedisPort(server));
+      return [
+        (recorded && members.isFormed() && redisServer(recorded, config)) || self,
+        ...otherMembers(context).flatMap((server) => redisServer(server, config) ?? []),
+      ];
+    },
+    leader: () => members.leader(),
     progress: () => ({ term: replicator.node.term, appliedIndex: context.measured().store.position.index }),
     quorum: () => majorityOf(context.status().voters.length),
-    replicaSet: replicaSet(context),
+    replicaSet: members,
     info: processInfo(context),
     parameters: processParameters(listener.port, context),
     askAll(request, done) {

@@ -289,7 +289,7 @@ export class Server implements OpenServer {
       clock: nodeClock,
       admission,
       serverId,
-      servers: () => directory.servers.map(rpcAddress),
+      servers: () => directory.withClientPorts.map(rpcAddress),
       settings: service.settings.requests,
       admin: (name, request, caller) => this.admin.requestByName(name, request, caller),
       describe: (principal): ServerDescription => ({

@@ -160,6 +160,7 @@ const examples: Record<PeerRequestName, object> = {
   adopt: { users: [] },
   'admin-token': { user: '', id: '', hash: '', keeps: true },
   'finish-upgrade': {},
+  'count-copies': { index: 1, count: 0, waitMs: 0 },
   'change-members': { change: { kind: 'add', server: 0, place, copy: false } },
   remove: { server: 99 },
   join: { server: 99 },

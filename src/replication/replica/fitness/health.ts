@@ -99,6 +99,11 @@ export class Health {
     return this.#fitness.commitWait.ms > this.#patienceMs;
   }
 
+  /** On the leader: how long a member has not responded, beyond an election timeout. */
+  silentMsOf(member: MemberId): number {
+    return this.#observedMs - (this.#heardMs.get(member) ?? this.#observedMs);
+  }
+
   status(): HealthStatus {
     const { node, clock } = this.#parts;
     const { vitals, lastHandover } = this.#fitness;
@@ -140,8 +145,7 @@ export class Health {
     for (const peer of node.progress().toSorted((a, b) => a.member - b.member)) {
       const id = serverOf(peer.member);
       const lagMs = peer.matchIndex < node.commitIndex ? this.#ageAfter(peer.matchIndex) : 0;
-      const silentMs = this.#observedMs - (this.#heardMs.get(peer.member) ?? Infinity);
-      const isSilent = !peer.recentActive && silentMs > this.#patienceMs;
+      const isSilent = !peer.recentActive && this.silentMsOf(peer.member) > this.#patienceMs;
       const needsSnapshot = peer.state === 'snapshot';
       const pace = needsSnapshot || lagMs > this.#patienceMs ? 'lagging' : 'ok';
       followers.set(id, {

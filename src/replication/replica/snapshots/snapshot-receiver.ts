@@ -54,6 +54,10 @@ export class SnapshotReceiver {
     this.#options = options;
   }
 
+  get isActive(): boolean {
+    return this.#transfer !== null;
+  }
+
   /** True from when a snapshot did not fit on the disk until this server has caught up with it. */
   get lacksSpace(): boolean {
     return this.#options.store.position.index < this.#unfitIndex;

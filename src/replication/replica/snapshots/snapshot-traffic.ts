@@ -115,7 +115,7 @@ export class SnapshotTraffic {
     });
   }
 
-  get receiver(): Pick<SnapshotReceiver, 'lacksSpace' | 'onLackOfSpace'> {
+  get receiver(): Pick<SnapshotReceiver, 'isActive' | 'lacksSpace' | 'onLackOfSpace'> {
     return this.#receiver;
   }
 

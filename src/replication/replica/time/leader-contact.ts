@@ -52,6 +52,11 @@ export class LeaderContact {
     return (this.#hasTimedOut || this.isExcluded) && !this.isKnown;
   }
 
+  /** How long this server has not known a leader. */
+  get silentMs(): number {
+    return this.isKnown ? 0 : this.#leaderlessTicks * this.#tickMs;
+  }
+
   /** The extra time that a request gets because the disk is slow. It is 0 once the leader is lost. */
   get allowanceMs(): number {
     return this.#hasTimedOut ? 0 : this.#allowanceMs;

@@ -33,12 +33,38 @@ export interface PeerProgress {
   readonly appliedIndex: number;
 }
 
+/** A member that is connected to the leader. */
+export interface Follower {
+  readonly id: number;
+  /** The last entry that it has on disk. */
+  readonly index: number;
+  readonly silentMs: number;
+  readonly needsSnapshot: boolean;
+}
+
 /** The members of a cluster that `replicaof` has formed, or can form. */
 export interface ReplicaSet {
+  /** Whether the leader assigns the votes, and there is more than one member. */
+  isFormed(): boolean;
   /** The highest `min-replicas-to-write` that a member has recorded. */
   replicasMin(): number;
   /** The number of other members to which this server is connected. It is 0 while one voter commits writes alone. */
   goodReplicas(): number;
+  /** Whether a server votes, and wants to. */
+  canLead(server: number): boolean;
+  /** For the time without a leader: the last one that was reported, or else any other member. Never this server. */
+  formerLeader(): number | null;
+  /** How long this server has had no leader. */
+  leaderSilentMs(): number;
+  /** Empty unless this server is the leader. */
+  followers(): readonly Follower[];
+  isReceivingSnapshot(): boolean;
+  /** Resolves with the number of followers that have an entry on disk, once it is `count` or after about `waitMs`. Never rejects. */
+  countCopies(index: number, count: number, waitMs: number): Promise<number>;
+  /** Makes a voter the leader. Rejects with a `KvraftError`. */
+  transfer(server: number): Promise<void>;
+  /** Whether a member is at this address, under any name. Never rejects. */
+  hasMemberAt(endpoint: Endpoint): Promise<boolean>;
 }
 
 /** What a Redis port needs to know about its server and the cluster. */
@@ -76,6 +102,14 @@ export interface RedisCluster {
   /** Calls back later, with null if the server does not respond or cannot serve. */
   probe(server: number, done: (progress: PeerProgress | null) => void): void;
 }
+
+/** The members, if this is a port of `redis-server` and other servers have joined it with `replicaof`. */
+export const formedSet = ({ replication, replicaSet }: RedisCluster): ReplicaSet | null =>
+  replication !== undefined && replicaSet?.isFormed() === true ? replicaSet : null;
+
+/** Whether this port belongs to a primary with replicas, or to a replica. */
+export const isReplicated = (cluster: RedisCluster): boolean =>
+  cluster.replication?.awaitedPrimary != null || formedSet(cluster) !== null;
 
 /** A field with a size, and its twin for people. */
 export function sizeFields(name: string, bytes: number): Fields {

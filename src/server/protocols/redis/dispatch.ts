@@ -14,6 +14,7 @@ import { connectionHandlers } from './commands/connection.ts';
 import { aclHandlers } from './commands/acl.ts';
 import { refuseIfDenied, refuseIfUnmatched } from './denials.ts';
 import { diagnosisHandlers, feedMonitors } from './commands/diagnosis.ts';
+import { failoverCommands } from './commands/failover.ts';
 import { helpCommands, introspectionHandlers, leftOut } from './commands/introspection.ts';
 import { saveHandlers } from './commands/save.ts';
 import { isOffered, sentinelHandlers } from './commands/sentinel.ts';
@@ -24,7 +25,7 @@ import { trackingHandlers } from './commands/tracking.ts';
 import { dataRefusal, lacksReplicas, NO_REPLICAS, usesData } from './data-gate.ts';
 import { DataRequest } from './data-request.ts';
 import { EagerStep } from './eager-step.ts';
-import type { PortMode } from './cluster-view.ts';
+import { isReplicated, type PortMode } from './cluster-view.ts';
 import {
   NO_LOGIN,
   type Handler,
@@ -93,7 +94,7 @@ function commandsOf({ setup: { cluster } }: RedisClient): Descriptions {
   ));
 }
 
-const byName = new Map(portCommands.map((row) => [row.name, row]));
+const byName = new Map([...portCommands, ...failoverCommands].map((row) => [row.name, row]));
 const containers = containersOf(portCommands);
 
 const isPortCommand = (command: Command | PortCommand): command is PortCommand => !('access' in command);
@@ -136,8 +137,10 @@ function planCommand(client: RedisClient, args: Args): Step {
   if (!isOffered(client.setup.cluster.mode, args[0] ?? '')) return reject(client, args, unknownCommand(args));
   const command = lookUp(args, transaction !== null);
   if (command instanceof RedisError) return reject(client, args, command);
-  client.lastCommand = command.name;
   const own = isPortCommand(command) ? command : null;
+  if (own !== null && failoverCommands.includes(own) && !isReplicated(client.setup.cluster))
+    return reject(client, args, leftOut(args) ?? unknownCommand(args));
+  client.lastCommand = command.name;
   const runsScript = !isPortCommand(command) && command.script !== undefined;
   client.planned = client.setup.service.redis.statistics.countCommand(command.name, runsScript);
   // The policy checks the login for a single data command.

@@ -68,6 +68,8 @@ export interface Transfer {
 }
 
 export interface Connection extends ListedClient, Subscriber, Monitor {
+  /** True once the client has closed its side, or the server is stopping. */
+  readonly hasInputEnded: boolean;
   /** Sends a part of the current reply. If it returns false, the next must wait for `Transfer.resume`. */
   sendPart(part: string | Uint8Array): boolean;
   /** From now on, the connection closes when its server has lost the leader, so that the client tries another server. */
@@ -92,6 +94,8 @@ export class RedisClient {
   libraryVersion = '';
   hasReadInfo = false;
   hasUsedSentinel = false;
+  /** Set by REPLICAOF. A Sentinel sends CLIENT KILL after it to each server, and means only that server's clients. */
+  killsLocally = false;
   /** The last login, even if it has been revoked since. Null before the first one, and after RESET. */
   login: Login | null = null;
   /** True during a command that changes users, which can revoke the client's own login. */

@@ -233,6 +233,10 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
     this.#pipeline.flush();
   }
 
+  get hasInputEnded(): boolean {
+    return this.#pipeline.hasInputEnded;
+  }
+
   sendPart(part: string | Uint8Array): boolean {
     this.#output.addReply(part);
     this.#flow.clientActed();

@@ -1,5 +1,4 @@
 /** What the ports of `redis-server` need to know about `replicaof` and its relatives (docs/adr/0083-replicaof-joins-a-cluster.md). */
-import type { Endpoint, Fields } from './cluster-view.ts';
 
 /** The option of REPLCONF with which one server contacts another. Its value and the reply are JSON. */
 export const CONTACT_OPTION = 'kvraft';
@@ -14,7 +13,7 @@ export interface Contact {
 /** The getters can change at any time. */
 export interface Replication {
   /** The server of `replicaof`, until this one has joined its cluster. */
-  readonly awaitedPrimary: Endpoint | null;
+  readonly awaitedPrimary: { readonly host: string; readonly port: number } | null;
   /** The error for every command that uses keys or channels, with its code, or an empty string. */
   readonly refusal: string;
   /** Until it resolves, those commands wait. Null afterwards. */
@@ -26,7 +25,7 @@ export interface Replication {
   /** The users who can contact this server, although they are not administrators. */
   readonly users: readonly string[];
   /** For CONFIG GET. */
-  readonly parameters: Fields;
+  readonly parameters: Readonly<Record<string, string | number>>;
   /** Answers the request of another server. Rejects with a `KvraftError`. */
   answer(request: string, contact: Contact): Promise<string>;
 }

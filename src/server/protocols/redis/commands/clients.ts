@@ -4,7 +4,7 @@ import { OK, RedisError } from '../../../../api/redis/reply.ts';
 import type { PortCommandName } from '../../../../state/redis/port-commands.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { ClientsRequest } from '../../../service/redis/clients.ts';
-import type { Handlers, RedisClient, ResultOrTask } from '../redis-client.ts';
+import { SERVER_IDS, type Handlers, type RedisClient, type ResultOrTask } from '../redis-client.ts';
 import { error, NOT_AN_INTEGER, verbatim } from '../wire/resp-replies.ts';
 import { idOf, IDS_MAX, parseFilters, type Candidates } from './client-filters.ts';
 import { redirectOf } from './tracking.ts';
@@ -80,7 +80,8 @@ function killClients(client: RedisClient, args: readonly string[]): ResultOrTask
   const { candidates, filter } = selection;
   return (done) =>
     onClients(client, 'client|kill', 'list', candidates, (lines) => {
-      const ids = new Set(lines.filter(filter).map(idOf));
+      const isInReach = (id: number): boolean => !client.killsLocally || (id - client.id) % SERVER_IDS === 0;
+      const ids = new Set(lines.filter(filter).map(idOf).filter(isInReach));
       // The caller's own connection closes only after the reply.
       const isOwn = ids.delete(client.id);
       killAll(client, [...ids], Number(isOwn), (count) => {

@@ -2,7 +2,7 @@
 import type { Reply } from '../../../../api/redis/reply.ts';
 import { CHANNEL, PATTERN, SHARD_CHANNEL } from '../../../../state/redis/pubsub.ts';
 import type { CommandStatistics, ReadOutcome, ReadView } from '../../../service/kv-service.ts';
-import type { Fields } from '../cluster-view.ts';
+import { isReplicated, type Fields } from '../cluster-view.ts';
 import type { RedisClient, ResultOrTask, Task } from '../redis-client.ts';
 import { replicationInfo, seesReplicas, sentinelInfo } from '../sentinel/roles.ts';
 import { verbatim } from '../wire/resp-replies.ts';
@@ -187,6 +187,6 @@ export function info(client: RedisClient, args: readonly string[]): ResultOrTask
   };
   const read: Task = (done) => setup.service.read(principal, 0, (outcome) => done(describe(outcome)), true);
   // A server without a Sentinel port probes the others only on demand.
-  if (setup.cluster.mode !== 'combined' || !seesReplicas(client)) return read;
+  if (setup.cluster.mode !== 'combined' || !seesReplicas(client) || isReplicated(setup.cluster)) return read;
   return (done) => setup.monitor.whenProbed(() => principal.guard.run(read, done));
 }

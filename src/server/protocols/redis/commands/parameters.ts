@@ -80,6 +80,7 @@ const fixedValues = ({ setup }: RedisClient): Fields => ({
   ...withOldNames({
     ...{ 'replica-read-only': 'no', 'replica-serve-stale-data': 'no', 'replica-priority': REPLICA_PRIORITY },
     'min-replicas-to-write': setup.cluster.quorum() - 1,
+    ...setup.cluster.replication?.parameters,
   }),
   ...setup.cluster.parameters,
 });

@@ -10,7 +10,7 @@ import type { Endpoint, Fields, PortMode, RedisServer } from '../cluster-view.ts
 import type { ResultOrTask, Handler, Handlers, RedisClient } from '../redis-client.ts';
 import { nameOf, reachable, runIdOf, sentinelOf } from '../sentinel/addresses.ts';
 import { masterOf } from '../sentinel/monitor.ts';
-import { REPLICA_PRIORITY, replicasFor, sentinelsFor } from '../sentinel/roles.ts';
+import { priorityOf, replicasFor, sentinelsFor } from '../sentinel/roles.ts';
 import { error } from '../wire/resp-replies.ts';
 
 const ON_SENTINEL_PORT = new Set(
@@ -68,7 +68,7 @@ function describeReplica(client: RedisClient, { id, data }: RedisServer): Reply 
     ...{ 'role-reported': 'slave', 'master-link-status': isDown ? 'err' : 'ok' },
     ...{ 'master-host': master.host, 'master-port': master.port },
     ...{
-      'slave-priority': REPLICA_PRIORITY,
+      'slave-priority': priorityOf(client.setup.cluster, id),
       'slave-repl-offset': statistic(client, appliedIndex),
       'replica-announced': 1,
     },

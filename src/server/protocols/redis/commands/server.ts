@@ -1,16 +1,16 @@
 /** The commands that describe and configure the server. */
 import type { AccessChange } from '../../../../api/access-change.ts';
-import { parseInteger } from '../../../../api/redis/numbers.ts';
-import { map, OK, type Reply } from '../../../../api/redis/reply.ts';
+import { map, OK } from '../../../../api/redis/reply.ts';
 import { accessFailure } from '../../../../api/wire/access-changes.ts';
 import type { ResultOrTask, Handlers, RedisClient } from '../redis-client.ts';
-import { error, matching, NOT_AN_INTEGER, SYNTAX_ERROR } from '../wire/resp-replies.ts';
+import { error, matching, SYNTAX_ERROR } from '../wire/resp-replies.ts';
 import { role } from '../sentinel/roles.ts';
 import { setRequiredPassword } from '../acl/user-changes.ts';
 import { asAdministrator } from './as-administrator.ts';
 import { info, lastSave } from './info.ts';
 import { maxmemoryChange } from './maxmemory.ts';
 import { Changes, parametersOf, setterOf } from './parameters.ts';
+import { waitForReplicas } from './wait.ts';
 
 function getParameters(client: RedisClient, args: readonly string[]): ResultOrTask {
   const patterns = args.slice(2).map((pattern) => pattern.toLowerCase());
@@ -88,17 +88,6 @@ const resetStatistics = (client: RedisClient): ResultOrTask =>
     done(OK);
   });
 
-/** Checks the arguments of WAIT and WAITAOF, which end with a timeout. Neither has to wait: a quorum has every acknowledged write on disk. */
-function invalidWait(args: readonly string[]): Reply {
-  const numbers = args.slice(1).map(parseInteger);
-  const timeout = numbers.pop() ?? null;
-  if (numbers.includes(null)) return NOT_AN_INTEGER;
-  if (timeout === null) return error('ERR timeout is not an integer or out of range');
-  return timeout < 0 ? error('ERR timeout is negative') : null;
-}
-
-const replicas = ({ setup }: RedisClient): number => setup.cluster.quorum() - 1;
-
 export const serverHandlers = {
   info,
   'config|get': getParameters,
@@ -113,6 +102,6 @@ export const serverHandlers = {
   'module|list': () => [],
   // The garbage collector returns free memory to the system by itself.
   'memory|purge': () => OK,
-  wait: (client, args) => invalidWait(args) ?? replicas(client),
-  waitaof: (client, args) => invalidWait(args) ?? [1, replicas(client)],
+  wait: waitForReplicas((count) => count),
+  waitaof: waitForReplicas((count) => [1, count]),
 } satisfies Handlers;

@@ -1,7 +1,7 @@
 /** What a server knows as a Sentinel: which servers respond, and which ones its clients take for the master. */
 import type { Clock, Timer } from '../../../../base/clock.ts';
 import type { Subscriptions } from '../../../service/redis/subscriptions.ts';
-import type { PeerProgress, RedisCluster, RedisServer } from '../cluster-view.ts';
+import { formedSet, type PeerProgress, type RedisCluster, type RedisServer } from '../cluster-view.ts';
 import { mayBeIoredis, SentinelEvent } from './events.ts';
 import { GuestSubscriptions } from './guests.ts';
 
@@ -34,11 +34,20 @@ interface HeldSwitch {
   readonly event: SentinelEvent;
 }
 
-/** The leader if it has a known Redis port, and otherwise this server. */
+/** The id of a primary that this server has yet to join. */
+const AWAITED = -1;
+
+/** The leader if it has a known Redis port, and otherwise this server. With `replicaof`, only a leader names itself. */
 export function masterOf(cluster: RedisCluster): RedisServer {
+  const awaited = cluster.replication?.awaitedPrimary ?? null;
+  if (awaited !== null) return { id: AWAITED, data: { ...awaited, isAnnounced: true }, sentinel: null };
   const servers = cluster.servers();
   const withId = (wanted: number | null): RedisServer | undefined => servers.find(({ id }) => id === wanted);
-  return withId(cluster.leader()) ?? (withId(cluster.own().id) as RedisServer);
+  return (
+    withId(cluster.leader()) ??
+    withId(formedSet(cluster)?.formerLeader() ?? null) ??
+    (withId(cluster.own().id) as RedisServer)
+  );
 }
 
 /** One monitor serves all Redis ports of a server. */
@@ -107,7 +116,7 @@ export class SentinelMonitor {
       if (id === master.id) continue;
       // Without a Sentinel port, a former leader still calls itself the master. An event would make its clients drop working
       // connections and send their commands twice.
-      if (this.#cluster.mode !== 'combined') this.#switchFrom(id);
+      if (this.#cluster.mode !== 'combined' || formedSet(this.#cluster) !== null) this.#switchFrom(id);
       else if (this.#hasSubscribers()) this.#probe(id);
     }
   }

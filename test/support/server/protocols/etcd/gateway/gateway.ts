@@ -6,6 +6,7 @@ import { Gateway, type GatewayOptions } from '#dist/server/protocols/etcd/gatewa
 export const steadyLeader: LeaderView = {
   electionTimeoutMs: 500,
   allowanceMs: 0,
+  silentMs: 0,
   isKnown: true,
   isLost: false,
   onLeaderless: () => undefined,
