@@ -5,10 +5,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Program, type CommandResult } from './command.ts';
+import { HostsFile } from './hosts-file.ts';
 import type { ImageConfig, ImageStore } from './image.ts';
 import { Network } from './namespaces.ts';
 import { until } from './processes.ts';
@@ -22,6 +23,8 @@ const OPTIONS = {
   name: { type: 'string' },
   hostname: { type: 'string' },
   network: { type: 'string' },
+  'network-alias': list,
+  ip: { type: 'string' },
   env: { ...list, short: 'e' },
   volume: { ...list, short: 'v' },
   publish: { ...list, short: 'p' },
@@ -152,6 +155,11 @@ export class Container {
     });
   }
 
+  /** Sends a signal to all processes. */
+  async signal(signal: NodeJS.Signals): Promise<void> {
+    succeeded(await this.#runc(['kill', '--all', this.id, signal]).ended());
+  }
+
   /** Sends a signal to process 1, and returns the container's exit code. */
   async stop(signal: NodeJS.Signals): Promise<number | null> {
     const kill = async (): Promise<boolean> =>
@@ -168,16 +176,17 @@ export class Docker {
   readonly directory: string;
   readonly #store: ImageStore;
   readonly #network = new Network();
-  readonly #hosts: string;
+  readonly #hosts: HostsFile;
   readonly #addresses = new Map<string, string>();
   readonly #named = new Map<string, Container>();
   readonly #all: Container[] = [];
+  readonly #applications: Program[] = [];
+  #nextAddress = 10;
 
   constructor(store: ImageStore) {
     this.#store = store;
     this.directory = mkdtempSync(join(store.directory, 'host-'));
-    this.#hosts = join(this.directory, '.hosts');
-    writeFileSync(this.#hosts, '127.0.0.1 localhost\n::1 localhost\n');
+    this.#hosts = new HostsFile(join(this.directory, '.hosts'));
     this.#network.add(HOST);
   }
 
@@ -212,7 +221,7 @@ export class Docker {
     const id = randomBytes(6).toString('hex');
     const { name = id, hostname = id } = options;
     const [config, files] = await Promise.all([this.#store.config(image), this.#store.mount(image)]);
-    const address = this.#addressOf(/^container:(.*)/.exec(options.network ?? '')?.[1] ?? name);
+    const address = this.#addressOf(/^container:(.*)/.exec(options.network ?? '')?.[1] ?? name, options);
     const bundle = mkdtempSync(join(this.directory, '.bundle-'));
     const user = userOf(options.user ?? (config.User || '0'), files);
     writeFileSync(join(files, 'etc', 'hostname'), `${hostname}\n`);
@@ -257,12 +266,37 @@ export class Docker {
     assert.equal(await container.stop('SIGTERM'), 0, container.log);
   }
 
+  /** Stops a container, and releases its names and its address. The next container with its name gets a new address. */
+  async remove(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    const container = this.container(name);
+    await (signal === 'SIGTERM' ? this.stop(name) : container.stop(signal));
+    this.#hosts.remove(container.address);
+    this.#network.remove(container.address);
+    this.#addresses.delete(name);
+  }
+
+  /** Separates a container from some others, but not from the host. Returns the function that ends the partition. */
+  partition(name: string, others: readonly string[]): () => void {
+    const addresses = others.map((other) => this.container(other).address);
+    return this.#network.partition(this.container(name).address, addresses);
+  }
+
+  /** Starts a program of the host that resolves the containers' names, as an application in their network does. */
+  application(...command: string[]): Program {
+    const script = 'mount --bind "$0" /etc/hosts && exec "$@"';
+    const program = this.#spawn(['unshare', '--mount', 'sh', '-c', script, this.#hosts.path, ...command]);
+    this.#applications.push(program);
+    return program;
+  }
+
   /** The directory of a named volume. */
   volume(name: string): string {
     return join(this.directory, '.volumes', name);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    for (const program of this.#applications) program[Symbol.dispose]();
+    this.#hosts[Symbol.dispose]();
     await Promise.all(this.#all.map((container) => container.stop('SIGKILL')));
     this.#network[Symbol.dispose]();
   }
@@ -272,14 +306,13 @@ export class Docker {
     return new Program(first, rest, { runtime: 'ip', cwd: this.directory });
   }
 
-  /** All containers share a hosts file, which stands for Docker's DNS. */
-  #addressOf(name: string): string {
+  #addressOf(name: string, { ip, 'network-alias': aliases = [] }: Options): string {
     let address = this.#addresses.get(name);
     if (address !== undefined) return address;
-    address = `10.0.0.${10 + this.#addresses.size}`;
+    address = ip ?? `10.0.0.${this.#nextAddress++}`;
     this.#addresses.set(name, address);
     this.#network.add(address);
-    appendFileSync(this.#hosts, `${address} ${name}\n`);
+    this.#hosts.add(address, [name, ...aliases]);
     return address;
   }
 
@@ -295,7 +328,7 @@ export class Docker {
       system('tmpfs', '/dev/shm'),
       system('sysfs', '/sys', 'ro'),
       system('cgroup', '/sys/fs/cgroup', systemd === true ? 'rw' : 'ro'),
-      bind(this.#hosts, '/etc/hosts', 'ro'),
+      bind(this.#hosts.path, '/etc/hosts', 'ro'),
       ...[...anonymous, ...given].map(([source = '', target = '', mode]) =>
         bind(this.#source(source, join(files, target)), target, mode),
       ),

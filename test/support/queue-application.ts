@@ -14,6 +14,7 @@ const PROGRESS_JOBS = 30;
 /** The producers wait for the workers at this backlog. */
 const BACKLOG_MAX = 300;
 const CONCURRENCY = 4;
+const RETRY_MS = 100;
 const TIMEOUT_MS = 120_000;
 
 const DEFAULTS = {
@@ -90,7 +91,7 @@ export class QueueApplication {
       ...address,
       maxRetriesPerRequest: null,
       // The default delays grow to 20 seconds.
-      retryStrategy: () => 100,
+      retryStrategy: () => RETRY_MS,
     };
     const stalls = { lockDuration: lockMs, stalledInterval: 1_000, maxStalledCount: 1_000 };
     const options = { connection, concurrency: CONCURRENCY, ...stalls };
@@ -128,8 +129,8 @@ export class QueueApplication {
     );
   }
 
-  /** Stops the producers, waits until no job is left to run, and checks that none was lost. */
-  async drain(): Promise<void> {
+  /** Stops the producers, and waits until no job is left to run. Returns the stored results by the IDs of their jobs. */
+  async finish(): Promise<Map<string, string>> {
     const queue = this.#queues[0]!;
     this.#isProducing = false;
     await this.#producing;
@@ -141,13 +142,16 @@ export class QueueApplication {
       },
       TIMEOUT_MS,
     );
+    return new Map((await queue.getCompleted()).map(({ id, returnvalue }) => [id, returnvalue]));
+  }
+
+  /** Finishes, and checks that no job was lost. */
+  async drain(): Promise<void> {
+    const results = await this.finish();
     assert.deepEqual(this.errors, []);
     assert.deepEqual(this.processed, this.acknowledged);
     // A worker can run a job before a failover loses it, so the stored results must be complete too.
-    assert.deepEqual(
-      new Map((await queue.getCompleted()).map(({ id, returnvalue }) => [id, returnvalue])),
-      new Map([...this.acknowledged].map((id) => [id, id.toUpperCase()])),
-    );
+    assert.deepEqual(results, new Map([...this.acknowledged].map((id) => [id, id.toUpperCase()])));
   }
 
   /** Shuts down gracefully. The workers stop first, so that jobs are left in the queue. */
@@ -175,12 +179,12 @@ export class QueueApplication {
         await queue.add('shout', { text: jobId }, { jobId, ...KINDS[number % KINDS.length] });
         this.acknowledged.add(jobId);
         this.#count(queue);
-        await sleep(this.#options.intervalMs);
-        await until('the producer can continue', canContinue, Infinity);
       } catch (error) {
         this.errors.push(error);
-        return;
+        await sleep(RETRY_MS);
       }
+      await sleep(this.#options.intervalMs);
+      await until('the producer can continue', canContinue, Infinity);
     }
   }
 

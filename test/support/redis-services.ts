@@ -131,7 +131,7 @@ export const buildOriginal = (store: ImageStore): Promise<void> =>
   store.derive('original', ORIGINAL, { 'docker-entrypoint.sh': ENTRY_POINT });
 
 /** The arguments of `docker run` that stand for the service's own image. A mount supplies the real server. */
-export const originalOf = ({ server }: RedisService): string[] => [
+export const originalOf = ({ server }: Pick<RedisService, 'server'>): string[] => [
   `--volume=${dirname(dirname(programFile(server)))}:/opt/server:ro`,
   'original',
 ];
