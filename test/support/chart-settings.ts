@@ -21,6 +21,7 @@ const WITHHELD: readonly ConfigSettingName[] = [
   'clusterSecretRequired',
   'initialUsersFile',
   'legacyAccess',
+  'replicationTls',
   'founding',
   'engine',
   'pingIntervalMs',

@@ -10,6 +10,8 @@ export type TlsMode = (typeof tlsModes)[number];
 export interface TlsSettings extends TlsFiles {
   /** Default: `require`. */
   readonly mode?: TlsMode;
+  /** False accepts a server's certificate for any host, as a Redis replica does. */
+  readonly checksHost?: boolean;
 }
 
 /** Returns `tls` if outgoing connections use it, or null if they use plaintext. */

@@ -30,10 +30,12 @@ export class Tls {
   mode: TlsMode;
   readonly #clock: Clock;
   readonly #files: KeyFiles;
+  readonly #checksHost: boolean;
 
   /** Throws `INVALID_CONFIG` if the files are unreadable or invalid. */
   constructor(settings: TlsSettings, clock: Clock, logger: Logger, keyFiles?: KeyFiles) {
-    const { mode = 'require', ...files } = settings;
+    const { mode = 'require', checksHost = true, ...files } = settings;
+    this.#checksHost = checksHost;
     this.mode = mode;
     this.#clock = clock;
     this.#files = keyFiles ?? new KeyFiles(files, clock, logger);
@@ -48,7 +50,7 @@ export class Tls {
 
   /** The same keys with another mode. */
   withMode(mode: TlsMode): Tls {
-    return new Tls({ mode }, this.#clock, silentLogger, this.#files);
+    return new Tls({ mode, checksHost: this.#checksHost }, this.#clock, silentLogger, this.#files);
   }
 
   /** The wall-clock time at which the local certificate expires, or null if there is none. */
@@ -84,7 +86,7 @@ export class Tls {
       ...servername,
       ...stream,
       secureContext,
-      checkServerIdentity: identityFault,
+      checkServerIdentity: this.#checksHost ? identityFault : () => undefined,
     });
     // Node applies these two options only to plain sockets.
     socket.once('connect', () => {

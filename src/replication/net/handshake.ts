@@ -150,6 +150,10 @@ export function encodeHello(
   return packFrame([MAGIC, version, greeting.kind, ...said, ...offerFields(offer, version)]);
 }
 
+/** Whether a connection that starts with these bytes is one of the peer protocol. The magic string follows two MessagePack headers. */
+export const startsHello = (first: Buffer): boolean =>
+  first[3] === 0 && first.toString('latin1', FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + 8).includes(MAGIC);
+
 export function encodeChallenge(key: string, nonce: Buffer): Buffer {
   return packFrame([MAGIC, PROTOCOL_VERSION, 'challenge', key, nonce]);
 }

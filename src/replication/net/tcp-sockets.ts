@@ -17,9 +17,11 @@ export interface ClusterKeys {
   readonly tls: Tls | null;
   /** Null if no cluster secret is configured. */
   readonly secret: ClusterSecret | null;
+  /** Replaces `tls` for connections to the Redis ports of other servers. */
+  readonly replicationTls?: Tls | undefined;
 }
 
-export interface Address extends Partial<ClusterKeys> {
+export interface Address extends Partial<Pick<ClusterKeys, 'tls' | 'secret'>> {
   readonly host: string;
   readonly port: number;
 }

@@ -18,6 +18,7 @@ import {
   type TransportHandler,
 } from './transport.ts';
 import { CloneCheck, type Incumbent, type RefusedClone } from './clone-check.ts';
+import { startsHello } from './handshake.ts';
 import { netLimits } from './net-limits.ts';
 import { MessageEncoder } from './peer-codec.ts';
 import { Acceptor } from './tcp-acceptor.ts';
@@ -111,6 +112,16 @@ export class TcpTransport implements Transport {
       done(null);
     });
   }
+
+  /** Takes over a connection that another port has accepted, if its first bytes are those of the peer protocol. */
+  readonly adopt = (socket: Socket, first: Buffer): boolean => {
+    if (this.#acceptor === null || this.#closed || !startsHello(first)) return false;
+    socket.allowHalfOpen = false;
+    socket.setKeepAlive(true, socketOptions.keepAliveInitialDelay);
+    this.#acceptor.onSocket(socket, true);
+    socket.emit('data', first);
+    return true;
+  };
 
   /** The listening port, or 0 until `listen` completes. */
   get port(): number {

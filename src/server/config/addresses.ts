@@ -5,11 +5,12 @@ import type { MonitorConfig } from './monitors.ts';
 /** The peer address (LogPort) of a server, used by the other servers and the command line. */
 export const serverAddress = (
   { hostname, logPort }: Pick<ServerConfig, 'hostname' | 'logPort'>,
-  { tls, secret }: ClusterKeys,
+  { tls, secret, replicationTls }: ClusterKeys,
 ): Address => ({
   host: hostname,
   port: logPort,
-  tls,
+  // A server that announces its Redis port has its own LogPort on localhost.
+  tls: hostname === 'localhost' ? tls : (replicationTls ?? tls),
   secret,
 });
 

@@ -120,6 +120,8 @@ export interface ConfigInput {
    * clients until authentication is enabled.
    */
   readonly initialUsersFile?: string;
+  /** The files with which `redis-server` connects to the TLS ports of the other servers. */
+  readonly replicationTls?: Pick<TlsInput, 'cert' | 'key' | 'ca'>;
   /** Where an adopted cluster admits its earlier clients. */
   readonly legacyAccess?: LegacyAccessInput;
   /** Enables the audit log. */

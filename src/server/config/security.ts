@@ -5,8 +5,10 @@ import { tlsModes, type TlsSettings } from '../../common/tls/tls-mode.ts';
 import type { ConfigFields } from './fields.ts';
 import type { AuditInput } from './input.ts';
 
+type TlsFileSettings = Required<Omit<TlsSettings, 'checksHost'>>;
+
 /** The TLS settings of a cluster, with absolute paths. */
-export interface TlsConfig extends Required<TlsSettings> {
+export interface TlsConfig extends TlsFileSettings {
   /** Whether clients must also present a certificate. */
   readonly clientCertAuth: boolean;
 }
@@ -19,8 +21,16 @@ export function readTls(top: ConfigFields, name: string): TlsConfig | undefined 
   return tls;
 }
 
+export function readReplicationTls(top: ConfigFields, name: string): Required<TlsFiles> | undefined {
+  const fields = top.object(name, ['cert', 'key', 'ca'], []);
+  if (fields === null) return undefined;
+  const { cert, key, ca } = parseTlsFiles(fields);
+  fields.done();
+  return { cert, key, ca };
+}
+
 /** Reads the mode and the certificate, key and CA paths. All three files are required, because servers use mutual TLS with one another. */
-export function parseTlsFiles(fields: ConfigFields): Required<TlsSettings> {
+export function parseTlsFiles(fields: ConfigFields): TlsFileSettings {
   const file = (name: string): string => {
     const path = fields.absolutePath(name);
     if (path === undefined)

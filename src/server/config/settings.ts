@@ -15,7 +15,7 @@ import { textDialectNames } from '../protocols/text/wire/text-dialects.ts';
 import type { ConfigFields } from './fields.ts';
 import type { ConfigInput } from './input.ts';
 import { readLegacyAccess } from './legacy-access.ts';
-import { readAuditLog, readTls, type TlsConfig } from './security.ts';
+import { readAuditLog, readReplicationTls, readTls, type TlsConfig } from './security.ts';
 import * as type from './setting-types.ts';
 
 type Scope = 'machine' | 'inherited' | 'shared' | 'replicable';
@@ -107,6 +107,11 @@ export const CLUSTER_SETTINGS = {
     'The longest pause between [scrubs](operations.md#damaged-data). `0` also disables state comparisons and the check of `data.mdb` at startup.',
   ),
   tls: machine(1, type.optional(readTls), 'See [TLS](tls.md).'),
+  replicationTls: machine(
+    6,
+    type.optional(readReplicationTls),
+    'Only `redis-server` sets this, for [`tls-replication`](redis-replicas.md#passwords-and-tls).',
+  ),
   clusterSecretFile: machine(2, type.path, 'The file with the [cluster secret](security.md#cluster-secret).'),
   clusterSecret: machine(2, type.text, 'The cluster secret itself, instead of a file.'),
   // Servers start requiring the secret one at a time, and one must not turn the requirement off for another.

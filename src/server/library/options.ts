@@ -88,7 +88,7 @@ export interface ReplicaConfig {
   readonly requestTimeoutMs: number;
   readonly replica: ReplicaOptions;
   /** Null if TLS is disabled. */
-  readonly tls: Required<TlsSettings> | null;
+  readonly tls: ReturnType<typeof parseTlsFiles> | null;
   /** Null if no cluster secret is configured. */
   readonly secret: SecretConfig | null;
 }

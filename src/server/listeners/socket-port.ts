@@ -89,6 +89,10 @@ export class SocketPort implements ClientPort {
   }
 
   close(closed: () => void): void {
+    if (this.#options.divert !== undefined) {
+      this.#listening.close(() => undefined);
+      return closed();
+    }
     this.#listening.close(() => {
       this.#http1?.close();
       closed();
@@ -104,7 +108,8 @@ export class SocketPort implements ClientPort {
       refuseRenegotiation(socket as TLSSocket);
       shareWrites(socket, this.#options.tlsWriteBytes ?? Infinity);
     }
-    if (this.#accept(new SocketStream(socket, this.#options.clock, this.#http1))) acceptedConnection();
+    const { clock, divert } = this.#options;
+    if (this.#accept(new SocketStream(socket, clock, this.#http1, divert))) acceptedConnection();
   };
 
   async #listen(): Promise<void> {

@@ -1,11 +1,11 @@
-import type { Socket } from 'node:net';
+import { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../base/clock.ts';
 import { descriptorOf, setTlsReading, withDirectReads, writeDirectly } from '../../base/direct-socket.ts';
 import { RingQueue } from '../../base/ring-queue.ts';
 import { writeBytesOf } from '../../common/tls/tls-buffers.ts';
 import type { Peer } from '../service/access/peer.ts';
-import type { ClientStream, StreamHandler } from './client-port.ts';
+import type { ClientStream, Divert, StreamHandler } from './client-port.ts';
 import type { Http1Server } from './http1/http1-server.ts';
 
 /** How long an ended connection waits for the client to close its side. */
@@ -32,8 +32,10 @@ export class SocketStream implements ClientStream {
   readonly #http1: Http1Server | null;
   /** True if the HTTP/1.1 server has taken over reading the socket. */
   #isHttp1 = false;
+  readonly #divert: Divert | undefined;
 
-  constructor(socket: Socket, clock: Clock, http1: Http1Server | null = null) {
+  constructor(socket: Socket, clock: Clock, http1: Http1Server | null = null, divert?: Divert) {
+    this.#divert = divert;
     this.#http1 = http1;
     this.#socket = socket;
     this.#clock = clock;
@@ -58,12 +60,23 @@ export class SocketStream implements ClientStream {
 
   serve(handler: StreamHandler, closed: () => void): void {
     this.onSent = () => handler.drained();
-    this.#socket.on('end', () => {
+    const [socket, divert] = [this.#socket, this.#divert];
+    const ended = (): void => {
       if (!this.#isHttp1) handler.ended();
+    };
+    socket.on('end', ended).on('close', closed);
+    if (this.#http1 !== null) return this.#serveEither(handler, this.#http1, Buffer.alloc(0));
+    if (divert === undefined) return this.#serveBytes(handler);
+    socket.once('data', (first: Buffer) => {
+      if (this.#hasEnded || !divert(socket, first)) {
+        this.#serveBytes(handler);
+        return handler.received(first);
+      }
+      socket.off('end', ended).off('close', closed);
+      // To its handler, the stream is now a closed one.
+      this.#socket = new Socket().on('error', () => undefined).destroy();
+      closed();
     });
-    this.#socket.on('close', closed);
-    if (this.#http1 === null) this.#serveBytes(handler);
-    else this.#serveEither(handler, this.#http1, Buffer.alloc(0));
   }
 
   write(bytes: Uint8Array): void {

@@ -29,6 +29,7 @@ const shared: Required<
     | 'clusterSecretRequired'
     | 'initialUsersFile'
     | 'legacyAccess'
+    | 'replicationTls'
   >
 > = {
   engine: 'raft',

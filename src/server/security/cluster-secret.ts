@@ -141,13 +141,25 @@ function faultOf(text: string): string | null {
 const invalid = (source: string, fault: string, cause?: unknown): KvraftError =>
   new KvraftError('INVALID_CONFIG', `${source}: ${fault}`, { cause });
 
+interface KeySettings {
+  readonly tls: TlsSettings | null;
+  readonly secret: SecretConfig | null;
+  readonly replicationTls?: TlsSettings | null;
+}
+
 /**
  * Loads the TLS files and the secret with which cluster members authenticate one another. Rejects with
  * `INVALID_CONFIG`.
  */
 export async function openClusterKeys(
-  { tls, secret }: { readonly tls: TlsSettings | null; readonly secret: SecretConfig | null },
+  { tls, secret, replicationTls }: KeySettings,
   logger?: Logger,
 ): Promise<ClusterKeys> {
-  return { tls: await openTls(tls, logger), secret: openSecret(secret, logger) };
+  return {
+    tls: await openTls(tls, logger),
+    secret: openSecret(secret, logger),
+    ...(replicationTls && {
+      replicationTls: await openTls({ ...replicationTls, checksHost: false }, logger),
+    }),
+  };
 }
