@@ -105,6 +105,16 @@ export const TASKS = {
     'cannot save the list of members and administrators',
     'check the free space and the permissions of the directories with its configuration and its data',
   ],
+  replicaof: [
+    LASTING,
+    'cannot use the server of its `replicaof`',
+    'remove the cause; it tries again by itself',
+  ],
+  'redis-settings': [
+    LASTING_ERROR,
+    'cannot apply the users and settings of its configuration to the cluster',
+    'remove the cause; it tries again by itself',
+  ],
   'redis-dump': [
     LASTING_ERROR,
     "has not updated Redis's files",

@@ -20,7 +20,9 @@ in the directory kvraft, in the working directory or in --dir.`;
 export function registerRedisServer(program: Command): void {
   withExitCodes(program.command('redis-server'), serverExitCodes)
     .summary('replace a Redis server')
-    .description("run a single server in the place of Redis or Valkey; its first start loads Redis's data")
+    .description(
+      "run a server in the place of Redis or Valkey; its first start loads Redis's data, or joins the cluster of replicaof",
+    )
     .usage('[redis.conf | -] [--directive value ...]')
     .argument('[arguments...]')
     .option('--write-back', "write the data to Redis's files, and exit")
@@ -59,7 +61,12 @@ async function serveRedis(translation: Translation): Promise<void> {
   const { start, open } = await prepareRedis(translation);
   const { logLevel, logFile, directory } = translation;
   const file = logFile === '' ? undefined : resolve(directory, logFile);
-  await supervise(ALONE, { logLevel: process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, logFile: file }, start);
+  // The id of a replica is not known yet.
+  await supervise(
+    translation.replication.primary === null ? ALONE : undefined,
+    { logLevel: process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, logFile: file },
+    start,
+  );
   // Only now does the process manage its heap, which a load needs.
   await open();
 }

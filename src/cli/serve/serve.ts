@@ -18,11 +18,15 @@ export const serve = (source: Source, options: LogOptions & LaunchOptions): Prom
 
 /** Like `serve`, for a command that has work of its own around the server's start and stop. */
 export async function supervise<Server extends Served>(
-  id: number,
+  id: number | undefined,
   { logLevel, logFile }: LogOptions,
   start: (incarnation: ServerIncarnation) => Promise<Server>,
 ): Promise<Server> {
-  const logger = await createLogger({ server: id, level: logLevel, file: logFile });
+  const logger = await createLogger({
+    ...(id !== undefined && { server: id }),
+    level: logLevel,
+    file: logFile,
+  });
   process.on('uncaughtException', (error) => containUncaught(error) || die(logger, error));
   const runs = stopOnSignals(logger);
   const server = await start({ logger, onFatal: (error) => die(logger, error) });

@@ -109,6 +109,11 @@ export class RedisSocket {
     );
   }
 
+  /** The address of this machine, once the socket has connected. */
+  get localHost(): string {
+    return this.#socket.localAddress ?? '';
+  }
+
   /** `clientName` appears in CLIENT LIST, if the user is allowed to set it. */
   async logIn(clientName: string | null): Promise<void> {
     const { username, password } = this.#endpoint;

@@ -13,7 +13,7 @@ import { normalizeEvents } from '../../state/redis/pubsub.ts';
 import { renameCommand } from './renamed-commands.ts';
 import { DEFAULT_SAVE_RULES, type Settings } from './settings.ts';
 import { COMMAND_LINE, type Directive } from './syntax.ts';
-import { fileName, integer, isYes, oneOf, password, refuse } from './values.ts';
+import { fileName, integer, isYes, oneOf, password, primaryOf, refuse } from './values.ts';
 
 export interface Row {
   /** Separated by white space. A `*` stands for any text. The first row that matches applies. */
@@ -315,11 +315,6 @@ const data: readonly Row[] = [
   ),
   warned('proto-max-bulk-len', /^16mb$/i, 'a value can have 16 MiB'),
   refused(
-    'replicaof slaveof',
-    /^no one$/i,
-    'kvraft cannot be a replica of Redis: remove this service and make the master a cluster with `kvraft adopt`, or copy the data with `kvraft import redis --follow`',
-  ),
-  refused(
     'cluster-enabled',
     /^no$/i,
     'kvraft has no Redis Cluster: use one server without this directive, and clients without cluster mode',
@@ -334,12 +329,67 @@ const data: readonly Row[] = [
     null,
     'kvraft has no modules: remove the directive if the application does not use the module',
   ),
-  refused(
-    'min-replicas-to-write min-slaves-to-write',
-    /^0$/,
-    'a single server has no replicas: remove the directive, and make the server a cluster with `kvraft adopt`',
-  ),
   refused('import-mode', /^no$/i, 'use `kvraft import redis` instead'),
+];
+
+const replication: readonly Row[] = [
+  translated(
+    'replicaof slaveof',
+    "[joins that server's cluster](redis-replicas.md)",
+    ({ replication }, _, { values }) => (replication.primary = primaryOf(values)),
+  ),
+  translated(
+    'masterauth primaryauth',
+    'the password for that server',
+    ({ replication }, value) => (replication.password = decodeUtf8(value)),
+  ),
+  translated(
+    'masteruser primaryuser',
+    'the user, who must be an [administrator](redis-replicas.md#passwords-and-tls)',
+    ({ replication }, value) => (replication.user = decodeUtf8(value)),
+  ),
+  translated(
+    'tls-replication',
+    'the servers connect to the TLS ports of each other',
+    ({ replication }, value) => (replication.usesTls = isYes(value)),
+  ),
+  translated(
+    'tls-client-cert-file',
+    'the certificate for those connections',
+    ({ replication }, value) => (replication.cert = decodeUtf8(value)),
+  ),
+  translated(
+    'tls-client-key-file',
+    'its key',
+    ({ replication }, value) => (replication.key = decodeUtf8(value)),
+  ),
+  warned('tls-client-key-file-pass', /^$/, 'decrypt the key with `openssl pkey`'),
+  translated(
+    'replica-announce-ip slave-announce-ip',
+    'the host at which servers and clients reach this one',
+    ({ replication }, value) => (replication.announcedHost = value),
+  ),
+  translated(
+    'replica-announce-port slave-announce-port',
+    'likewise the port',
+    ({ replication }, value) => (replication.announcedPort = integer(value, 0, PORT_MAX)),
+  ),
+  translated(
+    'replica-priority slave-priority',
+    'with 0, the server never [votes](redis-replicas.md#voters) or leads; all other values are equal',
+    ({ replication }, value) => (replication.priority = integer(value, 0)),
+  ),
+  translated(
+    'min-replicas-to-write min-slaves-to-write',
+    '[refuses writes](redis-replicas.md#a-lost-volume) without that many replicas',
+    ({ replication }, value) => (replication.replicasMin = integer(value, 0)),
+  ),
+  translated(
+    'min-replicas-max-lag min-slaves-max-lag',
+    '0 turns that off; other values are equal, because a write waits for a majority',
+    ({ replication }, value) => (replication.checksLag = !/^0+$/.test(value)),
+  ),
+  warned('replica-announced', /^yes$/i, 'Sentinels report every member'),
 ];
 
 const operation: readonly Row[] = [
@@ -405,10 +455,10 @@ const operation: readonly Row[] = [
   ),
   ignored(FILE_TUNING, 'kvraft syncs every write to its own files, and validates all that it loads'),
   ignored(
-    `replica-* slave-* min-replicas-max-lag min-slaves-max-lag masterauth masteruser primaryauth primaryuser cluster-*
-    slot-migration-* dual-channel-replication-enabled propagation-error-behavior bind-source-addr tls-replication tls-cluster tls-client-*`,
-    'they apply only to connections between Redis servers, which kvraft neither opens nor accepts',
+    'replica-* slave-* cluster-* slot-migration-* dual-channel-replication-enabled propagation-error-behavior tls-cluster',
+    "they apply to Redis's own replication and to Redis Cluster; here every server accepts every command, and none returns stale data",
   ),
+  warned('bind-source-addr', /^$/, 'the system chooses the address of a connection to another server'),
   ignored(`${INTERNALS} rdma-*`, 'they tune the internals of Redis'),
   ignored('slowlog-entry-* commandlog-*', 'kvraft has its own limits for the slow log, and no COMMANDLOG'),
 ];
@@ -440,6 +490,14 @@ const own: readonly Row[] = [
   ),
 ];
 
-export const ROWS: readonly Row[] = [...network, ...tls, ...access, ...data, ...own, ...operation];
+export const ROWS: readonly Row[] = [
+  ...network,
+  ...tls,
+  ...access,
+  ...data,
+  ...replication,
+  ...own,
+  ...operation,
+];
 
 export const namesOf = ({ names }: Row): string[] => names.trim().split(/\s+/);

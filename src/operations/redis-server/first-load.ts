@@ -7,6 +7,8 @@ import type { Client } from '../../client/index.ts';
 import { messageOf, type KvraftError } from '../../common/errors.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import { entriesIn, fileToLoad, fingerprintsOf, rdbVersionOf, type Fingerprint } from './redis-files.ts';
+import { DigestBuilder } from './replicas/content-digest.ts';
+import { positionOf } from './replicas/position.ts';
 import { archiveFiles } from './save-files.ts';
 import type { FileNames } from './settings.ts';
 import { invalid } from './syntax.ts';
@@ -138,6 +140,7 @@ export async function load(
   { files: names, skipsUnsupported: skipUnsupported }: Translation,
   logger: Logger,
 ): Promise<void> {
+  const digest = new DigestBuilder(Date.now());
   if (file !== null) {
     // An empty append-only file is valid, and the loader cannot distinguish the two.
     if (file === join(volume.directory, names.snapshot) && statSync(file).size === 0)
@@ -145,12 +148,25 @@ export async function load(
     logger.info({}, `loading ${file}; the Redis port opens afterwards`);
     const { loadRedisData } = await import('../../migration/load/load-redis-data.ts');
     const { keys, expired } = await volume.withTemporaryFiles(() =>
-      loadRedisData(client, file, { skipUnsupported, reporter: reporterOf(logger) }),
+      loadRedisData(client, file, {
+        skipUnsupported,
+        reporter: reporterOf(logger),
+        onItems: (items) => digest.add(items),
+      }),
     );
     logger.info({ keys, expired }, `loaded ${counted(keys, 'key')}`);
   } else logger.info({}, `starting without data, because there is no file to load in ${volume.directory}`);
   const { version } = server;
   const rdbVersion = await rdbVersionOf(volume.directory, files, volume.record.rdbVersion);
-  volume.recordSync({ files, names, version, rdbVersion, isWriteBack: false });
+  const loaded = await positionOf(file, volume.directory, names, digest.digest);
+  volume.recordSync({
+    files,
+    names,
+    version,
+    rdbVersion,
+    isWriteBack: false,
+    loaded,
+    foundedAtMs: Date.now(),
+  });
   volume.unmark('loading');
 }

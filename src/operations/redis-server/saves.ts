@@ -43,6 +43,8 @@ interface SavesParts {
   readonly server: Pick<RunningServer, 'version' | 'redisHost'>;
   readonly clock: Clock;
   readonly logger: FailureLog;
+  /** False on a replica, whose files change only on request. */
+  readonly isAutomatic?: boolean;
   /** Stops the process. */
   readonly onShutdown: (mode: SaveAtStop) => void;
 }
@@ -189,6 +191,7 @@ export class Saves implements Snapshots {
   }
 
   get #appliedRules(): readonly SaveRule[] {
+    if (this.#parts.isAutomatic === false) return [];
     return this.#rules.length === 0 && this.#isAppendOnly ? APPEND_ONLY_RULES : this.#rules;
   }
 
@@ -262,6 +265,8 @@ export class Saves implements Snapshots {
     let breakMsMin = 0;
     try {
       signal.throwIfAborted();
+      if (['waiting', 'joining'].includes(volume.member.stage))
+        throw new KvraftError('INVALID_CONFIG', 'this server does not have the data of its cluster yet');
       const { version, summary, warnings } = await saveFiles(volume, {
         host: this.#host,
         policy: SAVE_POLICIES[run.kind],

@@ -13,6 +13,23 @@ export interface FileNames {
   appendDirectory: string;
 }
 
+/** An empty string or 0 means none. */
+export interface ReplicationSettings {
+  primary: { readonly host: string; readonly port: number } | null;
+  user: string;
+  password: string;
+  usesTls: boolean;
+  /** Replace the server's own certificate and key in its connections to others. */
+  cert: string;
+  key: string;
+  announcedHost: string;
+  announcedPort: number;
+  priority: number;
+  replicasMin: number;
+  /** False after `min-replicas-max-lag 0`, which turns `replicasMin` off. */
+  checksLag: boolean;
+}
+
 /** Paths are as written. An empty string or 0 means none. */
 export interface Settings {
   bind: readonly string[];
@@ -21,6 +38,7 @@ export interface Settings {
   tcp: RedisSettings['tcp'];
   socket: { path: string; mode: number };
   tls: { port: number; cert: string; key: string; ca: string; wantsCertificate: boolean };
+  replication: ReplicationSettings;
   password: string;
   users: Directive[];
   aclFile: string;
@@ -72,6 +90,10 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   tcp: {},
   socket: { path: '', mode: 0 },
   tls: { port: 0, cert: '', key: '', ca: '', wantsCertificate: true },
+  replication: {
+    ...{ primary: null, user: '', password: '', usesTls: false, cert: '', key: '' },
+    ...{ announcedHost: '', announcedPort: 0, priority: 100, replicasMin: 0, checksLag: true },
+  },
   password: '',
   users: [],
   aclFile: '',

@@ -5,6 +5,7 @@ import { KvraftError } from '../../common/errors.ts';
 import { isTuning } from '../../server/protocols/redis/commands/tuning.ts';
 import { matchesGlob } from '../../base/glob.ts';
 import { ARITIES, namesOf, ROWS, type Row } from './directives.ts';
+import { endpointsAt } from './replicas/own-address.ts';
 import { defaultSettings, type Settings } from './settings.ts';
 import { COMMAND_LINE, invalid, readDirectives, refusal, type Directive } from './syntax.ts';
 
@@ -67,6 +68,7 @@ export function translate(
     if (isTuning(name)) tuning.set(name, directive.values.join(' '));
   }
   checkTls(settings);
+  completeReplication(settings);
   if (!existsSync(`${directory}${sep}`))
     throw invalid(`dir: there is no directory ${directory}: create it, or name another one with --dir`);
   return { ...settings, directory, ignored, tuning };
@@ -76,4 +78,20 @@ function checkTls({ tls: { port, cert, key, ca, wantsCertificate } }: Settings):
   if (port === 0) return;
   if (cert === '' || key === '') throw invalid('tls-port needs tls-cert-file and tls-key-file');
   if (wantsCertificate && ca === '') throw invalid('tls-port needs tls-ca-cert-file, or tls-auth-clients no');
+}
+
+function completeReplication(settings: Settings): void {
+  const { replication, port, tls } = settings;
+  const { primary, announcedHost } = replication;
+  if (!replication.checksLag) replication.replicasMin = 0;
+  if (primary === null) return;
+  const own = endpointsAt(announcedHost, settings);
+  // A start script that asks a Sentinel can get the address of this very server.
+  if (primary.host === announcedHost && primary.port === own.logPort) replication.primary = null;
+  else if (port === 0 && tls.port === 0)
+    throw invalid('replicaof needs port or tls-port, because the servers connect to each other');
+  else if (replication.usesTls && (tls.port === 0 || tls.ca === ''))
+    throw invalid(
+      'replicaof with tls-replication needs tls-port and tls-ca-cert-file, because the servers connect to each other',
+    );
 }

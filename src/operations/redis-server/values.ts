@@ -1,6 +1,7 @@
 /** Checks the values of directives. The functions throw only the reason, to which the caller adds the directive. */
 import { decodeUtf8, encodeUtf8 } from '../../base/byte-strings.ts';
 import { parseToken } from '../../common/token.ts';
+import { PORT_MAX } from '../../server/config/listeners.ts';
 import { REDIS_VOLUME } from '../config/layout.ts';
 import { invalid } from './syntax.ts';
 
@@ -31,4 +32,12 @@ export function password(value: string): string {
       'a password must be UTF-8 text without control characters: check its source for a stray line ending',
     );
   return parseToken(text) === null ? text : refuse('a password must not have the form of a kvraft token');
+}
+
+/** The values of `replicaof`. */
+export function primaryOf(values: readonly string[]): { host: string; port: number } | null {
+  // One quoted argument with both values is common in Compose files.
+  const [host = '', port = '', ...more] = values.flatMap((value) => value.split(/\s+/));
+  if (host === '' || port === '' || more.length > 0) refuse('expected a host and a port, or "no one"');
+  return /^no one$/i.test(`${host} ${port}`) ? null : { host, port: integer(port, 1, PORT_MAX) };
 }

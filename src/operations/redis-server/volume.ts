@@ -1,9 +1,10 @@
 /**
  * The directory `kvraft` beside Redis's files.
  *
- *     server-0/         the data
+ *     server-<id>/      the data; the id is 0 unless the server has joined another
  *     single-server/    the generated configuration, the secret, the token, and:
  *       redis.json      the `SyncRecord`
+ *       replicas.json   the `MemberRecord`
  *       users.json      fingerprints of the users at the last start, ACL LOAD or ACL SAVE
  *       loading         exists until a load is complete, and has the `EarlierData` that the load replaces, if any
  *       unchanged       exists while the server is stopped, and its keys are those that Redis's files had at the last sync
@@ -16,7 +17,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { PRIVATE_DIRECTORY, PRIVATE_FILE } from '../../base/private-files.ts';
 import { replaceFile } from '../../base/replace-file.ts';
@@ -27,6 +28,8 @@ import { ALONE } from '../../server/config/plain-config.ts';
 import { dataDirectories, REDIS_TOKEN_FILE, REDIS_VOLUME, singleFileOf } from '../config/layout.ts';
 import { SECRET_FILE } from '../config/new-config.ts';
 import { fingerprintsOf, stampsOf, type Fingerprint } from './redis-files.ts';
+import type { MemberRecord } from './replicas/member-record.ts';
+import type { Position } from './replicas/position.ts';
 import type { FileNames } from './settings.ts';
 import { invalid } from './syntax.ts';
 
@@ -44,7 +47,14 @@ export interface SyncRecord {
   /** As of the last start. */
   readonly names?: FileNames;
   readonly rdbVersion?: string | undefined;
+  /** The files that the cluster began with, or null if there were none. Absent before release 6. */
+  readonly loaded?: Position | null;
+  /** The end of the load, if this server has founded its cluster. */
+  readonly foundedAtMs?: number | undefined;
 }
+
+const MEMBER_FILE = 'replicas.json';
+const LONE_SERVER: MemberRecord = { stage: 'alone', serverId: ALONE, replaces: [] };
 
 const STAGING = 'write-back';
 
@@ -73,7 +83,8 @@ export class Volume {
   readonly volume: string;
   readonly singleFile: string;
   readonly tokenFile: string;
-  readonly #data: string;
+  readonly secretFile: string;
+  #member: MemberRecord;
   /** The files at the last comparison, so that a changed one is not read again for each save that it prevents. */
   #compared: readonly Fingerprint[] = [];
 
@@ -83,16 +94,48 @@ export class Volume {
     this.volume = join(directory, REDIS_VOLUME);
     this.singleFile = singleFileOf(this.volume);
     this.tokenFile = this.#path(REDIS_TOKEN_FILE);
-    this.#data = join(this.volume, `server-${ALONE}`);
+    this.secretFile = this.#path(SECRET_FILE);
+    this.#member = (this.#read(MEMBER_FILE) as MemberRecord | null) ?? LONE_SERVER;
     refuseMovedData(this.#data);
     const own = existsSync(this.singleFile) ? this.#data : '';
     const other = dataDirectories(this).find((name) => join(this.volume, name) !== own);
-    const hasGrown = lastEndpoints(nodeVfs, this.#data) !== null;
+    const hasGrown = this.#member === LONE_SERVER && lastEndpoints(nodeVfs, this.#data) !== null;
     if (other !== undefined || hasGrown)
       throw invalid(
         `${other === undefined ? this.#data : join(this.volume, other)} belongs to a server with a configuration: run kvraft server with that configuration, ` +
           'or copy its data with kvraft export',
       );
+  }
+
+  get #data(): string {
+    return join(this.volume, `server-${this.#member.serverId}`);
+  }
+
+  get member(): MemberRecord {
+    return this.#member;
+  }
+
+  updateMember(fields: Partial<MemberRecord>): void {
+    const member = { ...this.#member, ...fields };
+    const text = JSON.stringify(member);
+    if (text === JSON.stringify(this.#member)) return;
+    mkdirSync(dirname(this.singleFile), { recursive: true, mode: PRIVATE_DIRECTORY });
+    replaceFile(this.#path(MEMBER_FILE), `${text}\n`, PRIVATE_FILE);
+    this.#member = member;
+  }
+
+  /** Removes the data of a stopped server, and all that describes it. Returns its new path if it `keeps` it. */
+  clearData(keeps: boolean): string | null {
+    const path = keeps && existsSync(this.#data) ? this.#moveData() : null;
+    for (const each of [this.#data, this.#path('users.json')]) rmSync(each, { recursive: true, force: true });
+    for (const mark of ['loading', 'unchanged', 'nosave'] as const) this.unmark(mark);
+    nodeVfs.syncDirectory(this.volume);
+    return path;
+  }
+
+  /** Makes the next start of a volume without data a first one. */
+  forgetSync(): void {
+    rmSync(this.#path('redis.json'), { force: true });
   }
 
   /** Whether `kvraft install` is taking the data over from the running server. */
@@ -101,7 +144,7 @@ export class Volume {
   }
 
   get isLoaded(): boolean {
-    return existsSync(this.#data) && !this.has('loading');
+    return existsSync(this.#data) && !this.has('loading') && this.#member.stage !== 'waiting';
   }
 
   /** Whether the data of a completed load is missing. Redis's files then lack the writes since the last sync. */
@@ -126,7 +169,7 @@ export class Volume {
   recordSync(fields: Partial<SyncRecord> & Pick<SyncRecord, 'files'>): void {
     this.updateRecord({
       ...fields,
-      home: stampsOf(this.#path(SECRET_FILE)).identity,
+      home: stampsOf(this.secretFile).identity,
       stoppedAtMs: undefined,
     });
   }
@@ -183,7 +226,7 @@ export class Volume {
     { home, stoppedAtMs = Infinity }: SyncRecord,
   ): boolean {
     if (before?.identity === undefined || before.stamp === file.stamp) return false;
-    const own = this.#path(SECRET_FILE);
+    const own = this.secretFile;
     if (stampsOf(own).identity !== home) return false;
     // `cp -p` onto an existing file keeps its identity. While the server runs, that looks like a backup job that makes a hard link.
     const isTouched = (path: string): boolean => statSync(path).ctimeMs > stoppedAtMs;
@@ -203,12 +246,17 @@ export class Volume {
 
   /** Prepares another load. Returns the new path of the server's data. */
   archiveData(): string {
-    const path = join(this.newArchive(), `server-${ALONE}`);
+    const path = this.#moveData();
+    const marks = (['unchanged', 'nosave'] as const).filter((mark) => this.has(mark));
+    this.mark('loading', JSON.stringify({ path: relative(this.volume, path), marks } satisfies EarlierData));
+    return path;
+  }
+
+  #moveData(): string {
+    const path = join(this.newArchive(), basename(this.#data));
     renameSync(this.#data, path);
     // The mark of the next load must never apply to this data.
     for (const directory of [dirname(path), this.volume]) nodeVfs.syncDirectory(directory);
-    const marks = (['unchanged', 'nosave'] as const).filter((mark) => this.has(mark));
-    this.mark('loading', JSON.stringify({ path: relative(this.volume, path), marks } satisfies EarlierData));
     return path;
   }
 

@@ -14,7 +14,7 @@ import { connectAsOwner } from '../serve/owner-client.ts';
 import { SAVE_POLICIES } from './dump-writer.ts';
 import { redisSource } from './own-server.ts';
 import { saveFiles } from './save-files.ts';
-import { OWN_TIMEOUT_MS } from './serve-redis.ts';
+import { OWN_TIMEOUT_MS } from './server-run.ts';
 import type { FileNames } from './settings.ts';
 import { redisRunningIn } from './surroundings.ts';
 import { invalid } from './syntax.ts';

@@ -1,7 +1,7 @@
 /** Starts the server of a command. The commands differ only in their `Source` (docs/adr/0081-one-kind-of-server.md). */
 import type { ClusterConfig } from '../../server/config/config.ts';
 import type { ListenerConfig } from '../../server/config/listeners.ts';
-import { ALONE, DEFAULT_PORTS } from '../../server/config/plain-config.ts';
+import { DEFAULT_PORTS } from '../../server/config/plain-config.ts';
 import type { RunningServer, ServerIncarnation, ServerSetup } from '../../server/runtime/server.ts';
 import type { SingleServer } from '../../server/runtime/single-server.ts';
 import { startServer } from '../../server/runtime/start-server.ts';
@@ -9,7 +9,7 @@ import { startServer } from '../../server/runtime/start-server.ts';
 /** Where the first settings of a server come from. */
 export interface Source<Config = ClusterConfig | SingleServer> extends Pick<
   ServerSetup,
-  'serverId' | 'joins' | 'users' | 'isRedisOnly'
+  'serverId' | 'joins' | 'users' | 'isRedisOnly' | 'announced'
 > {
   /** A single server completes its configuration at the start, when it knows its ports. */
   readonly config: Config;
@@ -29,7 +29,7 @@ export const singleSource = (
   config: SingleServer,
   more: Omit<Source, 'serverId' | 'config'> = {},
 ): Source<SingleServer> => ({
-  serverId: ALONE,
+  serverId: config.id,
   config,
   ...more,
 });

@@ -38,6 +38,7 @@ import { adoptionRequests, type AdoptionHost } from './adoption-requests.ts';
 import { keyRequests } from './key-requests.ts';
 import type { KvService } from '../service/kv-service.ts';
 import type { SavedFiles, Snapshots, WriteBackRequest } from '../protocols/redis/snapshots.ts';
+import type { Replication } from '../protocols/redis/replication.ts';
 import { clientActions } from '../service/redis/clients.ts';
 
 /** The parts of a server that the handlers use. */
@@ -53,6 +54,8 @@ export interface AdminHost extends AdoptionHost, PresenceParts, JoinParts {
   readonly diagnostics: Diagnostics;
   readonly space: LocalSpace;
   readonly survivor: () => Survivor;
+  /** Null until `redis-server` has opened its ports. */
+  readonly replication: () => Pick<Replication, 'settings'> | null;
   /** Null unless the server has taken the place of a Redis, and has opened its ports. */
   readonly snapshots: () => Snapshots | null;
   /** Restarts this server as the only member of a new cluster. */
@@ -201,6 +204,11 @@ export const adminRequests = {
         await new Promise<void>((resolve) => clock.setTimer(Math.min(pauseMs, leftMs), resolve));
       }
     },
+  }),
+  'redis-settings': peer({
+    needs: 'secret',
+    shape: none,
+    handle: ({ replication }: AdminHost) => ({ settings: replication()?.settings ?? null }),
   }),
   survivor: peer({ needs: 'secret', shape: none, handle: ({ survivor }: AdminHost) => survivor() }),
   verify: peer({

@@ -1,4 +1,6 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../base/clock.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { Address, ClusterKeys } from '../../replication/net/tcp-sockets.ts';
 import type { Peers } from '../../replication/net/tcp-transport.ts';
 import type { AddressBook } from '../../replication/replica/members/address-book.ts';
@@ -7,6 +9,8 @@ import type { ClusterConfig } from '../config/config.ts';
 import { monitorNode } from '../config/monitors.ts';
 import { endpointsOf, hasOnlyRedisPort, serverAt, type NamedServer } from '../config/configured-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
+
+type Suggested = ServerEndpoints & { readonly id: number };
 
 export interface DirectoryOptions {
   readonly config: ClusterConfig;
@@ -23,6 +27,7 @@ export interface DirectoryOptions {
 export class Directory {
   readonly #options: DirectoryOptions;
   #servers: readonly NamedServer[];
+  #suggested: readonly Suggested[] = [];
   #isOutdated = false;
   readonly #watchers: (() => void)[] = [];
 
@@ -59,7 +64,20 @@ export class Directory {
   /** All candidate addresses of the other servers and the monitors, for the transport. */
   get peers(): Peers {
     const { config, keys, addressBook } = this.#options;
-    return peersOf(config, keys, addressBook?.addresses);
+    const addresses = addressBook?.addresses;
+    for (const { id, ...endpoints } of this.#suggested) {
+      const known = addresses?.get(id) ?? [];
+      if (!known.some(({ host, logPort }) => host === endpoints.host && logPort === endpoints.logPort))
+        addresses?.set(id, [...known, endpoints]);
+    }
+    return peersOf(config, keys, addresses);
+  }
+
+  /** Replaces the further addresses that `peers` has. */
+  suggest(addresses: readonly Suggested[]): void {
+    if (isDeepStrictEqual(addresses, this.#suggested)) return;
+    this.#suggested = addresses;
+    this.#options.addressBook?.onChange();
   }
 
   /** The addresses of all servers for status output, including pending additions and moves. */

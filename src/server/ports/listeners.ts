@@ -29,8 +29,7 @@ import { etcdBackend } from './etcd-backend.ts';
 import type { ListenerContext } from './listener-context.ts';
 import { memcachedFacts } from './memcached-facts.ts';
 import { redisCluster } from './redis-cluster.ts';
-import type { Snapshots } from '../protocols/redis/snapshots.ts';
-import type { RedisPorts } from './redis-ports.ts';
+import type { RedisParts, RedisPorts } from './redis-ports.ts';
 import type { RedisSettings } from './redis-settings.ts';
 import type { ListenerStatus } from '../status/parts.ts';
 
@@ -203,10 +202,10 @@ export class Listeners {
   }
 
   /** Opens the ports of a `redis.conf`. Rejects with `INVALID_CONFIG`. */
-  async addRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void> {
+  async addRedis(settings: RedisSettings, parts: RedisParts): Promise<void> {
     const ports = await import('./redis-ports.ts');
     if (this.#stopped !== null) return;
-    const listener = new ports.RedisPorts(settings, snapshots, this.#context);
+    const listener = new ports.RedisPorts(settings, parts, this.#context);
     this.#redisPorts = listener;
     this.#listeners.push({ config: { protocol: 'redis', port: listener.port }, listener });
     await listener.start();

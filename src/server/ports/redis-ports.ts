@@ -4,7 +4,7 @@ import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import type { RedisSurvey } from '../admin/adoption-requests.ts';
-import type { ClientPortOptions } from '../listeners/client-port.ts';
+import type { ClientPortOptions, Divert } from '../listeners/client-port.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { backlogOf } from '../listeners/socket-port.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
@@ -50,20 +50,26 @@ function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
   };
 }
 
+export interface RedisParts {
+  readonly snapshots: Snapshots;
+  /** Takes the connections of the other servers. */
+  readonly divert: Divert;
+}
+
 export class RedisPorts implements Listener {
   readonly port: number;
   readonly #settings: RedisSettings;
   readonly #context: ListenerContext;
   readonly #acceptor: TlsAcceptor | null;
-  readonly #snapshots: Snapshots;
+  readonly #parts: RedisParts;
   readonly #listeners: Listener[] = [];
 
-  constructor(settings: RedisSettings, snapshots: Snapshots, context: ListenerContext) {
+  constructor(settings: RedisSettings, parts: RedisParts, context: ListenerContext) {
     const { port, tls } = settings;
     this.port = port || (tls?.port ?? 0);
     this.#settings = settings;
     this.#context = context;
-    this.#snapshots = snapshots;
+    this.#parts = parts;
     this.#acceptor =
       tls && new TlsAcceptor({ ...context, tls: tls.keys, wantsCertificate: tls.wantsCertificate });
   }
@@ -127,7 +133,8 @@ export class RedisPorts implements Listener {
 
   async #open(address: ClientPortOptions, tls: TlsAcceptor | null): Promise<void> {
     const { service, clock, logger, admission } = this.#context;
-    const { acl, isProtected } = this.#settings;
+    const { acl, isProtected, replication } = this.#settings;
+    const { snapshots, divert } = this.#parts;
     const cluster = { ...redisCluster({ protocol: 'redis', port: address.port }, this.#context), acl };
     const refuseRemote = (peer: Peer): Buffer | null =>
       isLoopback(peer.address) || !needsNoPassword(acl, service.gate.access) ? null : PROTECTED;
@@ -136,6 +143,7 @@ export class RedisPorts implements Listener {
         ...address,
         ...this.#settings.tcp,
         tls,
+        divert,
         service,
         clock,
         logger,
@@ -144,8 +152,14 @@ export class RedisPorts implements Listener {
       },
       cluster: {
         ...cluster,
-        snapshots: this.#snapshots,
-        parameters: { ...cluster.parameters, ...parametersOf(this.#settings), ...this.#snapshots.parameters },
+        snapshots,
+        replication,
+        parameters: {
+          ...cluster.parameters,
+          ...parametersOf(this.#settings),
+          ...snapshots.parameters,
+          ...replication.parameters,
+        },
       },
       // In Redis, a certificate does not replace a password.
       identity: { certificate: null },

@@ -1,4 +1,5 @@
 /** What a `redis.conf` asks of a running server. `operations/redis-server/` translates the file. */
+import type { Socket } from 'node:net';
 import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -9,11 +10,13 @@ import type { ConfiguredAcl } from '../protocols/redis/acl/configured.ts';
 import { maxmemoryChange } from '../protocols/redis/commands/maxmemory.ts';
 import { subscriberChanges, type OutputLimits } from '../protocols/redis/commands/output-limits.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
+import type { Replication } from '../protocols/redis/replication.ts';
 import { changeAccess } from '../service/access/own-changes.ts';
 import type { SlowLogSettings } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
 
 const CHANGE_MS_MAX = 60_000;
+const REFUSED_MS_MAX = 1_000;
 
 export interface RedisSettings {
   /** As in the directive: `*` and `::*` stand for all addresses of a family, and an address after `-` need not exist. */
@@ -46,10 +49,22 @@ export interface RedisSettings {
   /** The directives that only tune Redis, and those that describe the process, for CONFIG GET. */
   readonly tuning: ReadonlyMap<string, string>;
   readonly process: Fields;
+  readonly replication: Replication;
+}
+
+/** For a client of a member that does not have the users of its cluster yet. */
+export function refuseWhileLoading(socket: Socket): void {
+  socket.setTimeout(REFUSED_MS_MAX, () => socket.destroy());
+  socket.end('-LOADING kvraft is receiving the data of its cluster\r\n');
+}
+
+export function applyLocalSettings({ tuning, slowLog }: RedisSettings, service: Service): void {
+  for (const [name, value] of tuning) service.redis.inertParameters.remember(name, value);
+  service.activity.peers.askSlowLogs({ limit: 0, settings: slowLog }, () => undefined);
 }
 
 /** Does what CONFIG SET would. It writes only what differs, because a server with a full disk must start. */
-export async function applyRedisSettings(
+export async function applyReplicatedSettings(
   given: RedisSettings,
   service: Service,
   machine: KvStateMachine,
@@ -58,11 +73,9 @@ export async function applyRedisSettings(
     maxmemory: { bytes, evict },
     isMemoryOnly,
     events,
-    slowLog,
     idleSecondsMax,
     outputLimits,
   } = given;
-  for (const [name, value] of given.tuning) service.redis.inertParameters.remember(name, value);
   const deadlineMs = nodeClock.monotonicMs() + CHANGE_MS_MAX;
   const quota = machine.quotas.find(REDIS_PREFIX);
   const { limits = {} } = quota ?? {};
@@ -87,7 +100,4 @@ export async function applyRedisSettings(
         failure === null ? resolve() : reject(failure),
       ),
     );
-  await new Promise((resolve) =>
-    service.activity.peers.askSlowLogs({ limit: 0, settings: slowLog }, resolve),
-  );
 }

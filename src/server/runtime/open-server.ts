@@ -39,7 +39,8 @@ export async function openServer(
   const dataDirectory = serverDirectory(config, serverId);
   const lock = await lockDirectory(dataDirectory);
   const known = knownAddresses(setup, dataDirectory);
-  const own = known === null ? configured : ownAt(known.own, configured, setup);
+  const own =
+    known === null || setup.announced !== undefined ? configured : ownAt(known.own, configured, setup);
   const exceptions = new ExceptionLog(nodeClock, setup.logger);
   const transport = new TcpTransport({
     ...transportOptions(setup, own, () => server),
@@ -79,13 +80,15 @@ const endpointsIn = ({ servers }: OpenSetup['config']) =>
 
 /** Returns null under the primary-backup engine, which takes all addresses from the configuration. */
 export function knownAddresses(
-  { config, record, serverId, logger }: Pick<OpenSetup, 'config' | 'record' | 'serverId' | 'logger'>,
+  setup: Pick<OpenSetup, 'config' | 'record' | 'serverId' | 'logger' | 'announced'>,
   dataDirectory: string,
 ): KnownAddresses | null {
+  const { config, record, serverId, logger, announced } = setup;
   if (config.engine !== 'raft') return null;
   // The recorded members would hide an edit of the file that the cluster has not accepted yet.
   const configured = endpointsIn(record?.afterDataLoss ?? config);
   const recorded = endpointsIn(config);
+  if (announced !== undefined) configured.set(serverId, announced);
   return new KnownAddresses({
     vfs: nodeVfs,
     directory: dataDirectory,

@@ -27,6 +27,12 @@ import { monitorNode } from '../config/monitors.ts';
 import type { ClusterConfig, ServerConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
+import { assert } from '../../base/assert.ts';
+import type { ServerEndpoints } from '../../replication/net/server-address.ts';
+import type { Divert } from '../listeners/client-port.ts';
+import type { Announcing, MemberView, ServerAt } from '../members/announcing.ts';
+import { REMOVED } from '../members/membership-check.ts';
+import type { Replication } from '../protocols/redis/replication.ts';
 import { Directory } from '../peers/directory.ts';
 import { Listeners } from '../ports/listeners.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
@@ -91,6 +97,8 @@ export interface ServerSetup {
   /** The identity to use if the data directory is empty, for joining a cluster that expects this server. */
   readonly joins?: NewIncarnation | undefined;
   readonly users?: readonly UserSource[];
+  /** See `Announcing`. The server still listens as its configuration says. */
+  readonly announced?: ServerEndpoints | undefined;
   /** Applications use only the ports of `serveRedis`. The others accept no passwords, and the log does not describe them. */
   readonly isRedisOnly?: true;
   /** Whether the process is about to stop. The server still serves, but closes HTTP connections after each response. */
@@ -118,7 +126,7 @@ export interface OpenSetup extends ServerSetup, IntegritySetup {
 /** The logger and fatal-error handler that the process provides to its server. */
 export type ServerIncarnation = Pick<ServerSetup, 'logger' | 'onFatal'>;
 
-export interface RunningServer {
+export interface RunningServer extends Announcing {
   status(): ServerStatus;
   /** On the leader of a cluster without users: whether it is new, or replaces one whose data is lost. */
   founding(): Promise<Founding>;
@@ -130,9 +138,13 @@ export interface RunningServer {
    * is stopping.
    */
   accept(stream: ConnectionStream): AcceptedConnection | null;
-  /** Applies the settings of a `redis.conf`, and then opens its ports. Call it at most once. */
+  /** Applies the replicated settings of a `redis.conf`. */
+  configureRedis(settings: RedisSettings): Promise<void>;
+  /** Applies the others, and opens its ports. Call it at most once. */
   serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void>;
   redisHost(): RedisHost;
+  /** Makes this server the only member of a new cluster, without the checks of `kvraft recover`. */
+  recover(): Promise<void>;
   /** The version of the last change of a key, plus the number of changes of function libraries. It is still available after `stop`. */
   readonly version: number;
   /** The cluster version. */
@@ -144,7 +156,7 @@ export interface RunningServer {
 }
 
 /** A server whose data directory is open. */
-export interface OpenServer extends RunningServer {
+export interface OpenServer extends Omit<RunningServer, 'recover'> {
   /**
    * True for a Raft server of generation 0 that has never received a log entry, so no other server depends on its data.
    */
@@ -232,6 +244,8 @@ export class Server implements OpenServer {
   readonly #accepted = new Set<ClientConnection>();
   /** Null until `serveRedis`. */
   #snapshots: Snapshots | null = null;
+  #replication: Replication | null = null;
+  #isAnnounced: boolean;
   #isStopping = false;
   #cancelStartupLog: (() => void) | null = null;
   #stopPeerTls: (() => void) | null = null;
@@ -247,6 +261,7 @@ export class Server implements OpenServer {
     const { config, serverId, logger, tls } = setup;
     this.#setup = setup;
     this.#own = own;
+    this.#isAnnounced = setup.announced !== undefined;
     this.#lock = lock;
     this.#transport = transport;
     this.#open = openEngine(setup, parts, transport);
@@ -319,6 +334,7 @@ export class Server implements OpenServer {
       changeAccess: (change) => changeAccess(service, change, nodeClock.monotonicMs() + OWN_CHANGE_MS_MAX),
       onRecover: setup.onRecover,
       snapshots: () => this.#snapshots,
+      replication: () => this.#replication,
       redisSurvey: () => this.#listeners.redisSurvey,
       survivor: () => describeRunningSurvivor(this.#open, replica.node, parts.attempt),
       integrity: this.#integrity,
@@ -564,11 +580,52 @@ export class Server implements OpenServer {
     return version + redis.libraries.changeCount;
   }
 
+  async configureRedis(settings: RedisSettings): Promise<void> {
+    const { applyReplicatedSettings } = await import('../ports/redis-settings.ts');
+    await applyReplicatedSettings(settings, this.#service, this.#open.machine);
+  }
+
   async serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void> {
-    const { applyRedisSettings } = await import('../ports/redis-settings.ts');
-    await applyRedisSettings(settings, this.#service, this.#open.machine);
+    const { applyLocalSettings, refuseWhileLoading } = await import('../ports/redis-settings.ts');
+    applyLocalSettings(settings, this.#service);
     this.#snapshots = snapshots;
-    await this.#listeners.addRedis(settings, snapshots);
+    this.#replication = settings.replication;
+    const divert: Divert = (socket, first) => {
+      if (this.#isAnnounced && this.#transport.adopt(socket, first)) return true;
+      // A login would fail as if its password were wrong.
+      if (this.#opening.whyClosed !== '') refuseWhileLoading(socket);
+      return this.#opening.whyClosed !== '';
+    };
+    await this.#listeners.addRedis(settings, { snapshots, divert });
+  }
+
+  view(): MemberView {
+    const { replica, identity } = this.#open;
+    const { voters, learners } = replica.engine.status();
+    const members = [...new Set([...voters, ...learners])];
+    const others = [...(addressBookOf(this.#open)?.addresses ?? [])].filter(([id]) => id !== this.#own.id);
+    return {
+      ...{ clusterId: identity.clusterId, formerClusterIds: replica.formerClusterIds, voters, members },
+      hasLeader: this.hearsLeader,
+      connected: members.filter((id) => this.#transport.connected(id)),
+      entries: this.#directory.isReplicated ? this.#directory.addresses : [],
+      addresses: others.flatMap(([id, all]) =>
+        all.map(({ host, logPort, clients }) => ({ id, host, logPort, clients })),
+      ),
+      state: this.#isSuperseded ? 'superseded' : this.#waiting === REMOVED ? 'removed' : 'current',
+    };
+  }
+
+  announce(endpoints: ServerEndpoints): void {
+    const addressBook = addressBookOf(this.#open);
+    assert(addressBook !== null, 'only a Raft server announces its address');
+    this.#isAnnounced = true;
+    addressBook.own = endpoints;
+    this.#reconnect();
+  }
+
+  suggest(addresses: readonly ServerAt[]): void {
+    this.#directory.suggest(addresses);
   }
 
   redisHost(): RedisHost {

@@ -32,6 +32,8 @@ import { freePorts, onFreePorts, type PortChoice, type Ports } from './free-port
 export interface SingleSettings extends ConfigContext {
   /** The parent of the server's data directory. */
   readonly volume: string;
+  /** Default: `ALONE`. */
+  readonly id?: number;
   readonly hostname?: string;
   /** By their names in a server's entry. Without `ifTaken`, the start fails if one is taken. */
   readonly ports: Ports;
@@ -46,12 +48,14 @@ interface Started {
 }
 
 export class SingleServer {
+  readonly id: number;
   readonly #given: SingleSettings;
   readonly #file: string;
   readonly #secretFile: string;
   #ports: Ports;
 
   constructor(given: SingleSettings) {
+    this.id = given.id ?? ALONE;
     this.#given = given;
     this.#file = singleFileOf(given.volume);
     this.#secretFile = join(dirname(this.#file), SECRET_FILE);
@@ -76,7 +80,7 @@ export class SingleServer {
     stop: (server: Server) => Promise<void>,
   ): Promise<Server> {
     const directory = dirname(this.#file);
-    const hasData = (): boolean => Identity.exists(nodeVfs, serverDirectory(this.config, ALONE));
+    const hasData = (): boolean => Identity.exists(nodeVfs, serverDirectory(this.config, this.id));
     const [hadFiles, hadData] = [existsSync(directory), hasData()];
     try {
       return await this.#start(start, stop);
@@ -99,10 +103,10 @@ export class SingleServer {
     const choice = this.#choice;
     const server = await (choice === null ? startOn(this.#ports) : onFreePorts(choice, this.#bind, startOn));
     const voters = this.#given.staysAlone === true ? (await server.status()).voters : [];
-    if (voters.some((id) => id !== ALONE)) {
+    if (voters.some((id) => id !== this.id)) {
       await stop(server);
       throw misconfigured(
-        `${serverDirectory(this.config, ALONE)} belongs to a cluster with the servers ${voters.toSorted((a, b) => a - b).join(', ')}: ` +
+        `${serverDirectory(this.config, this.id)} belongs to a cluster with the servers ${voters.toSorted((a, b) => a - b).join(', ')}: ` +
           'start them with their configuration, or use another data directory',
       );
     }
@@ -123,7 +127,7 @@ export class SingleServer {
   #textWith(ports: Ports, overrides: object = {}): string {
     const { hostname: Hostname, settings, environment = {} } = this.#given;
     const hasOwnSecret = new Variables(environment).find('', 'clusterSecret') !== undefined;
-    return configFileText([{ Id: ALONE, ...(Hostname !== undefined && { Hostname }), ...ports }], {
+    return configFileText([{ Id: this.id, ...(Hostname !== undefined && { Hostname }), ...ports }], {
       path: '..',
       ...settings,
       ...(hasOwnSecret ? { clusterSecretFile: undefined } : overrides),
@@ -147,7 +151,7 @@ export class SingleServer {
       if (!existsSync(this.#file)) replaceFile(this.#file, this.#textWith(this.#ports), PRIVATE_FILE);
     } catch (cause) {
       // A server with a full disk must start, so that clients can delete keys.
-      if (existsSync(serverDirectory(config, ALONE))) return;
+      if (existsSync(serverDirectory(config, this.id))) return;
       const user = process.getuid === undefined ? 'this user' : `user ${process.getuid()}`;
       throw misconfigured(`${user} must be able to write to ${config.path}: ${messageOf(cause)}`, cause);
     }

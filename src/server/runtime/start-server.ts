@@ -110,8 +110,12 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     },
   });
 
-  function onRecover(recovers: RecoveryMode): void {
-    void reopen(() => openServer({ ...setup, rebuild: false, recovers }));
+  function recover(recovers: RecoveryMode): Promise<void> {
+    return reopen(() => openServer({ ...setup, rebuild: false, recovers }));
+  }
+
+  function onRecover(mode: RecoveryMode): void {
+    void recover(mode);
   }
 
   function onRepairable(damage: FoundDamage | null): void {
@@ -144,7 +148,12 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
     founding: () => server.founding(),
     accept: (stream) => server.accept(stream),
     serveRedis: (...parts) => server.serveRedis(...(redis = parts)),
+    configureRedis: (settings) => server.configureRedis(settings),
     redisHost: () => server.redisHost(),
+    recover: () => recover('keep'),
+    view: () => server.view(),
+    announce: (endpoints) => server.announce((setup.announced = endpoints)),
+    suggest: (addresses) => server.suggest(addresses),
     get version() {
       return server.version;
     },

@@ -164,6 +164,7 @@ const examples: Record<PeerRequestName, object> = {
   'change-members': { change: { kind: 'add', server: 0, place, copy: false } },
   remove: { server: 99 },
   join: { server: 99 },
+  'redis-settings': {},
   survivor: {},
   verify: { restart: false },
   recover: { clusterId: 'another' },

@@ -10,6 +10,14 @@ export interface Contact {
   readonly isEncrypted: boolean;
 }
 
+/** What a server's configuration asks of the whole cluster. */
+export interface SettingsReport {
+  /** Whether it has no `replicaof`. */
+  readonly isPrimary: boolean;
+  /** A digest of each replicated setting, by the name that messages use. */
+  readonly digests: Readonly<Record<string, string>>;
+}
+
 /** The getters can change at any time. */
 export interface Replication {
   /** The server of `replicaof`, until this one has joined its cluster. */
@@ -24,6 +32,7 @@ export interface Replication {
   readonly priority: number;
   /** The users who can contact this server, although they are not administrators. */
   readonly users: readonly string[];
+  readonly settings: SettingsReport;
   /** For CONFIG GET. */
   readonly parameters: Readonly<Record<string, string | number>>;
   /** Answers the request of another server. Rejects with a `KvraftError`. */

@@ -1,0 +1,280 @@
+/** One run of the server. A primary loads Redis's data and sets the users before it opens a Redis port. Joining a cluster takes another run. */
+import { statfsSync } from 'node:fs';
+import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
+import { resolve } from 'node:path';
+import { encodeUtf8 } from '../../base/byte-strings.ts';
+import type { Logger } from '../../base/logger.ts';
+import { isLoopback } from '../../base/loopback.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { KvraftError, messageOf } from '../../common/errors.ts';
+import type { FailureLog } from '../../common/failure-log.ts';
+import { isTmpfs } from '../../common/memory-files.ts';
+import { supports } from '../../common/releases.ts';
+import { openTls } from '../../common/tls/open-tls.ts';
+import type { RedisSettings } from '../../server/ports/redis-settings.ts';
+import type { SaveAtStop } from '../../server/protocols/redis/snapshots.ts';
+import type { RunningServer, ServerIncarnation } from '../../server/runtime/server.ts';
+import { LOADING } from '../../server/status/subsystems/access.ts';
+import { launch } from '../serve/launch.ts';
+import { connectAsOwner } from '../serve/owner-client.ts';
+import type { ConfiguredUsers } from './configured-users.ts';
+import { applyDatabases, prepareDatabases } from './databases.ts';
+import { load, planLoad, type LoadPlan } from './first-load.ts';
+import { redisSource } from './own-server.ts';
+import { credentialsOf } from './replicas/contact.ts';
+import { endpointsAt, successorOf } from './replicas/own-address.ts';
+import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';
+import { settingsReportOf } from './replicas/shared-config.ts';
+import { prepareVolume } from './replicas/volume-stages.ts';
+import { Saves } from './saves.ts';
+import type { Translation } from './translate.ts';
+import { setUsers } from './users.ts';
+import type { Volume } from './volume.ts';
+
+/** For each request of the server to itself, which can follow the replay of a long log. */
+export const OWN_TIMEOUT_MS = 600_000;
+
+type PortSettings = Omit<RedisSettings, 'replication'>;
+
+async function redisSettingsOf(
+  translation: Translation,
+  acl: ConfiguredUsers,
+  logger: Logger,
+): Promise<PortSettings> {
+  const { directory, tls, socket } = translation;
+  const [cert, key, ca] = [
+    resolve(directory, tls.cert),
+    resolve(directory, tls.key),
+    resolve(directory, tls.ca),
+  ];
+  const keys = await openTls(tls.port === 0 ? null : { cert, key, ...(tls.ca !== '' && { ca }) }, logger);
+  return {
+    ...translation,
+    isMemoryOnly: translation.saveRules.length === 0 && !translation.files.isAppendOnly,
+    tls: keys && { ...tls, keys, files: { cert, key, ca } },
+    socket: socket.path === '' ? null : { ...socket, path: resolve(directory, socket.path) },
+    process: {
+      logfile: encodeUtf8(translation.logFile),
+      pidfile: encodeUtf8(translation.pidFile),
+      daemonize: translation.isDaemon ? 'yes' : 'no',
+    },
+    acl,
+  };
+}
+
+const isLocal = ({ bind, port, tls }: RedisSettings): boolean =>
+  bind.every((address) => isLoopback(address.replace(/^-/, ''))) || (port === 0 && tls === null);
+
+function logReady(settings: RedisSettings, logger: Logger): void {
+  const { bind, port, tls, socket, acl, isProtected } = settings;
+  if (acl.wasDefaultOpen && !isLocal(settings)) {
+    if (isProtected)
+      logger.warn(
+        {},
+        'protected mode refuses clients on other addresses: set requirepass, or protected-mode no',
+      );
+    else if (port !== 0 || tls?.wantsCertificate !== true)
+      logger.warn(
+        {},
+        'NO PASSWORD IS SET: any client that can reach the Redis port can use it. Set requirepass',
+      );
+  }
+  // Tools such as Testcontainers wait for these words.
+  logger.info({ bind, port, tlsPort: tls?.port, unixsocket: socket?.path }, 'Ready to accept connections');
+}
+
+function warnOfDisk({ volume }: Volume, { release }: RunningServer, logger: FailureLog): void {
+  if (isTmpfs(statfsSync(volume))) return;
+  const history = supports(release, 'quotasWithoutHistory')
+    ? 'No command returns a deleted value, but its bytes can stay in the files until you run kvraft compact'
+    : 'Deleted values can be read in the history until you run kvraft upgrade --finish and restart the server';
+  logger.ignoring(
+    'save',
+    `save "" does not keep the data off the disk: kvraft stores every write in ${volume}, and a restart keeps the keys. ${history}. To keep the data in memory, put the directory on a tmpfs`,
+  );
+}
+
+function warnOfOutputLimits(
+  { outputLimits }: RedisSettings,
+  { release }: RunningServer,
+  logger: FailureLog,
+): void {
+  if (outputLimits.limitsOthers === true)
+    logger.ignoring(
+      'client-output-buffer-limit normal',
+      'ignoring client-output-buffer-limit normal: kvraft pauses a client that does not read its replies, and closes it only if memory is short',
+    );
+  if (outputLimits.subscribers !== undefined && !supports(release, 'subscriberLimits'))
+    logger.ignoring(
+      'client-output-buffer-limit pubsub',
+      'ignoring client-output-buffer-limit pubsub until you run kvraft upgrade --finish and restart the server',
+    );
+}
+
+/** A volume keeps release 5's reading of its ACL file for as long as that makes a difference. */
+function noteQuoting(volume: Volume, quoted: readonly string[], logger: Logger): void {
+  for (const origin of quoted)
+    logger.warn(
+      {},
+      `${origin}: Redis splits this line only at spaces, but kvraft removes its quotes, as version 0.5 did on this volume: separate the rules by spaces, without quotes, and write a password with quotes or spaces as #<its SHA-256>`,
+    );
+  try {
+    if (quoted.length === 0 && !volume.has('plain-acl')) volume.mark('plain-acl');
+  } catch (error) {
+    // A server with a full disk must start.
+    if (!volume.isLoaded) throw error;
+  }
+}
+
+/** Call this when the server has stopped. It began to stop at `stoppedAtMs`. */
+function recordStop(
+  volume: Volume,
+  { version }: RunningServer,
+  { stoppedAtMs, isNoSave }: { readonly stoppedAtMs: number; readonly isNoSave: boolean },
+  logger: Logger,
+): void {
+  try {
+    if (!volume.isLoaded) return;
+    const { record } = volume;
+    if (record.version === version) return volume.mark('unchanged');
+    volume.updateRecord({ stoppedAtMs });
+    if (isNoSave) volume.mark('nosave');
+    if (record.isWriteBack)
+      logger.warn(
+        {},
+        'keys have changed since the last write-back or save: before you start Redis, run kvraft redis-server --write-back again',
+      );
+  } catch (error) {
+    logger.warn({}, `cannot record the stop: ${messageOf(error)}`);
+  }
+}
+
+export interface RunParts extends ServerIncarnation, Pick<ReplicaSetParts, 'restart'> {
+  readonly volume: Volume;
+  readonly translation: Translation;
+  readonly configured: ConfiguredUsers;
+  readonly logger: FailureLog;
+  /** Stops the process. */
+  readonly onShutdown: () => void;
+}
+
+export interface Run {
+  readonly server: RunningServer;
+  /** Loads the data, and opens the Redis ports. */
+  open(): Promise<void>;
+  /** Precedes a stop by a signal. */
+  leave(signal: string): Promise<void>;
+  stop(): Promise<void>;
+}
+
+/** Decides what the server does with Redis's files, and starts it. */
+async function startServer(parts: RunParts, ports: PortSettings, whyClosed: (hasUsers: boolean) => string) {
+  const { volume, translation, configured, logger } = parts;
+  volume.discardSave();
+  prepareVolume(volume, translation, logger);
+  const { stage, host: earlier } = volume.member;
+  const credentials = credentialsOf(translation);
+  const interfaces = (): NetworkInterfaceInfo[] =>
+    Object.values(networkInterfaces()).flatMap((all) => all ?? []);
+  const host = earlier === undefined ? null : successorOf(earlier, interfaces());
+  const isMember = stage === 'member' || stage === 'joining';
+  const source = await redisSource(volume, {
+    connectionsMax: translation.connectionsMax,
+    requiresTls: ports.port === 0 && ports.tls !== null,
+    whyClosed,
+    announced: isMember ? endpointsAt(host ?? 'localhost', translation) : undefined,
+    replicationTls: credentials.tls,
+  });
+  noteQuoting(volume, configured.quoted, logger);
+  const isPrimary = translation.replication.primary === null && (stage === 'alone' || stage === 'member');
+  const plan = isPrimary ? await planLoad(volume, translation, logger) : null;
+  const hasChangedFiles =
+    !isPrimary && stage === 'member' && (await volume.compare(translation.files)).changed.length > 0;
+  volume.unmark('unchanged');
+  volume.unmark('nosave');
+  const server = await launch(source, { logger, onFatal: parts.onFatal });
+  const replicas = new ReplicaSet({
+    ...{ ...parts, server, credentials, host, hasChangedFiles },
+    config: source.config.config,
+    settings: settingsReportOf(translation, configured),
+  });
+  return { server, replicas, plan, isMember };
+}
+
+export async function startRun(parts: RunParts): Promise<Run> {
+  const { volume, translation, configured, logger } = parts;
+  let phase: 'starting' | 'serving' | 'stopping' = 'starting';
+  const ports = await redisSettingsOf(translation, configured, logger);
+  const whyClosed = (hasUsers: boolean): string =>
+    phase === 'starting' || !hasUsers || volume.member.stage === 'joining' ? LOADING : '';
+  const { server, replicas, plan, isMember } = await startServer(parts, ports, whyClosed);
+  const settings = { ...ports, replication: replicas };
+  let saves: Saves | null = null;
+  let isNoSave = false;
+  const onShutdown = (mode: SaveAtStop): void => {
+    // With an append-only file, Redis would keep the writes anyway.
+    isNoSave = mode === 'nosave' && saves?.isAppendOnly === false;
+    parts.onShutdown();
+  };
+  const stop = async (): Promise<void> => {
+    const stoppedAtMs = Date.now();
+    phase = 'stopping';
+    replicas.stop();
+    saves?.stop();
+    await server.stop();
+    recordStop(volume, server, { stoppedAtMs, isNoSave }, logger);
+  };
+  const configure = async (toLoad: LoadPlan | null): Promise<void> => {
+    const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
+    try {
+      if (toLoad !== null) {
+        await prepareDatabases(client, server.release, translation.databases);
+        await load(toLoad, volume, client, server, translation, logger);
+      }
+      await applyDatabases(client, server.release, translation.databases, logger);
+      await setUsers({ server, translation, configured, volume, logger }, client);
+    } finally {
+      await client.close();
+    }
+    await server.configureRedis(settings);
+  };
+  const prepare = async (): Promise<void> => {
+    // The other members can reach a server only at its Redis port, so it cannot wait for them before it opens that.
+    const isAlone = !isMember || plan !== null;
+    if (isAlone) await configure(plan);
+    const isAutomatic = translation.replication.primary === null && volume.member.stage !== 'waiting';
+    saves = new Saves({ volume, translation, server, clock: nodeClock, logger, isAutomatic, onShutdown });
+    const canHaveReplicas = !isLocal(settings) && !(settings.isProtected && configured.wasDefaultOpen);
+    if (plan?.file === null && canHaveReplicas) replicas.awaitClaims();
+    if (phase === 'starting') phase = 'serving';
+    await server.serveRedis(settings, saves);
+    if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);
+    warnOfOutputLimits(settings, server, logger);
+    logReady(settings, logger);
+    replicas.start(isAlone ? null : () => configure(null));
+  };
+  const open = (): Promise<void> =>
+    prepare().catch(async (error: unknown) => {
+      if (phase === 'stopping') return;
+      await stop();
+      if (plan === null || volume.isLoaded) throw error;
+      volume.discardLoad();
+      if (!(error instanceof KvraftError)) throw error;
+      const earlier = volume.isLoaded
+        ? " kvraft's earlier data is back in place: to keep it, move those files away."
+        : '';
+      throw new KvraftError(
+        error.code,
+        `${error.message}\nRedis's files are unchanged, and the next start loads them from the beginning.${earlier}`,
+      );
+    });
+  const leave = async (signal: string): Promise<void> => {
+    const wasServing = phase === 'serving';
+    phase = 'stopping';
+    // A save would only prolong the outage of a takeover.
+    if (!wasServing || volume.isMoved) return;
+    await replicas.handOverVote();
+    await saves?.leave(translation.savesAtStop[signal] ?? 'default');
+  };
+  return { server, open, leave, stop };
+}

@@ -1,0 +1,87 @@
+/** A primary and its replicas, as `kvraft redis-server` processes on this machine. */
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { orNull } from '#dist/base/or-null.js';
+import { serverPort } from '#dist/operations/admin/peer-port.js';
+import { readConfig } from '#dist/server/config/config.js';
+import { singleFileOf } from '#dist/server/config/plain-config.js';
+import { openClusterKeys } from '#dist/server/security/cluster-secret.js';
+import type { ServerStatus } from '#dist/server/status/status.js';
+import { until } from './processes.ts';
+import { PATIENCE_MS, RedisService, type Started } from './redis-service.ts';
+
+export const PASSWORD = 'secret';
+
+export interface Member {
+  readonly service: RedisService;
+  /** The flags of its next start. */
+  flags: string[];
+  process: Started;
+}
+
+export const askMember = ({ service }: Pick<Member, 'service'>, lines: string): Promise<unknown> =>
+  service.ask(lines, { password: PASSWORD });
+
+export const replicaFlags = ({ port }: RedisService): string[] => [
+  ...['--masterauth', PASSWORD],
+  ...['--replicaof', '127.0.0.1', String(port)],
+];
+
+export async function launchMember(t: TestContext, flags: readonly string[], given?: RedisService) {
+  const service = given ?? (await RedisService.create(t));
+  const all = ['--requirepass', PASSWORD, ...flags];
+  return { service, flags: all, process: service.launch('kvraft', all) } satisfies Member;
+}
+
+export function relaunch(member: Member): void {
+  member.process = member.service.launch('kvraft', member.flags);
+}
+
+/** Resolves once the commands get this reply. Rejects with the server's log if it exits. */
+export async function untilReply(member: Member, lines: string, expected: string | RegExp): Promise<void> {
+  let reply = '';
+  const check = async (): Promise<boolean> => {
+    reply = String(await askMember(member, lines));
+    return member.process.exit !== null || (typeof expected === 'string' ? reply === expected : expected.test(reply));
+  };
+  const hasReply = await until(lines, check, PATIENCE_MS / 3).then(
+    () => member.process.exit === null,
+    () => false,
+  );
+  if (!hasReply) throw new Error(`${lines}: expected ${expected}, got ${reply}\n${member.process.log}`);
+}
+
+export const untilLogged = ({ process }: Member, text: RegExp): Promise<unknown> =>
+  until(`the log has ${text}`, async () => text.test(process.log), PATIENCE_MS / 3).catch((error: Error) => {
+    throw new Error(`${error.message}\n${process.log}`);
+  });
+
+/** The status of the member's own server, or null while it has none. */
+export async function statusOf({ service }: Member): Promise<ServerStatus | null> {
+  const config = orNull(() => readConfig(singleFileOf(join(service.directory, 'kvraft'))));
+  if (config === null) return null;
+  const row = await serverPort(config.servers[0]!, await openClusterKeys(config)).status();
+  return row.up ? row : null;
+}
+
+/** Resolves once a member has applied a configuration of this size. */
+export const untilMembers = (member: Member, voters: number, spares = 0): Promise<unknown> =>
+  until(
+    `the cluster has ${voters} voters and ${spares} spares`,
+    async () => {
+      const status = await statusOf(member);
+      const isSettled = status?.leaderId != null && status.lastApplied === status.commitIndex;
+      return isSettled && status.voters.length === voters && status.learners.length === spares;
+    },
+    PATIENCE_MS / 3,
+  );
+
+/** The first member is the primary. All of them accept writes when this resolves. */
+export async function startReplicas(t: TestContext, count: number, ...flags: string[]): Promise<Member[]> {
+  const members = [await launchMember(t, flags)];
+  while (members.length < count)
+    members.push(await launchMember(t, [...flags, ...replicaFlags(members[0]!.service)]));
+  for (const member of members) await untilReply(member, 'SET started yes', 'OK');
+  if (count >= 3) await untilMembers(members[0]!, 3, count - 3);
+  return members;
+}
