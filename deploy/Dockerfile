@@ -48,7 +48,9 @@ RUN cd /usr/local/bin \
   && ln -sf /opt/kvraft/deploy/redis-image/kvraft.sh kvraft \
   && ln -s /opt/kvraft/deploy/redis-image/redis-server.sh redis-server \
   && ln -s /opt/kvraft/deploy/redis-image/redis-cli.sh redis-cli \
+  && ln -s /opt/kvraft/deploy/redis-image/redis-sentinel.sh redis-sentinel \
   && ln -s redis-server valkey-server \
+  && ln -s redis-sentinel valkey-sentinel \
   && ln -s redis-cli valkey-cli \
   && ln -sf bash /bin/sh \
   && ln -s bash /bin/ash \
@@ -58,7 +60,8 @@ ENV NODE_ENV=production \
   KVRAFT_PATH=/data/kvraft
 VOLUME /data
 WORKDIR /data
-EXPOSE 6379
+# Like those images, this one has no health check, which would have to know the container's port, TLS files and password.
+EXPOSE 6379 26379
 ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["redis-server"]
 

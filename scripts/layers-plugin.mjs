@@ -147,6 +147,7 @@ export const ORDERS = {
     'secure',
     'recover',
     'redis-server',
+    'redis-sentinel',
   ],
   cli: [
     ...['terminal', 'memory', 'program', 'connection', 'keys', 'access', 'backup', 'migration', 'shell'],

@@ -1,6 +1,6 @@
 #!/bin/sh
-# `redis-server` and `valkey-server` in the image. Adds the settings that other images take from variables and mounts, or refuses
-# them. See docs/redis-server.md#image.
+# `redis-server` and `valkey-server` in the image, and through redis-sentinel.sh its Sentinel. Adds the settings that other images take
+# from variables and mounts, or refuses them. See docs/redis-server.md#image.
 # Variables with flags are split into words, but their words are not patterns.
 set -euf
 
@@ -11,8 +11,19 @@ refuse() {
   exit 2
 }
 
-# Prints REDIS_<name>, or else VALKEY_<name>.
-setting() { printenv "REDIS_$1" "VALKEY_$1" | grep -m 1 . || true; }
+# Prints REDIS_<name>, or else VALKEY_<name>, in which a master can also be a primary.
+setting() {
+  case $1 in
+    MASTER_*) set -- "$1" "VALKEY_PRIMARY_${1#MASTER_}" ;;
+  esac
+  printenv "REDIS_$1" "VALKEY_$1" ${2-} | grep -m 1 . || true
+}
+
+# Like `setting`, but the file in <name>_FILE takes precedence.
+secret() {
+  file=$(setting "$1_FILE")
+  if [ -z "$file" ]; then setting "$1"; else grep . "$file" || refuse "the password file $file is missing or empty"; fi
+}
 
 # Prints a variable of Bitnami's images with advice, unless it is empty or matches the values that change nothing.
 unsupported() {
@@ -22,7 +33,45 @@ unsupported() {
   esac
 }
 
+start() { exec "$(dirname "$(readlink -f "$0")")/kvraft.sh" redis-server "$@"; }
+
+# Bitnami's Sentinel has an image of its own, so only its variables distinguish it from a server.
+is_bitnami_sentinel() {
+  [ -z "$(setting REPLICATION_MODE)" ] && [ ! -e kvraft ] && [ ! -e dump.rdb ] && [ ! -e appendonlydir ] &&
+    printenv | grep -Eq '^(REDIS|VALKEY)_((MASTER|PRIMARY)_(HOST|SET)|SENTINEL_(QUORUM|DOWN_AFTER_MILLISECONDS|FAILOVER_TIMEOUT))=.'
+}
+
+if [ "$*" = --sentinel ] || { [ $# = 0 ] && is_bitnami_sentinel; }; then
+  found=$(
+    unsupported SENTINEL_TLS_ENABLED '[nNfF0]*' 'add tls-port and the other TLS directives'
+    [ ! -e /opt/bitnami ] || printf '\n  %s' 'the files in /opt/bitnami: name your sentinel.conf in the command'
+  )
+  [ -z "$found" ] || refuse "this image does not read these settings of Bitnami's. Give the container the command" \
+    "redis-sentinel <file>, and replace them:$found"
+  name=$(setting MASTER_SET) host=$(setting MASTER_HOST) port=$(setting MASTER_PORT_NUMBER) quorum=$(setting SENTINEL_QUORUM)
+  if [ -z "$name" ] && printenv | grep -q '^VALKEY_\(PRIMARY\|SENTINEL\)_'; then
+    name=myprimary host=${host:-valkey}
+  fi
+  name=${name:-mymaster}
+  set -- --sentinel monitor "$name" "${host:-redis}" "${port:-6379}" "${quorum:-2}"
+  for row in MASTER_USER=auth-user MASTER_PASSWORD=auth-pass SENTINEL_DOWN_AFTER_MILLISECONDS=down-after-milliseconds; do
+    value=$(secret "${row%=*}")
+    [ -z "$value" ] || set -- "$@" --sentinel "${row#*=}" "$name" "$value"
+  done
+  for row in SENTINEL_ANNOUNCE_IP=announce-ip SENTINEL_ANNOUNCE_PORT=announce-port SENTINEL_ANNOUNCE_HOSTNAMES=announce-hostnames; do
+    value=$(setting "${row%=*}")
+    [ -z "$value" ] || set -- "$@" --sentinel "${row#*=}" "$value"
+  done
+  for row in SENTINEL_PORT_NUMBER=port SENTINEL_PASSWORD=requirepass; do
+    value=$(secret "${row%=*}")
+    [ -z "$value" ] || set -- "$@" "--${row#*=}" "$value"
+  done
+  note "running a Sentinel for $name, as the container's variables describe; for a server, set REDIS_REPLICATION_MODE=master"
+  start "$@"
+fi
+
 case " $* " in
+  *' --sentinel '*) start "$@" ;;
   *' --dir '*) ;;
   *) [ ! -e /bitnami ] || refuse 'a volume is mounted in /bitnami, but this image keeps its data in /data:' \
     "mount Bitnami's data directory there, and add --appendonly yes to REDIS_EXTRA_FLAGS" ;;
@@ -40,13 +89,24 @@ if [ $# = 0 ] || [ "$1" = --use-data ] || [ "$1" = --skip-unsupported ]; then
     unsupported ACLFILE '' 'add --aclfile <file>'
     unsupported DISABLE_COMMANDS '' "add --rename-command <command> '' for each command"
     unsupported ALLOW_REMOTE_CONNECTIONS '[yYtT1]*' 'add --bind 127.0.0.1'
-    unsupported REPLICATION_MODE '[mp]*' 'kvraft cannot be a replica of Redis, so remove this service'
     [ ! -e /opt/bitnami ] || printf '\n  %s' 'the files in /opt/bitnami: name your redis.conf as the first argument'
   )
   [ -z "$found" ] || refuse "this image does not read these settings of Bitnami's. Give the container the command" \
     "redis-server --appendonly yes --requirepass <password>, and replace them:$found"
   set -- ${REDIS_ARGS-} ${REDIS_EXTRA_FLAGS-} "$@"
-  for row in OVERRIDES_FILE=include PORT_NUMBER=port AOF_ENABLED=appendonly; do
+  case $(setting REPLICATION_MODE) in
+    '' | master | primary) ;;
+    slave | replica)
+      host=$(setting MASTER_HOST) port=$(setting MASTER_PORT_NUMBER)
+      value=$(secret MASTER_PASSWORD)
+      [ -n "$host" ] || refuse 'a replica needs REDIS_MASTER_HOST or VALKEY_PRIMARY_HOST: set it to the host of the first server'
+      [ -z "$value" ] || set -- --masterauth "$value" "$@"
+      set -- --replicaof "$host" "${port:-6379}" "$@"
+      ;;
+    *) refuse 'REDIS_REPLICATION_MODE or VALKEY_REPLICATION_MODE must be master, primary, slave or replica' ;;
+  esac
+  for row in OVERRIDES_FILE=include PORT_NUMBER=port AOF_ENABLED=appendonly \
+    REPLICA_IP=replica-announce-ip REPLICA_PORT=replica-announce-port; do
     value=$(setting "${row%=*}")
     [ -z "$value" ] || set -- "--${row#*=}" "$value" "$@"
   done
@@ -77,4 +137,4 @@ elif [ -n "$password$password_file${REDIS_ARGS-}${REDIS_EXTRA_FLAGS-}" ]; then
   esac
 fi
 
-exec "$(dirname "$(readlink -f "$0")")/kvraft.sh" redis-server "$@" ${VALKEY_EXTRA_FLAGS-}
+start "$@" ${VALKEY_EXTRA_FLAGS-}

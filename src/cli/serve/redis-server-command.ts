@@ -9,7 +9,7 @@ import { serverExitCodes, withExitCodes } from '../program/help.ts';
 import { createLogger } from '../terminal/logger.ts';
 import { ignoreSignals } from '../terminal/signals.ts';
 import { asDaemon } from './daemon.ts';
-import { die } from './process-lifecycle.ts';
+import { die, stopOnSignals } from './process-lifecycle.ts';
 import { supervise } from './serve.ts';
 
 const HELP = `
@@ -25,6 +25,7 @@ export function registerRedisServer(program: Command): void {
     )
     .usage('[redis.conf | -] [--directive value ...]')
     .argument('[arguments...]')
+    .option('--sentinel', 'run a Sentinel, which directs clients to the leader')
     .option('--write-back', "write the data to Redis's files, and exit")
     .option(
       '--rdb-version [version]',
@@ -47,6 +48,7 @@ async function run(args: readonly string[], command: Command): Promise<void> {
     return console.log(`Redis server v=${REDIS_VERSION} kvraft=${programVersion}`);
   const { asksForDaemon } = await import('../../operations/redis-server/syntax.ts');
   const start = async (): Promise<void> => {
+    if (args.includes('--sentinel')) return serveSentinel(args);
     const { translate } = await import('../../operations/redis-server/translate.ts');
     const translation = translate(args, process.cwd(), imageLayout(process.env) !== null);
     await (translation.writesBack ? runWriteBack : serveRedis)(translation);
@@ -54,19 +56,33 @@ async function run(args: readonly string[], command: Command): Promise<void> {
   await (asksForDaemon(args) ? asDaemon(start) : start());
 }
 
+/** Redis survives the first and the last. SIGUSR1, which log rotation sends to other servers, would open the debugger. */
+const IGNORED_SIGNALS = ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const;
+
+const logOptionsOf = ({ logLevel, logFile, directory }: Translation) => ({
+  logLevel: process.env['KVRAFT_LOG_LEVEL'] ?? logLevel,
+  logFile: logFile === '' ? undefined : resolve(directory, logFile),
+});
+
+async function serveSentinel(args: readonly string[]): Promise<void> {
+  ignoreSignals(IGNORED_SIGNALS);
+  const { readSentinelConfig } = await import('../../operations/redis-sentinel/config.ts');
+  const { startSentinel } = await import('../../operations/redis-sentinel/serve-sentinel.ts');
+  const config = readSentinelConfig(args, process.cwd());
+  const { logLevel, logFile } = logOptionsOf(config.process);
+  const logger = await createLogger({ level: logLevel, file: logFile });
+  process.on('uncaughtException', (error) => die(logger, error));
+  const runs = stopOnSignals(logger);
+  runs(await startSentinel(config, logger));
+}
+
 async function serveRedis(translation: Translation): Promise<void> {
-  // Redis survives the first and the last. SIGUSR1, which log rotation sends to other servers, would open the debugger.
-  ignoreSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2']);
+  ignoreSignals(IGNORED_SIGNALS);
   const { prepareRedis } = await import('../../operations/redis-server/serve-redis.ts');
   const { start, open } = await prepareRedis(translation);
-  const { logLevel, logFile, directory } = translation;
-  const file = logFile === '' ? undefined : resolve(directory, logFile);
   // The id of a replica is not known yet.
-  await supervise(
-    translation.replication.primary === null ? ALONE : undefined,
-    { logLevel: process.env['KVRAFT_LOG_LEVEL'] ?? logLevel, logFile: file },
-    start,
-  );
+  const id = translation.replication.primary === null ? ALONE : undefined;
+  await supervise(id, logOptionsOf(translation), start);
   // Only now does the process manage its heap, which a load needs.
   await open();
 }

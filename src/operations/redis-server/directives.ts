@@ -319,10 +319,8 @@ const data: readonly Row[] = [
     /^no$/i,
     'kvraft has no Redis Cluster: use one server without this directive, and clients without cluster mode',
   ),
-  refused(
-    'sentinel',
-    null,
-    'kvraft needs no separate Sentinel: remove this service, point its clients at the Redis port, and set `KVRAFT_REDIS_MASTER_NAME` there',
+  translated('sentinel', 'with the flag `--sentinel`, [runs a Sentinel](redis-replicas.md#sentinels)', () =>
+    refuse('this directive is only for a Sentinel: use redis-sentinel, or add the flag --sentinel'),
   ),
   refused(
     'loadmodule *.* search-* ts-* bf-* cf-*',

@@ -137,7 +137,7 @@ test('a refusal names the place and the reason, but no password', () => {
     ['replicaof other 6379', /cannot be a replica/],
     ['cluster-enabled yes', /no Redis Cluster/],
     ['loadmodule a.so', /no modules/],
-    ['sentinel monitor a b 1 2', /no separate Sentinel/],
+    ['sentinel monitor a b 1 2', /only for a Sentinel/],
     ['tls-port 1', /needs tls-cert-file/],
     ['tls-port 1\ntls-cert-file a\ntls-key-file b', /needs tls-ca-cert-file/],
     ['tls-protocols TLSv1.3', /tls-min-v1.3/],

@@ -41,7 +41,15 @@ export function translate(
   isInImage: boolean,
 ): Translation {
   const { directives, directory } = readDirectives(args, workingDirectory);
-  const settings = defaultSettings(isInImage);
+  return applyDirectives(directives, directory, defaultSettings(isInImage));
+}
+
+/** Like `translate`, for directives that have been read. It changes `settings`. */
+export function applyDirectives(
+  directives: readonly Directive[],
+  directory: string,
+  settings: Settings,
+): Translation {
   /** A later directive overrides an earlier one, even one that would be refused. */
   const untranslated = new Map<string, readonly [Directive, Row]>();
   for (const directive of directives) {

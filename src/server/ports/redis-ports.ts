@@ -17,9 +17,9 @@ import { redisCluster } from './redis-cluster.ts';
 import type { Snapshots } from '../protocols/redis/snapshots.ts';
 import type { RedisSettings } from './redis-settings.ts';
 
-const WILDCARDS: Readonly<Record<string, string>> = { '*': '0.0.0.0', '::*': '::' };
+export const WILDCARDS: Readonly<Record<string, string>> = { '*': '0.0.0.0', '::*': '::' };
 
-const PROTECTED = Buffer.from(
+export const PROTECTED = Buffer.from(
   '-DENIED kvraft is running in protected mode and has no password, so it accepts only local clients. ' +
     'Restart it with --requirepass <password>, or on a trusted network with --protected-mode no.\r\n',
 );

@@ -13,6 +13,9 @@ const NAMES = new Set(
     'commandlog|': 'get help len reset',
     'hotkeys|': 'get help reset start stop',
     'module|': 'load loadex unload',
+    'sentinel|':
+      'config debug failover flushconfig info-cache is-master-down-by-addr is-primary-down-by-addr monitor remove reset set ' +
+      'simulate-failure',
     ar: 'count del delrange get getrange grep info insert lastitems len mget mset next op ring scan seek set',
     v: 'add card dim emb getattr info ismember links randmember range rem setattr sim',
     'bf.': 'add card debug exists info insert load loadchunk madd mexists reserve scandump',

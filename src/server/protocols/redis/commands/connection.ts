@@ -22,17 +22,17 @@ const NAME_BYTES_MAX = 1_024;
 const CONFIRM_MS_MAX = 500;
 
 const PONG = status('PONG');
-const WRONG_PASSWORD = error('WRONGPASS invalid username-password pair or user is disabled.');
-const NO_PASSWORD = error(
+export const WRONG_PASSWORD = error('WRONGPASS invalid username-password pair or user is disabled.');
+export const NO_PASSWORD = error(
   'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?',
 );
-const HELLO_WITHOUT_LOGIN = error(
+export const HELLO_WITHOUT_LOGIN = error(
   'NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> ' +
     'option can be used to authenticate the client and select the RESP protocol version at the same time',
 );
 
 /** Returns the error for an invalid client name or library attribute, or null. */
-function invalidName(what: string, name: string): RedisError | null {
+export function invalidName(what: string, name: string): RedisError | null {
   if (name.length > NAME_BYTES_MAX)
     return error(`ERR ${what} cannot be longer than ${NAME_BYTES_MAX} bytes.`);
   return /^[!-~]*$/.test(name)
@@ -101,13 +101,18 @@ function auth(client: RedisClient, [, first = '', second, ...more]: readonly str
   return logIn(client, second === undefined ? null : first, second ?? first, () => OK);
 }
 
-function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
-  const resp = args[1] === undefined ? client.resp : parseInteger(args[1]);
+interface Hello extends Pick<RedisClient, 'resp' | 'name'> {
+  readonly login: readonly [user: string, password: string] | null;
+}
+
+/** `args` are those after HELLO. What they leave out stays as the client has it. */
+export function parseHello(client: Omit<Hello, 'login'>, args: readonly string[]): Hello | RedisError {
+  const resp = args[0] === undefined ? client.resp : parseInteger(args[0]);
   if (resp === null) return error('ERR Protocol version is not an integer or out of range');
   if (resp !== 2 && resp !== 3) return error('NOPROTO unsupported protocol version');
   let login: readonly [string, string] | null = null;
   let { name } = client;
-  for (let at = 2; at < args.length; at += 2) {
+  for (let at = 1; at < args.length; at += 2) {
     const [option = '', first, second] = args.slice(at, at + 3);
     if (option.toLowerCase() === 'auth' && first !== undefined && second !== undefined) {
       login = [first, second];
@@ -118,6 +123,13 @@ function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
       name = first;
     } else return error(`ERR Syntax error in HELLO option '${option}'`);
   }
+  return { resp, name, login };
+}
+
+function hello(client: RedisClient, args: readonly string[]): ResultOrTask {
+  const request = parseHello(client, args.slice(1));
+  if (request instanceof RedisError) return request;
+  const { resp, name, login } = request;
   const greet = (): Reply => {
     client.resp = resp;
     client.name = name;

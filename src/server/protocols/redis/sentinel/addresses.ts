@@ -30,7 +30,8 @@ export function reachable({ principal, setup: { cluster } }: Recipient, endpoint
 }
 
 /** The port at which a server answers as a Sentinel. */
-export const sentinelOf = ({ data, sentinel }: RedisServer): Endpoint => sentinel ?? data;
+export const sentinelOf = ({ data, sentinel }: Pick<RedisServer, 'data' | 'sentinel'>): Endpoint =>
+  sentinel ?? data;
 
 export const nameOf = ({ host, port }: Endpoint): string =>
   `${host.includes(':') ? `[${host}]` : host}:${port}`;

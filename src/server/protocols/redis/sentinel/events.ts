@@ -6,12 +6,15 @@ import { nameOf, reachable, runIdOf, sentinelOf, type Recipient } from './addres
 type Describe = (adapt: (endpoint: Endpoint) => Endpoint) => string;
 
 /** The parts of a client that determine which events it gets. */
-interface Listener extends Recipient {
+interface Listener {
   readonly libraryName: string;
   readonly topics: { readonly [CHANNEL]: ReadonlySet<string> } | null;
   /** The monotonic time at which it connected. */
   readonly sinceMs: number;
 }
+
+/** A server that an event names. Without a `runId`, its Sentinel is identified by its address. */
+export type Subject = Pick<RedisServer, 'data' | 'sentinel'> & { readonly runId?: string };
 
 type Audience = (client: Listener) => boolean;
 
@@ -44,7 +47,7 @@ export class SentinelEvent implements Message {
     return new SentinelEvent(this.channel, this.describe, audience);
   }
 
-  static switchMaster(masterName: string, from: RedisServer, to: RedisServer): SentinelEvent {
+  static switchMaster(masterName: string, from: Subject, to: Subject): SentinelEvent {
     const describe: Describe = (adapt) => `${masterName} ${words(adapt(from.data))} ${words(adapt(to.data))}`;
     return new SentinelEvent('+switch-master', describe);
   }
@@ -52,21 +55,21 @@ export class SentinelEvent implements Message {
   static about(
     channel: string,
     role: 'master' | 'slave' | 'sentinel',
-    server: RedisServer,
+    server: Subject,
     masterName: string,
-    master: RedisServer,
+    master: Subject,
   ): SentinelEvent {
     return new SentinelEvent(channel, (adapt) => {
       const at = adapt(role === 'sentinel' ? sentinelOf(server) : server.data);
       if (role === 'master') return `master ${masterName} ${words(at)}`;
-      const name = role === 'slave' ? nameOf(at) : runIdOf(sentinelOf(server));
+      const name = role === 'slave' ? nameOf(at) : (server.runId ?? runIdOf(sentinelOf(server)));
       return `${role} ${name} ${words(at)} @ ${masterName} ${words(adapt(master.data))}`;
     });
   }
 }
 
 /** The message as a subscriber gets it, or null. A Sentinel port delivers only events, and the data port beside it none. */
-export function messageFor(client: Listener, message: Message): Message | null {
+export function messageFor(client: Listener & Recipient, message: Message): Message | null {
   const { mode } = client.setup.cluster;
   if (!(message instanceof SentinelEvent)) return mode === 'sentinel' ? null : message;
   if (mode === 'data' || !message.isFor(client)) return null;

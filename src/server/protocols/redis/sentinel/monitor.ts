@@ -2,8 +2,9 @@
 import type { Clock, Timer } from '../../../../base/clock.ts';
 import type { Subscriptions } from '../../../service/redis/subscriptions.ts';
 import { formedSet, type PeerProgress, type RedisCluster, type RedisServer } from '../cluster-view.ts';
-import { mayBeIoredis, SentinelEvent } from './events.ts';
+import { SentinelEvent } from './events.ts';
 import { GuestSubscriptions } from './guests.ts';
+import { SILENT_MS_MIN, Switches } from './switches.ts';
 
 const PROBE_EVERY_MS = 1_000;
 /** A follower is down if it lacks an entry that another server had applied this many rounds of probes ago. */
@@ -12,10 +13,6 @@ const LAG_ROUNDS_MAX = 2;
 const FIRST_ROUND_MS_MAX = 50;
 /** Without a Sentinel port, probing stops after this long without a request or a subscriber. */
 const IDLE_MS_MAX = 60_000;
-/** By default, ioredis waits up to two seconds between two attempts to reconnect. */
-const IOREDIS_RECONNECT_MS = 2_500;
-/** A probe that fails after this long has timed out, so the server's clients have not been disconnected either. */
-const SILENT_MS_MIN = 500;
 
 /** The outcome of the probes of one server. */
 export interface PeerHealth {
@@ -25,13 +22,6 @@ export interface PeerHealth {
   readonly appliedIndex: number;
   /** The monotonic time of the last response, or else of the first probe. */
   readonly seenMs: number;
-}
-
-/** A `+switch-master` that ioredis has not received yet. */
-interface HeldSwitch {
-  readonly former: number;
-  readonly atMs: number;
-  readonly event: SentinelEvent;
 }
 
 /** The id of a primary that this server has yet to join. */
@@ -62,8 +52,7 @@ export class SentinelMonitor {
   /** The servers of the last round of probes. A server that is removed must still be announced as down. */
   #known: readonly RedisServer[] = [];
   readonly #probing = new Set<number>();
-  /** Oldest first. */
-  readonly #heldSwitches: HeldSwitch[] = [];
+  readonly #switches = new Switches<number>((event) => this.#publish(event));
   #roundDueMs = 0;
   /** The highest applied index that was known at each of the last rounds, from the oldest. */
   readonly #highestIndexes = Array.from({ length: LAG_ROUNDS_MAX + 1 }, () => 0);
@@ -109,7 +98,7 @@ export class SentinelMonitor {
   tick(): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#roundDueMs) this.#startRound(nowMs);
-    this.#releaseSwitches(({ atMs }) => nowMs - atMs >= IOREDIS_RECONNECT_MS);
+    this.#switches.tick(nowMs);
     if (this.#cluster.leader() === null) return;
     const master = this.named(masterOf(this.#cluster));
     for (const { id } of this.#masters.values()) {
@@ -169,7 +158,7 @@ export class SentinelMonitor {
       this.#probing.delete(id);
       if (progress === null && this.#cluster.leader() !== null) this.#switchFrom(id, true);
       if (progress === null && this.#clock.monotonicMs() - startMs >= SILENT_MS_MIN)
-        this.#releaseSwitches(({ former }) => former === id);
+        this.#switches.provedSilent(id);
       const server = this.#known.find((each) => each.id === id);
       if (server !== undefined) this.#record(server, progress);
       if (this.#probesAll && this.#probing.size === 0) this.#endFirstRound();
@@ -216,27 +205,10 @@ export class SentinelMonitor {
     this.#masters.delete(id);
     const { masterName } = this.#cluster;
     if (isDown) this.#publish(SentinelEvent.about('+sdown', 'master', former, masterName, master));
-    this.#publishSwitch(id, SentinelEvent.switchMaster(masterName, former, master));
+    const event = SentinelEvent.switchMaster(masterName, former, master);
+    this.#switches.publish(id, event, this.#clock.monotonicMs());
+    if (this.#cluster.mode !== 'combined') this.#probe(id);
     if (!isDown) this.#publish(SentinelEvent.about('+slave', 'slave', former, masterName, master));
-  }
-
-  /**
-   * ioredis closes for good if this event arrives while it asks a Sentinel for the master, and it does that as soon as the former
-   * master closes its connection. It therefore gets the event when it has had time to reconnect, which ends the subscription, or
-   * when the former master proves to be silent.
-   */
-  #publishSwitch(former: number, event: SentinelEvent): void {
-    const atMs = this.#clock.monotonicMs();
-    this.#publish(event.restrictedTo((client) => !mayBeIoredis(client)));
-    const held = event.restrictedTo((client) => mayBeIoredis(client) && client.sinceMs <= atMs);
-    this.#heldSwitches.push({ former, atMs, event: held });
-    if (this.#cluster.mode !== 'combined') this.#probe(former);
-  }
-
-  /** Publishes the held switches in order, up to the last one that is due. */
-  #releaseSwitches(isDue: (held: HeldSwitch) => boolean): void {
-    const held = this.#heldSwitches;
-    for (const { event } of held.splice(0, held.findLastIndex(isDue) + 1)) this.#publish(event);
   }
 
   /** Publishes an event for each of the two roles of a server. */

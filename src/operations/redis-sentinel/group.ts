@@ -1,0 +1,326 @@
+/** Follows the servers under one master name, and announces their changes. */
+import type { Logger } from '../../base/logger.ts';
+import { nodeClock } from '../../base/node-clock.ts';
+import { ReasonLog } from '../../base/reason-log.ts';
+import type { RedisSocket } from '../../migration/redis/redis-socket.ts';
+import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
+import { nameOf } from '../../server/protocols/redis/sentinel/addresses.ts';
+import { SentinelEvent, type Subject } from '../../server/protocols/redis/sentinel/events.ts';
+import { SILENT_MS_MIN, Switches } from '../../server/protocols/redis/sentinel/switches.ts';
+import { Addresses } from './addresses.ts';
+import { choose, type Choice, type Observation } from './choice.ts';
+import type { GroupConfig } from './config.ts';
+import type { GroupHint } from './hints.ts';
+import { Link, type Dial } from './link.ts';
+import { Probe } from './probe.ts';
+
+const PROBE_EVERY_MS = 500;
+/** For this long after the master has failed, the servers are probed at every tick. */
+const HURRY_MS = 10_000;
+export const TIMEOUT_MS = 2_000;
+/** While there is a master, an address that no member has named or responded at for this long is forgotten. */
+export const FORGET_MS = 60_000;
+
+export interface GroupContext {
+  readonly dial: Dial;
+  readonly logger: Logger;
+  /** The name of this Sentinel's connections. */
+  readonly clientName: string;
+  readonly announcesHostnames: boolean;
+  /** Sends an event to the subscribers. */
+  readonly deliver: (event: SentinelEvent) => void;
+  /** Called once for each event. */
+  readonly onEvent: (group: Group, event: SentinelEvent) => void;
+}
+
+export interface Replica {
+  /** As clients get it. */
+  readonly endpoint: Endpoint;
+  readonly probe: Probe;
+  readonly isDown: boolean;
+}
+
+/** Suggests what to change after a failed request. */
+function adviceFor(failure: string): string {
+  if (/^(NOAUTH|WRONGPASS|ERR invalid password)/.test(failure))
+    return '; check sentinel auth-pass and auth-user';
+  if (failure.startsWith('NOPERM')) return '; the user of sentinel auth-user needs this command';
+  return /ECONNRESET|SSL|TLS|certificate/.test(failure) ? '; check tls-replication and the TLS files' : '';
+}
+
+/** Servers are identified by `ip:port`. Times are monotonic. */
+export class Group {
+  readonly config: GroupConfig;
+  readonly #context: GroupContext;
+  readonly #addresses: Addresses;
+  readonly #probes = new Map<string, Probe>();
+  readonly #switches: Switches<string>;
+  readonly #reasons = new ReasonLog(nodeClock);
+  #replicas = new Map<string, Replica>();
+  #choice: Choice;
+  /** The last master that the members have named. Null before the first. */
+  #master: Endpoint | null = null;
+  /** The master as clients last got it. Null until this Sentinel has clients. */
+  #announced: Endpoint | null = null;
+  #isMasterDown = false;
+  /** When the members last named a master, when that also responded, and when it last did not. */
+  #namedMs = nodeClock.monotonicMs();
+  #healthyMs = nodeClock.monotonicMs();
+  #unhealthyMs = nodeClock.monotonicMs();
+  #isClosed = false;
+
+  constructor(config: GroupConfig, hint: GroupHint | undefined, context: GroupContext) {
+    this.config = config;
+    this.#context = context;
+    this.#switches = new Switches(context.deliver);
+    this.#choice = { cluster: hint?.cluster ?? '', members: [], master: null };
+    this.#addresses = new Addresses([config.monitored, ...config.replicas], ({ host }, failure) => {
+      this.#logFailure(host, failure && `cannot resolve ${host}: ${failure}`);
+      this.#update();
+    });
+    for (const endpoint of hint?.servers ?? []) this.#addresses.learn(endpoint);
+    this.#update();
+  }
+
+  /** Whether every known address has been tried once. */
+  get hasResults(): boolean {
+    return this.#addresses.haveResults && [...this.#probes.values()].every(({ hasResult }) => hasResult);
+  }
+
+  get isAnnouncing(): boolean {
+    return this.#announced !== null;
+  }
+
+  /** Whether the members name a master now. */
+  get hasMaster(): boolean {
+    return this.#choice.master !== null;
+  }
+
+  get isMasterDown(): boolean {
+    return this.#isMasterDown;
+  }
+
+  /** The master's address for clients. Until a server names one, this is the monitored address. */
+  get master(): Endpoint {
+    return this.forClients(this.masterAddress);
+  }
+
+  /** Like `master`, but with an IP address if that is known. */
+  get masterAddress(): Endpoint {
+    const { monitored } = this.config;
+    return this.#master ?? this.#addresses.resolvedOf(monitored)[0] ?? monitored;
+  }
+
+  get masterProbe(): Probe | undefined {
+    return this.#probes.get(nameOf(this.masterAddress));
+  }
+
+  get replicas(): Replica[] {
+    return [...this.#replicas.values()];
+  }
+
+  get hint(): GroupHint {
+    const { monitored } = this.config;
+    return { monitored: nameOf(monitored), cluster: this.#choice.cluster, servers: this.#addresses.learned };
+  }
+
+  /** An address in the form that `announce-hostnames` asks for. */
+  forClients(endpoint: Endpoint): Endpoint {
+    const [address = endpoint] = this.#addresses.resolvedOf(endpoint);
+    return this.#context.announcesHostnames ? this.#addresses.named(address) : address;
+  }
+
+  /** The servers' name for a command. */
+  command(name: string): string {
+    return this.config.renamed.get(name) ?? name;
+  }
+
+  open(server: Endpoint, timeoutMs: number): RedisSocket {
+    return this.#context.dial(server, this.config.login, timeoutMs);
+  }
+
+  /** From now on, changes are announced. */
+  beginAnnouncing(): void {
+    this.#announced = this.master;
+    this.announce('+monitor', 'master', { data: this.master, sentinel: null });
+  }
+
+  /** Must be called several times a second. */
+  tick(): void {
+    this.#addresses.tick();
+    this.#update();
+    const nowMs = nodeClock.monotonicMs();
+    const isUrgent = !this.#isHealthy() && nowMs - this.#healthyMs < HURRY_MS;
+    for (const [address, probe] of this.#probes) {
+      if (probe.isDue(isUrgent ? 0 : PROBE_EVERY_MS)) void this.#ask(address, probe);
+      else if (probe.silentMs >= SILENT_MS_MIN) this.#switches.provedSilent(address);
+    }
+    this.#switches.tick(nowMs);
+  }
+
+  /** Asks all servers now, because the master has changed. */
+  hurry(): void {
+    for (const [address, probe] of this.#probes) if (probe.isDue(0)) void this.#ask(address, probe);
+  }
+
+  /** Forgets the servers that are not members now. */
+  reset(): void {
+    const resetMs = nodeClock.monotonicMs();
+    this.#update();
+    if (this.hasMaster) this.#addresses.forget(resetMs);
+    for (const [address, { isDown }] of this.#replicas) if (isDown) this.#replicas.delete(address);
+    this.#update();
+    this.announce('+reset-master', 'master', { data: this.master, sentinel: null });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const probe of this.#probes.values()) probe.close();
+  }
+
+  announce(channel: string, role: 'master' | 'slave' | 'sentinel', server: Subject): void {
+    if (this.#announced === null) return;
+    const master = { data: this.#announced, sentinel: null };
+    const event = SentinelEvent.about(channel, role, server, this.config.name, master);
+    this.#context.deliver(event);
+    this.#context.onEvent(this, event);
+  }
+
+  #isHealthy(): boolean {
+    const probe = this.masterProbe;
+    return this.hasMaster && probe?.report?.isMaster === true && probe.silentMs < PROBE_EVERY_MS / 2;
+  }
+
+  #logFailure(subject: string, message: string): void {
+    if (message === '') this.#reasons.settle(subject);
+    else if (this.#reasons.shouldLog(subject, message)) this.#context.logger.warn({}, message);
+  }
+
+  async #ask(address: string, probe: Probe): Promise<void> {
+    await probe.ask(this.command('info'));
+    if (this.#isClosed || this.#probes.get(address) !== probe) return;
+    const { failure } = probe;
+    this.#logFailure(
+      address,
+      failure && `cannot ask ${address} for its role: ${failure}${adviceFor(failure)}`,
+    );
+    this.#update();
+  }
+
+  #update(): void {
+    if (this.#isClosed) return;
+    const observations = this.#observe();
+    const listed = observations.flatMap(({ report }) => [report.master ?? [], report.replicas].flat());
+    this.#choice = choose(
+      observations,
+      new Set(listed.flatMap((endpoint) => this.#addresses.resolvedOf(endpoint).map(nameOf))),
+      this.#choice.cluster,
+      nameOf(this.masterAddress),
+    );
+    this.#learn(observations);
+    this.#matchProbes();
+    this.#updateMaster(observations);
+    this.#updateReplicas(observations);
+  }
+
+  #observe(): Observation[] {
+    const monitored = this.#addresses.resolvedOf(this.config.monitored).map(nameOf);
+    return [...this.#probes].flatMap(([address, { report }]) => {
+      if (report === null) return [];
+      const [master] = report.master === null ? [] : this.#addresses.resolvedOf(report.master);
+      const follows = master === undefined ? null : nameOf(master);
+      return { address, report, follows, isMonitored: monitored.includes(address) };
+    });
+  }
+
+  /** Without a master, any server can lead to one. With one, a former address must not lead to another cluster. */
+  #learn(observations: readonly Observation[]): void {
+    const { members, cluster } = this.#choice;
+    for (const { report } of this.hasMaster && cluster !== '' ? members : observations)
+      for (const endpoint of [report.master ?? [], report.replicas].flat()) this.#addresses.learn(endpoint);
+    // A master does not list itself, and the monitored name can move to another server.
+    for (const { address } of members) this.#addresses.learn((this.#probes.get(address) as Probe).endpoint);
+    if (members.some(({ report }) => report.isMaster && report.replicas.length > 0))
+      this.#addresses.forget(nodeClock.monotonicMs() - FORGET_MS);
+  }
+
+  #matchProbes(): void {
+    const wanted = new Map(this.#addresses.resolved.map((endpoint) => [nameOf(endpoint), endpoint]));
+    for (const [address, probe] of this.#probes) {
+      if (wanted.has(address)) continue;
+      probe.close();
+      this.#probes.delete(address);
+    }
+    for (const [address, endpoint] of wanted) {
+      if (this.#probes.has(address)) continue;
+      const link = new Link(() => this.open(endpoint, TIMEOUT_MS), this.#context.clientName);
+      const probe = new Probe(endpoint, link);
+      this.#probes.set(address, probe);
+      void this.#ask(address, probe);
+    }
+  }
+
+  #updateMaster(observations: readonly Observation[]): void {
+    const nowMs = nodeClock.monotonicMs();
+    const former = nameOf(this.masterAddress);
+    const { members, master } = this.#choice;
+    const isAtFormer = ({ address }: Observation): boolean => address === former;
+    // During an election, clients must not reach an empty server that has taken the last master's address.
+    const isTaken = observations.find(isAtFormer)?.report.isMaster === true && !members.some(isAtFormer);
+    const next = master ?? (isTaken ? members[0]?.address : undefined);
+    this.#master = this.#probes.get(next ?? '')?.endpoint ?? this.#master;
+    if (master !== null) this.#namedMs = nowMs;
+    if (this.#isHealthy()) this.#healthyMs = nowMs;
+    else this.#unhealthyMs = nowMs;
+    if (this.#announced === null) return;
+    if (nameOf(this.master) !== nameOf(this.#announced)) this.#announceSwitch(former, this.#announced);
+    const isDown = nowMs - this.#namedMs >= this.config.downAfterMs;
+    if (isDown === this.#isMasterDown) return;
+    this.#isMasterDown = isDown;
+    this.announce(isDown ? '+sdown' : '-sdown', 'master', { data: this.master, sentinel: null });
+  }
+
+  /** ioredis and go-redis listen for `+switch-master`, and node-redis for `+sdown` and `+slave`. */
+  #announceSwitch(former: string, announced: Endpoint): void {
+    const from = { data: announced, sentinel: null };
+    const probe = this.#probes.get(former);
+    const isLost = probe === undefined || probe.report === null || probe.silentMs >= SILENT_MS_MIN;
+    if (isLost && !this.#isMasterDown) this.announce('+sdown', 'master', from);
+    this.#isMasterDown = false;
+    this.#announced = this.master;
+    const event = SentinelEvent.switchMaster(this.config.name, from, { data: this.master, sentinel: null });
+    this.#switches.publish(former, event, nodeClock.monotonicMs());
+    this.#context.onEvent(this, event);
+    if (probe !== undefined && former !== nameOf(this.masterAddress)) {
+      this.#replicas.set(former, { endpoint: announced, probe, isDown: probe.report === null });
+      this.announce('+slave', 'slave', from);
+    }
+  }
+
+  /** The replicas are the other members, and those that were members until they stopped responding. */
+  #updateReplicas(observations: readonly Observation[]): void {
+    const before = this.#replicas;
+    this.#replicas = new Map();
+    const members = new Set(this.#choice.members.map(({ address }) => address));
+    for (const [address, probe] of this.#probes) {
+      const known = before.get(address);
+      const { report } = probe;
+      const isAlias = observations.some(
+        (other) =>
+          other.address !== address && members.has(other.address) && other.report.runId === report?.runId,
+      );
+      if (address === nameOf(this.masterAddress)) continue;
+      if (!members.has(address) && (known === undefined || isAlias)) continue;
+      // A member without a leader cannot serve reads. During an election none can, and clients should keep their connections.
+      const isCutOff = report?.cluster !== '' && report?.isLinkUp === false;
+      const isDown =
+        !members.has(address) ||
+        (isCutOff && (known?.isDown === true || probe.seenMs - this.#unhealthyMs >= TIMEOUT_MS));
+      const endpoint = this.forClients(probe.endpoint);
+      this.#replicas.set(address, { endpoint, probe, isDown });
+      const subject = { data: endpoint, sentinel: null };
+      if (known === undefined) this.announce('+slave', 'slave', subject);
+      if (isDown !== (known?.isDown ?? false)) this.announce(isDown ? '+sdown' : '-sdown', 'slave', subject);
+    }
+  }
+}

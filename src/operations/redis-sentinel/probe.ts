@@ -1,0 +1,67 @@
+/** Asks the server at one address for its role, again and again. */
+import { nodeClock } from '../../base/node-clock.ts';
+import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
+import { reasonOf, type Link } from './link.ts';
+import { parseReport, type Report } from './report.ts';
+
+/** Times are monotonic. */
+export class Probe {
+  /** Its host is an IP address. */
+  readonly endpoint: Endpoint;
+  /** Null if the last request has failed. */
+  report: Report | null = null;
+  /** The last report, even if the server has failed since. */
+  lastReport: Report | null = null;
+  /** Why the last request has failed, or an empty string. */
+  failure = '';
+  /** The time of the last report, or else of the first request. */
+  seenMs = nodeClock.monotonicMs();
+  readonly #link: Link;
+  /** When the last request was sent. */
+  #askedMs = -Infinity;
+  #isAsking = false;
+
+  constructor(endpoint: Endpoint, link: Link) {
+    this.endpoint = endpoint;
+    this.#link = link;
+  }
+
+  get hasResult(): boolean {
+    return this.report !== null || this.failure !== '';
+  }
+
+  /** How long the current request has been in flight. */
+  get silentMs(): number {
+    return this.#isAsking ? nodeClock.monotonicMs() - this.#askedMs : 0;
+  }
+
+  isDue(everyMs: number): boolean {
+    return !this.#isAsking && nodeClock.monotonicMs() - this.#askedMs >= everyMs;
+  }
+
+  /** `info` is the server's name for INFO. */
+  async ask(info: string): Promise<void> {
+    this.#isAsking = true;
+    this.#askedMs = nodeClock.monotonicMs();
+    try {
+      // Redis 6 takes only one section at a time.
+      const sections = await this.#link.ask([
+        [info, 'server'],
+        [info, 'replication'],
+      ]);
+      const report = parseReport((sections as string[]).join('\r\n'));
+      if (report === null) throw new Error('it is neither a master nor a replica');
+      this.report = this.lastReport = report;
+      this.failure = '';
+      this.seenMs = nodeClock.monotonicMs();
+    } catch (error) {
+      this.report = null;
+      this.failure = reasonOf(error);
+    }
+    this.#isAsking = false;
+  }
+
+  close(): void {
+    this.#link.close();
+  }
+}

@@ -1,0 +1,43 @@
+/** What a server says about itself in INFO. */
+import type { Endpoint } from '../../server/protocols/redis/cluster-view.ts';
+
+export interface Report {
+  /** Identifies the process, which can have several addresses. */
+  readonly runId: string;
+  /** The id of its kvraft cluster. Empty for Redis, whose replication id changes at each failover. */
+  readonly cluster: string;
+  readonly isMaster: boolean;
+  /** The master that a replica names. */
+  readonly master: Endpoint | null;
+  readonly isLinkUp: boolean;
+  readonly replicas: readonly Endpoint[];
+  readonly priority: number;
+  readonly offset: number;
+  /** False if it asks not to be listed to clients. */
+  readonly isAnnounced: boolean;
+}
+
+function endpointOf(host = '', port = ''): Endpoint[] {
+  const isValid = /^[\w.:%-]+$/.test(host) && /^[1-9]\d*$/.test(port) && Number(port) < 2 ** 16;
+  return isValid ? [{ host, port: Number(port) }] : [];
+}
+
+/** `info` has the sections Server and Replication. Returns null if it is not from a master or a replica. */
+export function parseReport(info: string): Report | null {
+  const fields = new Map(Array.from(info.matchAll(/^(\w+):(.*)$/gm), ([, name, value]) => [name, value]));
+  const role = fields.get('role');
+  if (role !== 'master' && role !== 'slave') return null;
+  return {
+    runId: fields.get('run_id') ?? '',
+    cluster: fields.get('server_name') === 'kvraft' ? (fields.get('master_replid') ?? '') : '',
+    isMaster: role === 'master',
+    master: endpointOf(fields.get('master_host'), fields.get('master_port'))[0] ?? null,
+    isLinkUp: fields.get('master_link_status') === 'up',
+    replicas: [...info.matchAll(/^slave\d+:ip=([^,]*),port=(\d+)/gm)].flatMap(([, host, port]) =>
+      endpointOf(host, port),
+    ),
+    priority: Number(fields.get('slave_priority') ?? 100),
+    offset: Number(fields.get('slave_repl_offset') ?? fields.get('master_repl_offset') ?? 0),
+    isAnnounced: fields.get('replica_announced') !== '0',
+  };
+}
