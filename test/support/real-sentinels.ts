@@ -104,7 +104,7 @@ export class MonitoredRedis {
   }
 }
 
-async function startSentinel(
+export async function startSentinel(
   t: TestContext,
   program: ProgramName,
   flags: readonly string[],

@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { MemberChange } from '../../replication/replica/members/changes.ts';
+import { invalid } from '../../common/errors.ts';
+import { hasOnlyRedisPort, serverAt } from '../../server/config/configured-address.ts';
 import { newEndpoints, movedEndpoints, type NamedPorts } from '../../server/members/next-address.ts';
 import type { KnownAddress } from '../../server/status/member-status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
@@ -141,7 +143,19 @@ const change = (
   options: ServerOptions & ChangeOptions,
   changeOf: (places: readonly KnownAddress[]) => MemberChange,
 ): Promise<void> =>
-  runChange(options, async (mode) => changeMembers(await adminClientOf(options), kind, changeOf, mode));
+  runChange(options, async (mode) => {
+    const checked = (places: readonly KnownAddress[]): MemberChange => {
+      if (
+        kind !== 'transfer' &&
+        places.some(({ id, at }) => at !== null && hasOnlyRedisPort(serverAt(id, at)))
+      )
+        throw invalid(
+          'the servers of this cluster join by themselves: start one with replicaof, or restart one at its new address',
+        );
+      return changeOf(places);
+    };
+    return changeMembers(await adminClientOf(options), kind, checked, mode);
+  });
 
 async function list(options: ServerOptions & { readonly json?: true }): Promise<void> {
   const admin = await adminClientOf(options);
@@ -151,7 +165,7 @@ async function list(options: ServerOptions & { readonly json?: true }): Promise<
   const votes = (id: number): boolean => voters?.up === true && voters.voters.includes(id);
   if (options.json)
     return console.log(JSON.stringify(places.map((place) => ({ ...place, votes: votes(place.id) }))));
-  for (const { id, at, to, copy } of places) {
+  for (const { id, at, to, copy, voting } of places) {
     // The primary-backup engine has no fixed roles: the servers that hold the data change over time.
     const part =
       admin.members.engine === 'primary-backup'
@@ -162,7 +176,9 @@ async function list(options: ServerOptions & { readonly json?: true }): Promise<
             ? 'copies'
             : at === null
               ? 'expected'
-              : 'does not vote';
+              : voting === undefined
+                ? 'does not vote'
+                : 'is a spare';
     const next = to === undefined ? '' : `${at === null ? '' : ', expected'} at ${endpointsText(to)}`;
     console.log(`server ${id} ${part}${at === null ? '' : ` at ${endpointsText(at)}`}${next}`);
   }

@@ -4,6 +4,7 @@ import { splitList } from '../../common/input/words.ts';
 import { clientFiles } from '../../server/config/security.ts';
 import type { Environment } from '../../server/config/fields.ts';
 import { readConfig, type ClusterConfig } from '../../server/config/config.ts';
+import { hasOnlyRedisPort } from '../../server/config/configured-address.ts';
 import { FIRST_PORTS } from '../../server/config/plain-config.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
 import { printNotice } from '../program/errors.ts';
@@ -96,10 +97,12 @@ function splitServers(text: string, where: string): string[] {
 
 function configuredServers(file: string, environment: Environment): ClusterLocation {
   const { servers, tls } = readCurrentConfig(file, environment);
-  const addresses = servers.map(({ hostname, clientPort, listeners }) => {
-    const port = listeners.find(({ protocol }) => protocol === 'rpc')?.port ?? clientPort;
-    return { host: hostname, port };
-  });
+  const addresses = servers
+    .filter((server) => !hasOnlyRedisPort(server))
+    .map(({ hostname, clientPort, listeners }) => {
+      const port = listeners.find(({ protocol }) => protocol === 'rpc')?.port ?? clientPort;
+      return { host: hostname, port };
+    });
   const files = tls && clientFiles(tls);
   return { servers: addresses, ...(files !== null && { tls: files }) };
 }

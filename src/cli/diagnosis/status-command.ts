@@ -5,7 +5,8 @@ import type { ConnectionUsage } from '../../server/listeners/tls-usage.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import type { Members } from '../../server/status/description.ts';
 import { factsOf } from '../../server/status/facts.ts';
-import { unreachableLeader } from '../../server/status/member-status.ts';
+import { assignsVotes, unreachableLeader, type KnownAddress } from '../../server/status/member-status.ts';
+import { describeCurrentTolerance } from '../../server/status/resilience.ts';
 import type { Observation, ServerStatus } from '../../server/status/status.ts';
 import type { ServerOptions } from '../connection/servers.ts';
 import { noteBackupLocation } from '../backup/own-backup.ts';
@@ -71,6 +72,7 @@ export function registerStatus(program: Command): void {
           [
             formatStatus(rows, [...replicatedServers(rows), ...members.servers]),
             ...formatCluster(cluster),
+            ...formatTolerance(observation),
             ...formatRelease(rows),
             ...formatBackup(observation),
             ...(backupLocation === null ? [] : [`the backup is in ${backupLocation}`]),
@@ -151,15 +153,27 @@ const formatProblem = ({ code, severity, summary, nextStep }: Problem): string =
 const listens = ({ listeners }: ServerStatus): string =>
   listeners.map(({ name, port }) => `${name}:${port}`).join(' ');
 
+function roleOf({ id, role, voters }: ServerStatus, places: readonly KnownAddress[]): string {
+  const { copy, voting } = places.find((place) => place.id === id) ?? {};
+  if (voting !== undefined && voters.includes(id)) return role;
+  return copy === true ? 'copy' : voting === undefined ? role : 'spare';
+}
+
+/** Where the leader chooses the voters, the number of servers does not show this. */
+function formatTolerance(observation: Observation): string[] {
+  const { newest, servers, engine } = factsOf(observation);
+  return assignsVotes(newest) ? [describeCurrentTolerance(servers, engine)] : [];
+}
+
 function formatStatus(rows: readonly StatusRow[], hosts: Hosts): string {
-  const copies = memberAddresses(rows).flatMap(({ id, copy }) => (copy === true ? [id] : []));
+  const places = memberAddresses(rows);
   const table = [
     ['server', 'role', 'term', 'leader', 'commit', 'applied', 'keys', 'pid', 'kvraft', 'host', 'listens'],
     ...rows.map((row) =>
       row.up
         ? [
             row.id,
-            copies.includes(row.id) ? 'copy' : row.role,
+            roleOf(row, places),
             row.term,
             row.leaderId,
             row.commitIndex,

@@ -11,7 +11,7 @@ import type { RequestOf, ResponseOf } from '../../server/admin/admin.ts';
 import { withoutSuperseded } from '../../server/recovery/superseded.ts';
 import { openSecret } from '../../server/security/cluster-secret.ts';
 import type { Members } from '../../server/status/description.ts';
-import { absenceOf, type MonitorStatus } from '../../server/status/member-status.ts';
+import { absenceOf, assignsVotes, type MonitorStatus } from '../../server/status/member-status.ts';
 import type { Described } from './admin-link.ts';
 import type { ClientPorts } from './client-ports.ts';
 import { Patience } from './patience.ts';
@@ -185,6 +185,8 @@ export class AdminClient {
     const configured = this.members.servers;
     const rows = await statusesAt(this.#portsOf(configured), this.patience);
     const elsewhere = replicatedServers(rows).filter(({ id, hostname, logPort }) => {
+      // The address that a `redis-server` announces may not be reachable from its own container.
+      if (rows.some((row) => row.up && row.id === id && assignsVotes(row))) return false;
       const named = configured.find((server) => server.id === id);
       return named?.hostname !== hostname || named.logPort !== logPort;
     });

@@ -1,5 +1,6 @@
 /** Decides when `kvraft status --wait` is over. */
 import { KvraftError } from '../../common/errors.ts';
+import { voterCount } from '../../replication/replica/members/vote-policy.ts';
 import { findProblems, type ProblemCode } from '../../server/problems/problems.ts';
 import { factsOf } from '../../server/status/facts.ts';
 import type { Observation } from '../../server/status/status.ts';
@@ -28,8 +29,14 @@ const UNSETTLED: ReadonlySet<string> = new Set<ProblemCode>([
 
 /** Whether a server has yet to become a voter. */
 function hasLearner(observation: Observation): boolean {
-  const { engine, newest: { places = [], learners = [] } = {} } = factsOf(observation);
-  return engine === 'raft' && places.some(({ id, copy }) => learners.includes(id) && copy !== true);
+  const { engine, newest: { places = [], learners = [], voters = [] } = {} } = factsOf(observation);
+  const eligible = places.filter(({ id, copy }) => learners.includes(id) && copy !== true);
+  if (engine !== 'raft' || eligible.length === 0) return false;
+  const replicasMin = Math.max(...places.map(({ voting }) => voting?.replicasMin ?? 0));
+  return (
+    eligible.some(({ voting }) => voting === undefined) ||
+    voterCount(voters.length + eligible.length, replicasMin) > voters.length
+  );
 }
 
 const isSettled = (observation: Observation): boolean =>

@@ -98,13 +98,13 @@ async function askToRebuild(port: PeerPort<Status>, clusterId: string): Promise<
   return response.refusal ?? 'it runs a version before 0.5.0, so it must be started with --rebuild';
 }
 
-/** Under Raft, a server is a learner until it has caught up, unless it is a read replica. */
+/** Under Raft, a server is a learner until it has caught up, unless it is a read replica or a spare. */
 function hasJoined(status: Status): boolean {
   if (status.leaderId === null || status.clusterId === '') return false;
   if (!('voters' in status)) return true;
-  const isReadReplica = status.places?.some(({ id, copy }) => id === status.id && copy === true) === true;
+  const own = status.places?.find(({ id }) => id === status.id);
+  const needsNoVote = own?.copy === true || own?.voting !== undefined;
   return (
-    status.waiting === '' &&
-    (status.role !== 'follower' || isReadReplica || status.voters.includes(status.id))
+    status.waiting === '' && (status.role !== 'follower' || needsNoVote || status.voters.includes(status.id))
   );
 }

@@ -3,6 +3,7 @@ import type { KvraftError } from '../../common/errors.ts';
 import { fatalText, type FatalRequest } from '../../common/fatal-request.ts';
 import { serverOf } from '../../replication/raft/types.ts';
 import { isSecure } from '../../server/members/cluster-record.ts';
+import { assignsVotes } from '../../server/status/member-status.ts';
 import { refused } from '../refused.ts';
 import { checkBackup, type BackupOptions } from './backup-check.ts';
 import { isAlone, objectionTo, type Survey } from './checks.ts';
@@ -84,7 +85,7 @@ function consequences({ own, peers, silent }: Survey, backup: readonly string[])
   ].join('\n');
 }
 
-function nextSteps({ config }: Cluster, { survivor, isRunning }: Target): string {
+function nextSteps({ config }: Cluster, { survivor, isRunning, addresses }: Target): string {
   return [
     'Next:',
     ...(isRunning ? [] : [`- Start server ${serverOf(survivor.member)} as usual.`]),
@@ -94,6 +95,8 @@ function nextSteps({ config }: Cluster, { survivor, isRunning }: Target): string
           '- Start the other servers. One without data joins by itself. On one with its old data, run: sudo kvraft install --rebuild',
           '- For each machine that is lost, run: kvraft member replace <id> <host>',
         ]
-      : ['- Start the other servers. If a server still has its old data, start it once with --rebuild.']),
+      : assignsVotes({ places: addresses })
+        ? ['- Start the other servers. They join by themselves, and move their old data to kvraft/replaced.']
+        : ['- Start the other servers. If a server still has its old data, start it once with --rebuild.']),
   ].join('\n');
 }

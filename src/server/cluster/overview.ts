@@ -110,8 +110,9 @@ function expectedOf(
   };
   const addresses = newestFirst(servers)[0]?.places ?? [];
   const running = servers.flatMap(({ id, up }) => (up ? [id] : []));
-  return addresses.flatMap(({ id, at, to }) =>
-    to === undefined
+  return addresses.flatMap(({ id, at, to, voting }) =>
+    // A server with `replicaof` needs no command.
+    to === undefined || (voting !== undefined && at === null)
       ? []
       : [
           {

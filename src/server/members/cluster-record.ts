@@ -17,7 +17,7 @@ import type { Tls } from '../../common/tls/tls.ts';
 import { isEndpoints, isSameEndpoints, type ServerEndpoints } from '../../replication/net/server-address.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import { serverDirectory, type ClusterConfig, type ServerConfig } from '../config/config.ts';
-import { endpointsOf, serverAt } from '../config/configured-address.ts';
+import { endpointsOf, hasOnlyRedisPort, serverAt } from '../config/configured-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
 
 export const RECORD_FILE = 'cluster-record.json';
@@ -152,9 +152,7 @@ export class ClusterRecord {
       .filter(({ id }) => own.every((server) => server.id !== id))
       .map(
         ({ id, ...endpoints }) =>
-          this.#configured.find(
-            (server) => server.id === id && isSameEndpoints(endpointsOf(server), endpoints),
-          ) ?? {
+          this.#configured.find((server) => server.id === id && isReachedAsConfigured(server, endpoints)) ?? {
             ...serverAt(id, endpoints),
             bind: null,
             isOpenByDefault: false,
@@ -166,6 +164,10 @@ export class ClusterRecord {
     return [...recorded, ...former.filter(({ id }) => recorded.every((server) => server.id !== id))];
   }
 }
+
+/** A `redis-server` announces only its Redis port, but commands on its machine also need the others. */
+const isReachedAsConfigured = (server: ServerConfig, recorded: ServerEndpoints): boolean =>
+  isSameEndpoints(endpointsOf(server), recorded) || hasOnlyRedisPort(serverAt(server.id, recorded));
 
 /** The configuration with the members that its server last knew, for a command that reads it. */
 export const withCurrentMembers = (config: ClusterConfig, serverId: number | null = null): ClusterConfig =>

@@ -80,6 +80,10 @@ export class Members implements ReplicaSet {
     return this.#context.measured().replica.isReceivingSnapshot;
   }
 
+  commitIndex(): number {
+    return this.#context.measured().replica.node.commitIndex;
+  }
+
   async countCopies(index: number, count: number, waitMs: number): Promise<number> {
     const { admin, own } = this.#context;
     const request = { ask: 'count-copies', index, count, waitMs };

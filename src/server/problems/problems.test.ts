@@ -40,6 +40,14 @@ function cluster(...changes: Change[]): Observation {
   return { engine: 'raft', servers, monitors: [], nowMs: NOW, optionsText: '' };
 }
 
+/** A cluster whose leader assigns the votes. */
+function assigned(voters: number[], ...changes: Change[]): Observation {
+  const at = { host: 'redis', logPort: 6_379, clients: ['redis:6379'] };
+  const places = changes.map((_, id) => ({ id, at, voting: { replicasMin: 0 } }));
+  const learners = places.flatMap(({ id }) => (voters.includes(id) ? [] : id));
+  return cluster(...changes.map((each) => (typeof each === 'string' ? each : { voters, learners, places })));
+}
+
 const importing = (state: ImporterReport['state'], fault: string, ageMs: number): Observation =>
   cluster({ importedDatabases: [0], importer: { state, fault, ageMs } });
 
@@ -234,6 +242,11 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
     [cluster({ closed: LOADING }), /loading its data => wait .* if its disk is full/],
   ],
   'server-down': [
+    [assigned([0, 1, 2], {}, {}, 'down'), /tolerates no failure => .*start another server with replicaof/],
+    [
+      assigned([0, 1, 2], {}, {}, {}, 'down'),
+      /tolerates 1 failure => .*no vote, and is removed after 10 minutes/,
+    ],
     [cluster('down', { connectedServers: [0] }, {}), /still follow it/],
     [cluster({ ...seesFollower('lagging'), connectedServers: [1] }, 'silent', {}), /behind => .*bandwidth/],
     [
@@ -635,6 +648,13 @@ const CASES: Record<ProblemCode, readonly Case[]> = {
       /^notice \[\] server 0 holds the only copy of the data => .*`kvraft adopt <hosts>`/,
     ],
     [cluster({ keys: 1, isFirstStart: false, ...mode('require') }), /`kvraft member add <id> <host>`/],
+  ],
+  'no-failover': [
+    [
+      assigned([0], {}, {}),
+      /^notice \[\] the cluster tolerates no failure of server 0,.* => start a third server/,
+    ],
+    [assigned([0, 1], {}, {}), /no failure of server 0 or 1/],
   ],
   'setting-ignored': [
     [cluster({}, { ignoredSettings: ['ignoring a'] }), /^notice \[1\] server 1: ignoring a/],

@@ -38,6 +38,10 @@ export interface KnownAddress extends ServerEntry {
   readonly id: number;
 }
 
+/** Whether servers join this cluster with `replicaof`, so that its leader assigns the votes. */
+export const assignsVotes = (status: { readonly places?: readonly KnownAddress[] } | undefined): boolean =>
+  status?.places?.some(({ voting }) => voting !== undefined) === true;
+
 export interface TlsStatus {
   readonly mode: TlsMode;
   /** Absent before version 0.4.0. */

@@ -56,10 +56,11 @@ export class Joining {
 
   /** Why a new or rebuilt server is not serving yet, or empty if it is. */
   get waiting(): string {
-    const { node } = this.#options;
-    // A voter has finished joining, whether or not there is a leader now.
-    const votes = node.confStateAt(node.appliedIndex).voters.includes(node.id);
-    if (votes || !this.#asks()) return '';
+    const { node, entryOf } = this.#options;
+    // A voter or a spare has finished joining, whether or not there is a leader now.
+    const conf = node.confStateAt(node.appliedIndex);
+    const finished = entryOf(serverOf(node.id))?.voting === undefined ? conf.voters : membersOf(conf);
+    if (finished.includes(node.id) || !this.#asks()) return '';
     // Leaders contact only members, so this server is a member, although it cannot confirm that until it has the state.
     if (node.hearsLeader) return "for the leader to send it the cluster's state";
     return 'to be made a member: the other servers must have a leader, and list this server in their configuration';

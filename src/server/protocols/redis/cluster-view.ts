@@ -59,6 +59,8 @@ export interface ReplicaSet {
   /** Empty unless this server is the leader. */
   followers(): readonly Follower[];
   isReceivingSnapshot(): boolean;
+  /** It covers every write to which this server has replied, even while that is being applied. */
+  commitIndex(): number;
   /** Resolves with the number of followers that have an entry on disk, once it is `count` or after about `waitMs`. Never rejects. */
   countCopies(index: number, count: number, waitMs: number): Promise<number>;
   /** Makes a voter the leader. Rejects with a `KvraftError`. */

@@ -1,6 +1,7 @@
 /** The members and settings in the servers' configurations, compared with the cluster's and with each other. */
 import { FILE_SETTINGS } from '../../../api/settings.ts';
 import { supports } from '../../../common/releases.ts';
+import { REMOVE_AFTER_MS } from '../../../replication/replica/members/vote-policy.ts';
 import { configuredSettings, type ConfiguredSettings } from '../configured-settings.ts';
 import { groupBy, idsOf, listed, type Facts } from '../facts.ts';
 import { unlistedLeader, type KnownAddress, type ReplicationFields } from '../member-status.ts';
@@ -113,13 +114,16 @@ export const problems = {
     rank: 540,
     meaning: 'A server that was added or moved has not joined yet.',
     find: ({ newest, command, running }) =>
-      (newest?.places ?? []).flatMap(({ id, at, to }) =>
+      (newest?.places ?? []).flatMap(({ id, at, to, voting }) =>
         to === undefined
           ? []
           : {
               servers: [id],
               summary: `server ${id} is expected at ${to.host}, but has not joined there yet`,
-              nextStep: `${running.some(isOfSecureCluster) ? `install its bundle there; ${command(`member replace ${id} ${to.host}`)} prints the command again` : 'start it there with `kvraft server --join`'}${at === null ? `, or cancel with ${command(`member remove ${id}`)}` : ''}`,
+              nextStep:
+                voting !== undefined && at === null
+                  ? `if it is running, read its log, and check that both sides can reach each other's Redis port; it is forgotten after ${REMOVE_AFTER_MS / 60_000} minutes`
+                  : `${running.some(isOfSecureCluster) ? `install its bundle there; ${command(`member replace ${id} ${to.host}`)} prints the command again` : 'start it there with `kvraft server --join`'}${at === null ? `, or cancel with ${command(`member remove ${id}`)}` : ''}`,
             },
       ),
   },

@@ -1,14 +1,21 @@
 /** Leadership, and the servers and monitors that are down or do not follow the leader. */
 import { serverOf, type MemberId } from '../../../replication/raft/types.ts';
+import { REMOVE_AFTER_MS } from '../../../replication/replica/members/vote-policy.ts';
 import { halfRestored } from '../../../state/backup/restore.ts';
 import { idsOf, listed, perCluster, perServer, secondsText, type Facts, type Rule } from '../facts.ts';
 import { describeLag } from '../lag.ts';
-import { absenceOf, unlistedLeader, unreachableLeader, type ReplicationFields } from '../member-status.ts';
+import {
+  absenceOf,
+  assignsVotes,
+  unlistedLeader,
+  unreachableLeader,
+  type ReplicationFields,
+} from '../member-status.ts';
 import { describeCurrentTolerance, majorityOf, votersNow } from '../resilience.ts';
 import { all, type Fields, type Metrics, type Problems } from '../subsystem.ts';
 import { isOfSecureCluster, type SecureFields } from './access.ts';
 import { isRestoring } from './backup.ts';
-import { isOutsider } from './configuration.ts';
+import { isOutsider, type ConfigurationFields } from './configuration.ts';
 import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import { hasExpiredCertificate } from './tls.ts';
@@ -79,7 +86,7 @@ export function lagsOf(node: FollowedLog): ReadonlyMap<number, number> {
   );
 }
 
-type Status = ReplicationFields & HealthFields & IntegrityFields & SecureFields;
+type Status = ReplicationFields & ConfigurationFields & HealthFields & IntegrityFields & SecureFields;
 
 const hasLeader = ({ leader, servers }: Facts<Status>): boolean =>
   leader !== undefined || unlistedLeader(servers) !== null || unreachableLeader(servers) !== null;
@@ -121,6 +128,18 @@ function lagOfResponsive(server: number, { leader }: Facts<Status>): number | un
   if (leader?.connectedServers?.includes(server) !== true) return undefined;
   return leader.health?.followers.find(({ id, condition }) => id === server && condition === 'lagging')
     ?.lagMs;
+}
+
+/** What to do about a server that will not return. */
+function replacementOf(server: number, { newest, running, command }: Facts<Status>): string {
+  if (newest?.places?.some(({ id, voting }) => id === server && voting !== undefined) === true)
+    return newest.voters.includes(server)
+      ? 'if it is gone, start another server with replicaof, which takes over its vote'
+      : `it has no vote, and is removed after ${REMOVE_AFTER_MS / 60_000} minutes`;
+  const replace = running.some(isOfSecureCluster)
+    ? command(`member replace ${server} <host>`)
+    : `\`kvraft member move ${server} <host>\``;
+  return `if its machine is gone, replace it with ${replace}`;
 }
 
 const LAG_STEP =
@@ -199,10 +218,7 @@ export const problems = {
           };
         const hasQuorum = facts.leader !== undefined && !lacksQuorum(facts);
         const tolerance = hasQuorum ? `; ${describeCurrentTolerance(facts.servers, facts.engine)}` : '';
-        const replacement =
-          hasQuorum && facts.engine === 'raft'
-            ? `; if its machine is gone, replace it with ${facts.running.some(isOfSecureCluster) ? facts.command(`member replace ${row.id} <host>`) : `\`kvraft member move ${row.id} <host>\``}`
-            : '';
+        const replacement = hasQuorum && facts.engine === 'raft' ? `; ${replacementOf(row.id, facts)}` : '';
         return {
           servers: [row.id],
           summary: absenceOf('server', row) + tolerance,
@@ -239,6 +255,23 @@ export const problems = {
         summary: 'no backup server is in sync, so only the primary has all acknowledged writes',
         nextStep:
           'start another server if none is running, and keep the primary running until it has caught up',
+      };
+    }),
+  },
+  'no-failover': {
+    severity: 'notice',
+    rank: 895,
+    meaning: 'A primary has replicas, but too few voters for a failover.',
+    find: perCluster((newest) => {
+      const { voters, learners, places = [] } = newest;
+      if (!assignsVotes(newest) || voters.length > 2 || voters.length + learners.length < 2) return null;
+      const eligible = places.filter(({ at, copy }) => at !== null && copy !== true).length;
+      return {
+        summary: `the cluster tolerates no failure of server ${voters.join(' or ')}, because a failover needs three voters`,
+        nextStep:
+          eligible >= 3
+            ? 'start the servers that are down: they get their votes once three have caught up'
+            : `start ${eligible === 2 ? 'a third server' : `${3 - eligible} more servers`} with replicaof, and without replica-priority 0`,
       };
     }),
   },

@@ -7,6 +7,7 @@ import { supports } from '../../../../common/releases.ts';
 import { normalizeEvents } from '../../../../state/redis/pubsub.ts';
 import type { ReadView, SlowLogSettings } from '../../../service/kv-service.ts';
 import type { Fields } from '../cluster-view.ts';
+import { replicasMinOf } from '../data-gate.ts';
 import type { RedisClient } from '../redis-client.ts';
 import { REPLICA_PRIORITY } from '../sentinel/roles.ts';
 import { formatSaveRules, parseSaveRules, type Snapshots } from '../snapshots.ts';
@@ -62,7 +63,7 @@ const mapValues = <T>(rows: Iterable<readonly [string, T]>, of: (value: T, name:
 const withOldNames = (fields: Fields): Fields =>
   Object.fromEntries(
     Object.entries(fields).flatMap(([name, value]) =>
-      [name, name.replace('replica', 'slave')].map((each) => [each, value]),
+      [name, name.replace(/replica(?=s?-)/, 'slave')].map((each) => [each, value]),
     ),
   );
 
@@ -80,7 +81,11 @@ const fixedValues = ({ setup }: RedisClient): Fields => ({
   ...withOldNames({
     ...{ 'replica-read-only': 'no', 'replica-serve-stale-data': 'no', 'replica-priority': REPLICA_PRIORITY },
     'min-replicas-to-write': setup.cluster.quorum() - 1,
-    ...setup.cluster.replication?.parameters,
+    ...(setup.cluster.replication && {
+      'replica-priority': setup.cluster.replication.priority,
+      'min-replicas-to-write': replicasMinOf(setup.cluster),
+      ...setup.cluster.replication.parameters,
+    }),
   }),
   ...setup.cluster.parameters,
 });

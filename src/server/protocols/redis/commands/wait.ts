@@ -9,18 +9,17 @@ import { error, NOT_AN_INTEGER } from '../wire/resp-replies.ts';
 const ROUND_MS = 500;
 
 async function countReplicas(
-  { setup: { cluster, clock }, connection }: RedisClient,
+  { setup: { clock }, connection }: RedisClient,
   members: ReplicaSet,
   wanted: number,
   timeoutMs: number,
 ): Promise<number> {
-  // This server has applied the client's writes before it replied to them.
-  const { appliedIndex } = cluster.progress();
+  const index = members.commitIndex();
   const endMs = clock.monotonicMs() + timeoutMs;
   for (;;) {
     const startMs = clock.monotonicMs();
     const waitMs = Math.ceil(Math.max(0, Math.min(ROUND_MS, endMs - startMs)));
-    const count = await members.countCopies(appliedIndex, wanted, waitMs);
+    const count = await members.countCopies(index, wanted, waitMs);
     if (count >= wanted || waitMs < ROUND_MS || connection.hasInputEnded) return count;
     // A leader that is down fails the request at once.
     const leftMs = startMs + waitMs - clock.monotonicMs();
