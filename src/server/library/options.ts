@@ -11,7 +11,7 @@ import { parseSecret, type SecretConfig } from '../config/secret.ts';
 import { parseTlsFiles } from '../config/security.ts';
 import { SERVER_ID_MAX } from '../config/config.ts';
 import type { TlsFiles } from '../../common/tls/tls-files.ts';
-import type { TlsMode, TlsSettings } from '../../common/tls/tls-mode.ts';
+import type { TlsMode } from '../../common/tls/tls-mode.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /** The id of a replica and the address at which the other replicas reach it. */
