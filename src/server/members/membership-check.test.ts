@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { memberId } from '../../replication/raft/types.ts';
 import { membershipOf } from './membership-check.ts';
 
-const other = { clusterId: 'c1', leaderId: 0, voters: [0, 1, 2], learners: [], members: [0, 1, 2] };
+const other = { clusterId: 'c1', leaderId: 0, voters: [0, 1, 2], learners: [], members: [0, 1, 2], lastApplied: 50 };
 const newOne = { id: 3, lastApplied: 0 };
 const oldOne = { id: 3, lastApplied: 40 };
 
@@ -31,4 +31,10 @@ test('a server that has data but is no longer a member was removed', () => {
   assert.equal(membershipOf(oldOne, false, [knows]).kind, 'removed');
   assert.equal(membershipOf(oldOne, false, [knows, { ...knows, learners: [3] }]).kind, 'unclear');
   assert.equal(membershipOf(newOne, false, [knows]).kind, 'unclear', 'it is being rebuilt');
+});
+
+test('a server that is behind cannot show that another was removed', () => {
+  const joining = { ...other, voters: [], members: [], lastApplied: 0 };
+  assert.equal(membershipOf(oldOne, false, [joining]).kind, 'unclear');
+  assert.equal(membershipOf(oldOne, false, [{ ...other, lastApplied: 39 }]).kind, 'unclear');
 });

@@ -23,7 +23,7 @@ export const REMOVED = 'to be stopped: it was removed from the cluster';
 type OwnStatus = Pick<ServerStatus, 'id' | 'lastApplied'>;
 type OtherStatus = Pick<
   ServerStatus,
-  'clusterId' | 'formerClusterIds' | 'leaderId' | 'voters' | 'learners' | 'members'
+  'clusterId' | 'formerClusterIds' | 'leaderId' | 'voters' | 'learners' | 'members' | 'lastApplied'
 >;
 
 /**
@@ -44,8 +44,10 @@ export function membershipOf(
   if (first === undefined || isMember) return UNCLEAR;
   const isKnown = led.some(({ members }) => members.some((member) => serverOf(member) === own.id));
   if (isBlank && !isKnown) return { kind: 'new', clusterId: first.clusterId };
+  // A server that is behind this one, as while it joins, may not know of this one's addition yet.
+  const isInformed = led.some(({ lastApplied }) => lastApplied >= own.lastApplied);
   // A server that is being rebuilt has applied nothing until it is a member again.
-  return own.lastApplied > 0 ? { kind: 'removed' } : UNCLEAR;
+  return own.lastApplied > 0 && isInformed ? { kind: 'removed' } : UNCLEAR;
 }
 
 /**
