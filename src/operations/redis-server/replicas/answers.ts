@@ -16,10 +16,12 @@ const ENLISTING = { delayMs: 20, timeoutMs: 2_000 } as const;
 export class Answers {
   readonly #member: LocalMember;
   readonly #isOpen: () => boolean;
+  readonly #delay: () => Promise<void> | null;
   /** The members that have claimed this server, each with its cluster. */
   readonly #claimants = new Set<string>();
 
-  constructor(member: LocalMember, isOpen: () => boolean) {
+  constructor(member: LocalMember, isOpen: () => boolean, delay: () => Promise<void> | null) {
+    this.#delay = delay;
     this.#member = member;
     this.#isOpen = isOpen;
   }
@@ -67,6 +69,8 @@ export class Answers {
       throw invalid(
         `it cannot connect back to this server at ${addressText({ host, port })} (${cause}): open that port to the other servers, or set replica-announce-ip and replica-announce-port`,
       );
+    // The new replica would not delay its own clients.
+    await this.#delay();
     if (member.isOver || !['alone', 'member'].includes(member.record.stage))
       throw invalid('it has not joined a cluster itself');
     logger.applied(`replica ${host}`);

@@ -66,7 +66,9 @@ export class LocalMember {
 
   get terms(): Terms {
     const { priority, replicasMin } = this.parts.translation.replication;
-    return { place: this.endpoints, copy: priority === 0 || this.isStopping, replicasMin };
+    // Until it is a member, a server can start over, which would lose its vote.
+    const copy = priority === 0 || this.isStopping || this.record.stage !== 'member';
+    return { place: this.endpoints, copy, replicasMin };
   }
 
   get standing(): Standing {

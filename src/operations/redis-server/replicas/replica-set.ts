@@ -57,7 +57,11 @@ export class ReplicaSet implements Replication {
       translation.replication;
     this.#parts = parts;
     this.#member = new LocalMember(parts);
-    this.#answers = new Answers(this.#member, () => needsNoPassword(configured, server.access));
+    this.#answers = new Answers(
+      this.#member,
+      () => needsNoPassword(configured, server.access),
+      () => this.delay,
+    );
     this.#seeking = new Seeking(this.#member, !configured.wasDefaultOpen);
     this.#contacts = new Contacts(this.#member);
     this.#hasChangedFiles = parts.hasChangedFiles;
@@ -162,7 +166,7 @@ export class ReplicaSet implements Replication {
       const done = { joins: undefined, addresses: undefined, invitation: undefined, follows: undefined };
       volume.updateMember({ ...done, stage: 'member' });
       logger.info({}, `this server has the data of its cluster, and is server ${serverId}`);
-    } else if (nowMs - this.#heardMs > UNHEARD_MS_MAX) this.#member.startOver(false, {});
+    } else if (nowMs - this.#heardMs > UNHEARD_MS_MAX) this.#member.startOver(true, {});
   }
 
   async #keepEntry({ state, clusterId, hasLeader }: MemberView): Promise<void> {
