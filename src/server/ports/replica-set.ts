@@ -32,6 +32,10 @@ export class Members implements ReplicaSet {
     return directory.assignsVotes && directory.servers.length > 1;
   }
 
+  hasOthers(): boolean {
+    return this.#context.measured().replica.engine.members.length > 1;
+  }
+
   replicasMin(): number {
     return this.#context.directory.replicasMin;
   }

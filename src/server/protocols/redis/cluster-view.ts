@@ -46,6 +46,8 @@ export interface Follower {
 export interface ReplicaSet {
   /** Whether the leader assigns the votes, and there is more than one member. */
   isFormed(): boolean;
+  /** Whether the log has other members. Unlike `isFormed`, this is known before a restarted server has a leader. */
+  hasOthers(): boolean;
   /** The highest `min-replicas-to-write` that a member has recorded. */
   replicasMin(): number;
   /** The number of other members to which this server is connected. It is 0 while one voter commits writes alone. */
@@ -112,6 +114,10 @@ export const formedSet = ({ replication, replicaSet }: RedisCluster): ReplicaSet
 /** Whether this port belongs to a primary with replicas, or to a replica. */
 export const isReplicated = (cluster: RedisCluster): boolean =>
   cluster.replication?.awaitedPrimary != null || formedSet(cluster) !== null;
+
+/** Whether probes and other servers must reach this port while its server has no leader. */
+export const staysOpen = ({ replication, replicaSet }: RedisCluster): boolean =>
+  replication !== undefined && (replication.awaitedPrimary !== null || replicaSet?.hasOthers() === true);
 
 /** A field with a size, and its twin for people. */
 export function sizeFields(name: string, bytes: number): Fields {

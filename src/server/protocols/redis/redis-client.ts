@@ -20,7 +20,7 @@ import {
 import type { ListedClient } from '../../service/redis/clients.ts';
 import type { Subscriber } from '../../service/redis/subscriptions.ts';
 import type { Tracker } from '../../service/redis/tracker.ts';
-import type { RedisCluster } from './cluster-view.ts';
+import { staysOpen, type RedisCluster } from './cluster-view.ts';
 import type { SentinelMonitor } from './sentinel/monitor.ts';
 import { Encoded, error } from './wire/resp-replies.ts';
 
@@ -194,7 +194,7 @@ export class RedisClient {
 
   /** True if a command that needs no data must answer from the local state, because `redis-server` has no leader. */
   get answersLocally(): boolean {
-    return this.setup.cluster.replication !== undefined && !this.setup.service.leader.isKnown;
+    return staysOpen(this.setup.cluster) && !this.setup.service.leader.isKnown;
   }
 
   /** Builds a reply behind a read barrier. */

@@ -5,6 +5,7 @@ import { FlowControl, type FlowLimits } from '../../listeners/flow-control.ts';
 import type { Principal } from '../../service/access/principal.ts';
 import type { ListedClient } from '../../service/redis/clients.ts';
 import { isRevoked, logInAsDefault } from './acl/logins.ts';
+import { staysOpen } from './cluster-view.ts';
 import { describeClient } from './commands/clients.ts';
 import { encodeMessage, unsubscribeAll } from './commands/subscribe.ts';
 import { encodeBrokenRedirect, encodeInvalidation, stopTracking } from './commands/tracking.ts';
@@ -62,13 +63,13 @@ export class RedisConnection implements ClientConnection, Connection, Driver {
 
   /**
    * Called once the connection is admitted. A server without a majority closes it, so that the client tries another server.
-   * `redis-server` waits with that until the client uses data, because probes and other servers must still reach it.
+   * A port that `staysOpen` waits with that until the client uses data.
    */
   opened(): void {
     const { leader, redis } = this.#setup.service;
     redis.clients.connected.add(this);
     redis.statistics.totals.admitted++;
-    const needsLeader = this.#setup.cluster.replication === undefined;
+    const needsLeader = !staysOpen(this.#setup.cluster);
     // Waiting for the next tick would leave time to answer a health check, or to name this server as the master.
     if ((needsLeader && leader.isLost) || redis.clients.isDraining) this.end();
     else if (needsLeader) this.closeWithoutLeader();

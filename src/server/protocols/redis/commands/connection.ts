@@ -10,6 +10,7 @@ import { DATABASES_MAX } from '../../../../api/redis/request.ts';
 import { arityError, databaseIndex } from '../../../../state/redis/arguments.ts';
 import type { ResultOrTask, Handler, Handlers, RedisClient } from '../redis-client.ts';
 import { isDefaultOpen, logInAsDefault } from '../acl/logins.ts';
+import { staysOpen } from '../cluster-view.ts';
 import { logDenial } from '../denials.ts';
 import { admitsGuests } from '../sentinel/guests.ts';
 import { helloFields } from '../sentinel/roles.ts';
@@ -48,7 +49,7 @@ function enter(
 ): void {
   const { principal, setup, deadlineMs } = client;
   const { gate } = setup.service;
-  if (setup.cluster.replication === undefined) return gate.enter(principal, credentials, deadlineMs, done);
+  if (!staysOpen(setup.cluster)) return gate.enter(principal, credentials, deadlineMs, done);
   const enterLocally = (): void => gate.enter(principal, credentials, deadlineMs, done, true);
   if (client.answersLocally) return enterLocally();
   gate.enter(principal, credentials, setup.clock.monotonicMs() + CONFIRM_MS_MAX, (refusal) =>
