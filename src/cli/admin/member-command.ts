@@ -172,7 +172,7 @@ async function list(options: ServerOptions & { readonly json?: true }): Promise<
         ? 'is'
         : votes(id)
           ? 'votes'
-          : copy === true
+          : copy === true && voting === undefined
             ? 'copies'
             : at === null
               ? 'expected'

@@ -155,8 +155,8 @@ const listens = ({ listeners }: ServerStatus): string =>
 
 function roleOf({ id, role, voters }: ServerStatus, places: readonly KnownAddress[]): string {
   const { copy, voting } = places.find((place) => place.id === id) ?? {};
-  if (voting !== undefined && voters.includes(id)) return role;
-  return copy === true ? 'copy' : voting === undefined ? role : 'spare';
+  if (voting !== undefined) return voters.includes(id) ? role : 'spare';
+  return copy === true ? 'copy' : role;
 }
 
 /** Where the leader chooses the voters, the number of servers does not show this. */

@@ -524,6 +524,10 @@ export class Server implements OpenServer {
     return statusOf(this.#parts);
   }
 
+  get isSeekingPrimary(): boolean {
+    return this.#replication?.awaitedPrimary != null;
+  }
+
   get waiting(): string {
     return this.#waiting;
   }

@@ -53,7 +53,11 @@ export interface ServerParts {
   readonly stateFileBytesMax: number;
   readonly isDraining?: (() => boolean) | undefined;
   // The directories of the remaining components are above this one.
-  readonly server: { readonly waiting: string; readonly openPorts: readonly OpenPort[] };
+  readonly server: {
+    readonly waiting: string;
+    readonly isSeekingPrimary: boolean;
+    readonly openPorts: readonly OpenPort[];
+  };
   readonly opening: {
     readonly whyClosed: string;
     readonly awaitsRestore: boolean;

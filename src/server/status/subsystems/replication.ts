@@ -20,6 +20,8 @@ import { diskStep, hasStalledDisk, type HealthFields } from './health.ts';
 import { hasLostData, type IntegrityFields } from './integrity.ts';
 import { hasExpiredCertificate } from './tls.ts';
 
+const SEEKING = 'to join the cluster of its primary';
+
 export const fields: Fields<ReplicationFields> = {
   id: { read: (_, current) => current.serverId, othersSee: all },
   role: { read: (_, current) => current.role, othersSee: all },
@@ -42,7 +44,10 @@ export const fields: Fields<ReplicationFields> = {
   refusal: { read: (_, current) => current.refusal, othersSee: all },
   waiting: {
     read: ({ server, machine }, current) =>
-      server.waiting || current.waiting || (machine.isHalfRestored ? halfRestored().message : ''),
+      server.waiting ||
+      current.waiting ||
+      (server.isSeekingPrimary ? SEEKING : '') ||
+      (machine.isHalfRestored ? halfRestored().message : ''),
     othersSee: all,
   },
 };
@@ -151,6 +156,10 @@ const WAITS_FOR_DATA = /^for the leader to send/;
 const WAITING_STEPS: readonly (readonly [RegExp, string])[] = [
   [/^for servers? \d/, 'start the other servers, and check their Hostname and LogPort'],
   [WAITS_FOR_DATA, 'wait until it has caught up, and stop no other server until then'],
+  [
+    new RegExp(`^${SEEKING}`),
+    'start the server that replicaof names; if this lasts, read the log of this server',
+  ],
   [/^to be stopped/, 'stop its process, and update the configuration'],
 ];
 
