@@ -19,9 +19,6 @@ const CONNECTIONS_MAX = 10_000;
 const SHARED =
   /^(port|bind|protected-mode|unixsocket.*|maxclients|timeout|tcp-.*|tls-.*|requirepass|user|aclfile|acl-pubsub-default|rename-command|include|dir|loglevel|logfile|pidfile|syslog-enabled|daemonize|supervised)$/;
 
-/** The directives for connections to other servers. */
-const OUTGOING = ['tls-replication', 'tls-client-cert-file', 'tls-client-key-file'];
-
 export interface Login {
   username: string;
   password: string;
@@ -53,8 +50,6 @@ export interface SentinelConfig {
   readonly process: Translation;
   readonly users: ReadonlyMap<string, DeclaredUser>;
   readonly groups: Map<string, GroupConfig>;
-  /** For connections to servers and other Sentinels. The files are as written, and empty ones stand for those of the TLS port. */
-  readonly outgoing: { usesTls: boolean; cert: string; key: string };
   /** For other Sentinels. */
   readonly login: Login;
   /** An empty host or the port 0 stands for the actual one. */
@@ -190,17 +185,13 @@ function applySentinel(config: SentinelConfig, name: string, values: readonly st
 }
 
 function applyOwn(config: SentinelConfig, directive: Directive): void {
-  const { name, values } = directive;
-  const [first = ''] = values;
+  const [first = '', ...values] = directive.values;
   try {
-    if (name === 'sentinel') applySentinel(config, first.toLowerCase(), values.slice(1));
-    else if (values.length !== 1) refuse('wrong number of values');
-    else if (name === 'tls-replication') config.outgoing.usesTls = isYes(first);
-    else config.outgoing[name === 'tls-client-cert-file' ? 'cert' : 'key'] = decodeUtf8(first);
+    applySentinel(config, first.toLowerCase(), values);
   } catch (error) {
     if (!(error instanceof KvraftError)) throw error;
     // Only a word like these is certain not to be a password.
-    const shown = name === 'sentinel' && /^[a-z-]+$/i.test(first) ? `${name} ${first}` : name;
+    const shown = /^[a-z-]+$/i.test(first) ? `sentinel ${first}` : 'sentinel';
     throw refusal({ ...directive, name: shown }, error.message);
   }
 }
@@ -214,7 +205,7 @@ export function readSentinelConfig(args: readonly string[], workingDirectory: st
   for (const directive of directives) {
     const { name, values } = directive;
     if (name === 'sentinel' && values.length === 0) continue;
-    if (name === 'sentinel' || OUTGOING.includes(name)) own.push(directive);
+    if (name === 'sentinel') own.push(directive);
     else if (SHARED.test(name) || rowOf(name) === undefined) shared.push(directive);
     else if (values.some((value) => value.startsWith('--')))
       throw refusal(directive, 'expected a value, but found a flag');
@@ -225,7 +216,7 @@ export function readSentinelConfig(args: readonly string[], workingDirectory: st
   const config: SentinelConfig = {
     process,
     users: usersOf(process, readDeclarations(process, directory).lines),
-    ...{ groups: new Map(), outgoing: { usesTls: false, cert: '', key: '' } },
+    groups: new Map(),
     ...{ login: { username: '', password: '' }, announced: { host: '', port: 0 } },
     ...{ announcesHostnames: false, id: '', ignored: new Set([...ignored, ...process.ignored]) },
   };

@@ -307,7 +307,9 @@ export class Group {
       const { report } = probe;
       const isAlias = observations.some(
         (other) =>
-          other.address !== address && members.has(other.address) && other.report.runId === report?.runId,
+          other.address !== address &&
+          members.has(other.address) &&
+          other.report.runId === (report?.runId || null),
       );
       if (address === nameOf(this.masterAddress)) continue;
       if (!members.has(address) && (known === undefined || isAlias)) continue;

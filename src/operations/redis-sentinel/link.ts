@@ -14,8 +14,8 @@ import type { Login, SentinelConfig } from './config.ts';
 export type Dial = (endpoint: Endpoint, login: Login, timeoutMs: number) => RedisSocket;
 
 /** Reads the files for each connection, so that they can be renewed. As in Redis, the host name is not compared. */
-function tlsOptions({ outgoing, process: { tls, directory } }: SentinelConfig): ConnectionOptions | null {
-  if (!outgoing.usesTls) return null;
+function tlsOptions({ process: { tls, replication, directory } }: SentinelConfig): ConnectionOptions | null {
+  if (!replication.usesTls) return null;
   const read = (file: string): Buffer | undefined => {
     try {
       return file === '' ? undefined : readPem(resolve(directory, file));
@@ -23,14 +23,14 @@ function tlsOptions({ outgoing, process: { tls, directory } }: SentinelConfig): 
       throw invalid(`tls-replication: cannot read ${file}: ${messageOf(error)}`);
     }
   };
-  const { cert, key } = outgoing.cert === '' ? tls : outgoing;
+  const { cert, key } = replication.cert === '' ? tls : replication;
   return { ca: read(tls.ca), cert: read(cert), key: read(key), checkServerIdentity: () => undefined };
 }
 
 /** Throws `INVALID_CONFIG` if the files for TLS are missing. */
 export function dialer(config: SentinelConfig): Dial {
   // Without a CA and a host name, any certificate from a public CA would do.
-  if (config.outgoing.usesTls && config.process.tls.ca === '')
+  if (config.process.replication.usesTls && config.process.tls.ca === '')
     throw invalid('tls-replication needs tls-ca-cert-file');
   tlsOptions(config);
   return ({ host, port }, login, timeoutMs) =>

@@ -48,7 +48,8 @@ export class Sentinel {
     this.#hints = new HintFile(join(directory, `kvraft-sentinel-${port || tls.port}.json`), logger);
     const hints = this.#hints.read();
     this.id = config.id || (hints?.id ?? randomBytes(20).toString('hex'));
-    const ownPort = config.announced.port || (config.outgoing.usesTls && tls.port) || port || tls.port;
+    const ownPort =
+      config.announced.port || (config.process.replication.usesTls && tls.port) || port || tls.port;
     this.#context = {
       ...{ dial: dialer(config), logger, announcesHostnames: config.announcesHostnames },
       clientName: `sentinel-${this.id.slice(0, 8)}`,

@@ -220,6 +220,28 @@ test('the password settings of other images protect the server', { skip }, async
   await serve(docker, ['--env=REDIS_PASSWORD=secret', IMAGE, '--requirepass', '']);
 });
 
+test("Sentinels and replicas start from their commands, and from Bitnami's variables", { skip }, async () => {
+  await using docker = new Docker(store);
+  await docker.shell('umask 077; echo "sentinel monitor shop 127.0.0.1 7000 2" > sentinel.conf');
+  const variables = ['MASTER_HOST=127.0.0.1', 'MASTER_PORT_NUMBER=7000'].map((each) => `--env=REDIS_${each}`);
+  const mount = '--volume=./sentinel.conf:/etc/sentinel.conf:ro';
+  for (const args of [
+    [mount, IMAGE, 'redis-sentinel', '/etc/sentinel.conf'],
+    [mount, '--entrypoint=valkey-sentinel', IMAGE, '/etc/sentinel.conf'],
+    [mount, IMAGE, '/etc/sentinel.conf', '--sentinel'],
+    [...variables, '--env=REDIS_MASTER_SET=shop', IMAGE],
+  ]) {
+    const sentinel = await docker.run(...args);
+    await sentinel.until('is ready', async () => sentinel.log.includes('Ready to accept'));
+    const reply = await redis(sentinel, 'sentinel get-master-addr-by-name shop', ['-p', '26379']);
+    assert.equal(reply, '127.0.0.1 7000');
+    await sentinel.stop('SIGKILL');
+  }
+  const replica = await docker.run(...variables, '--env=REDIS_REPLICATION_MODE=slave', IMAGE);
+  await replica.until('is ready', async () => replica.log.includes('Ready to accept'));
+  assert.match(await redis(replica, 'role'), /^slave 127.0.0.1 7000/);
+});
+
 test('a container stops if it would be open, run as root or lose its data', { skip }, async () => {
   await using docker = new Docker(store);
   await docker.shell('touch empty; install -d -o 999 private; umask 077; echo REDIS > private/dump.rdb');
@@ -228,6 +250,8 @@ test('a container stops if it would be open, run as root or lose its data', { sk
     [`-v ./empty:/opt/bitnami/redis/mounted-etc/redis.conf ${IMAGE}`, /the files in \/opt\/bitnami/],
     [`-e REDIS_TLS_ENABLED=yes ${IMAGE}`, /REDIS_TLS_ENABLED/],
     [`-e VALKEY_DISABLE_COMMANDS=FLUSHALL ${IMAGE}`, /VALKEY_DISABLE_COMMANDS/],
+    [`-e REDIS_REPLICATION_MODE=replica ${IMAGE}`, /needs REDIS_MASTER_HOST/],
+    [`-e REDIS_MASTER_SET=a -e REDIS_SENTINEL_PASSWORD_FILE=/none ${IMAGE}`, /none is missing or empty/],
     [`-e REDIS_PASSWORD_FILE=/missing ${IMAGE}`, /missing: No such file/],
     [`-e REDIS_PASSWORD_FILE=/empty -v ./empty:/empty ${IMAGE}`, /is empty/],
     [`--cap-drop ALL ${IMAGE}`, /cannot give up root/],
