@@ -56,6 +56,27 @@ function checkSurvey({ servers, isAnonymous }: Survey, { legacyAddress, withoutS
   }
 }
 
+const AS_ONE_SERVER = 'go on with the primary alone: see docs/redis-replicas.md#go-on-with-one-server';
+
+/** The servers that `replicaof` has joined are installed one at a time, so each must stay where the others reach it. */
+function checkReplicas(servers: readonly ServerSurvey[], given: readonly string[]): void {
+  for (const { id, host, replication, redis, isInContainer } of servers) {
+    if (replication === undefined) continue;
+    if (replication.usesTls)
+      throw refused(
+        `a managed server cannot connect to these servers, which use tls-replication: ${AS_ONE_SERVER}`,
+      );
+    if ((given.length > 0 || isInContainer) && !given.includes(host.toLowerCase()))
+      throw refused(
+        `the others reach server ${id} at ${host}. If that is the address of its machine, list it among the hosts. If it is that of a container, ${AS_ONE_SERVER}`,
+      );
+    if (replication.port !== redis?.port)
+      throw refused(
+        `server ${id} announces port ${replication.port}, but listens on ${redis?.port}: give it the same port, or ${AS_ONE_SERVER}`,
+      );
+  }
+}
+
 /** The host of each existing server, and then those of the new ones. */
 function hostsOf(existing: readonly ServerSurvey[], given: readonly string[]): string[] {
   const kept = existing.map(({ host }) =>
@@ -241,6 +262,7 @@ export function planAdoption(
   resolved: readonly string[] = [],
 ): AdoptionPlan {
   checkSurvey(survey, options);
+  checkReplicas(survey.servers, given);
   const { servers: existing } = survey;
   const nextId = Math.max(...existing.map(({ id }) => id)) + 1 - existing.length;
   const named = endpointsOf(existing, hostsOf(existing, given), options).map((endpoints, at) =>

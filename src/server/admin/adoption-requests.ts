@@ -50,6 +50,8 @@ export interface ServerSurvey {
   readonly isManaged: boolean;
   readonly isInContainer: boolean;
   readonly redis: RedisSurvey | null;
+  /** Set for each of several servers that `replicaof` has joined. Its host is the one at which the others reach its Redis port. */
+  readonly replication?: { readonly port: number; readonly usesTls: boolean };
 }
 
 export interface Survey {
@@ -105,6 +107,7 @@ const REPLACED_SETTINGS = [
   'clusterSecret',
   'clusterSecretFile',
   'clusterSecretRequired',
+  'replicationTls',
   'initialUsersFile',
 ];
 
@@ -189,7 +192,12 @@ async function surveyAll(host: AdoptionHost, users: readonly NewUser[]): Promise
       `server ${server} ${why}: start it with this version, or remove it with kvraft member remove`,
       { retryable: true },
     );
-  const servers = responses.map(({ answer }) => answer);
+  const servers = responses.map(({ answer }): ServerSurvey => {
+    const { at = null, voting } = places.find(({ id }) => id === answer.id) ?? {};
+    if (at === null || voting === undefined || ids.length === 1) return answer;
+    const usesTls = host.config.explicit.replicationTls !== undefined;
+    return { ...answer, host: at.host, replication: { port: at.logPort, usesTls } };
+  });
   if (servers.some(({ isManaged }) => isManaged))
     throw invalid(
       'the cluster is already managed: use its directory, and kvraft member add for further servers',

@@ -13,6 +13,14 @@ import { commandIn, type CommandResult, type Program } from '../../support/comma
 import { Authority } from '../../support/common/tls/authority.ts';
 import { freePorts } from '../../support/ports.ts';
 import { until } from '../../support/processes.ts';
+import {
+  launchMember,
+  PASSWORD,
+  replicaFlags,
+  untilMembers,
+  untilReply,
+  type Member,
+} from '../../support/redis-replicas.ts';
 import { newDirectory, PATIENCE_MS, RedisService } from '../../support/redis-service.ts';
 
 const HOSTS = ['127.0.0.1', '127.0.0.2', '127.0.0.3'];
@@ -393,4 +401,44 @@ for (const variant of ['without TLS', 'with its own CA'] as const)
       installed.map(({ process }) => process.exitCode),
       [null, null, null],
     );
+  });
+
+for (const count of [2, 3])
+  test(`${count} servers that replicaof has joined are installed one at a time, and keep serving`, async (t) => {
+    const [adopter, ports] = [new Adopter(t), await portOptions()];
+    const members: Member[] = [];
+    for (const host of HOSTS.slice(0, count)) {
+      const flags = ['--replica-announce-ip', host, ...(members[0] ? replicaFlags(members[0].service) : [])];
+      members.push(await launchMember(t, flags));
+      await untilReply(members.at(-1)!, 'INCR joined', /^\d+$/);
+    }
+    await untilMembers(members[0]!, count === 3 ? 3 : 1, count === 3 ? 0 : 1);
+    const options = `${configOf(members[1]!.service)} ${ports.text}`;
+    const { stderr } = await adopter.try(`adopt ${HOSTS[0]} 127.0.0.8 127.0.0.9 ${options}`);
+    assert.match(stderr, /reach server 1 at 127\.0\.0\.2.*#go-on-with-one-server/);
+
+    await adopter.run(`adopt ${HOSTS.join(' ')} ${options}`);
+    const logins = members.map(({ service: { port } }, id) => ({
+      host: HOSTS[id],
+      port,
+      password: PASSWORD,
+    }));
+    for (const [id, member] of members.entries()) {
+      await member.process.stop();
+      adopter.install(id);
+      for (const login of logins)
+        await until(
+          `${login.host} accepts writes after the installation of server ${id}`,
+          async () => (await adopter.redis(login, 'set', 'installed', String(id))) === 'OK',
+        );
+    }
+    if (count === 2) adopter.install(2);
+    await adopter.isSecured(3);
+    const [row] = (await adopter.status()).servers;
+    assert.deepEqual(row?.up && row.places?.map(({ voting }) => voting), [undefined, undefined, undefined]);
+    await adopter.run('adopt --finish --force --context production');
+    for (const login of logins) {
+      assert.equal(await adopter.redis({ ...login, ...adopter.app() }, 'get', 'joined'), String(count));
+      assert.notEqual(await adopter.redis(login, 'get', 'joined'), String(count));
+    }
   });

@@ -87,9 +87,11 @@ export class AddressRecorder {
       if (recordedIncarnation(conf, server, entry) !== member) continue;
       const at = { host, logPort, clients };
       if (entry.at !== null && isSameEndpoints(entry.at, at)) continue;
-      const { to, ...rest } = entry;
+      const { to, voting, ...rest } = entry;
       const isElsewhere = to !== undefined && !isSameEndpoints(to, at);
-      news[server] = { ...rest, at, ...(isElsewhere && { to }) };
+      // After `kvraft install`, a server has more than a Redis port, and the operator chooses whether it votes.
+      const isAssigned = voting !== undefined && clients[0]?.startsWith('redis:') === true;
+      news[server] = { ...rest, at, ...(isAssigned && { voting }), ...(isElsewhere && { to }) };
     }
     return news;
   }
