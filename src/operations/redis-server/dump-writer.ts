@@ -35,7 +35,7 @@ export const SAVE_POLICIES = {
 } as const satisfies Record<string, SavePolicy>;
 
 export interface DumpJob {
-  readonly host: RedisHost;
+  readonly host: Pick<RedisHost, 'disk' | 'traffic'>;
   readonly policy: SavePolicy;
   readonly signal?: AbortSignal | undefined;
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { counted } from '../../base/counted.ts';
 import { nodeVfs } from '../../replication/wal/node-vfs.ts';
 import type { SavedFiles } from '../../server/protocols/redis/snapshots.ts';
+import type { StateDump } from '../../state/backup/dump.ts';
 import { warningForVersion, type RdbFormat } from '../../state/redis/rdb-encoder.ts';
 import { writeDump, type DumpJob } from './dump-writer.ts';
 import { entriesIn, stampsOf } from './redis-files.ts';
@@ -16,6 +17,7 @@ import type { Comparison, Volume } from './volume.ts';
 const PERMISSIONS = 0o777;
 
 export interface SaveJob extends DumpJob, RdbFormat {
+  readonly openDump: (format: RdbFormat) => Promise<StateDump>;
   readonly names: FileNames;
   /** The values of `--use-data`. */
   readonly choices: readonly string[];
@@ -36,7 +38,7 @@ export async function saveFiles(
     .reduce((sum, name) => sum + statSync(join(directory, name)).size, 0);
   return volume.withStaging(async (staging) => {
     const paths = written.map((name) => join(staging, name));
-    const dump = await job.host.openDump(format);
+    const dump = await job.openDump(format);
     const hash = await writeDump(dump, paths, freedBytes, job).finally(() => dump.close());
     const model = join(directory, entriesIn(directory, names)[0] ?? '.');
     for (const path of paths) await inheritAccess(path, model);

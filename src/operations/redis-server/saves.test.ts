@@ -45,6 +45,7 @@ async function stage(t: TestContext, ...flags: string[]) {
       return { version: state.version, totals, next, close: () => void state.openDumps-- } as StateDump;
     },
     disk: () => ({ freeBytes: state.freeBytes, reserveBytes: 10, stateBytes: 0 }),
+    catchUp: () => Promise.resolve(true),
     traffic: () => 0,
     drainClients: () => Promise.resolve(),
     admitClients: ignore,

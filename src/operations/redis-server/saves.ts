@@ -28,6 +28,13 @@ const BREAK_FACTOR = 4;
 const RETRY_MS = { first: 5_000, max: 600_000 } as const;
 /** For a server that has an append-only file instead of rules, so that a job which copies that file does not get the same data forever. */
 const APPEND_ONLY_RULES: readonly SaveRule[] = [{ seconds: 3_600, changes: 1 }];
+/** A member waits this long for its cluster. That covers an election, and leaves a container's grace period for the save. */
+const CATCH_UP_MS_MAX = 3_000;
+
+const NO_QUORUM =
+  'this server cannot confirm that it has all writes, because it reaches no leader: start a majority of the voters, or stop this server and run kvraft redis-server --write-back';
+const UNCONFIRMED =
+  "the other servers have stopped or are unreachable, so Redis's files can lack the last writes: before you start Redis, run kvraft redis-server --write-back";
 
 type Kind = Exclude<keyof typeof SAVE_POLICIES, 'offline'>;
 
@@ -35,6 +42,8 @@ interface Run {
   readonly kind: Kind;
   readonly requestedMs: number;
   readonly controller: AbortController;
+  /** True before a stop, which saves what the server has even without its cluster. */
+  readonly isLast: boolean;
 }
 
 interface SavesParts {
@@ -161,7 +170,7 @@ export class Saves implements Snapshots {
   }
 
   writeBack(request: WriteBackRequest): Promise<SavedFiles> {
-    return this.#request('save', request);
+    return this.#request('save', { request });
   }
 
   async shutDown(clientId: number, mode: SaveAtStop, isForced: boolean): Promise<boolean> {
@@ -217,16 +226,30 @@ export class Saves implements Snapshots {
 
   /** Returns false if the save has failed. No client gets a reply to a write that the files lack. */
   async #saveLast(mode: SaveAtStop, clientId?: number): Promise<boolean> {
-    const { volume, translation } = this.#parts;
+    const { volume, translation, logger } = this.#parts;
     await this.#host.drainClients(clientId);
     this.#abort(({ kind }) => kind !== 'stop');
     await Promise.allSettled([this.#last]);
+    if (mode === 'nosave' || (mode === 'default' && this.#appliedRules.length === 0)) return true;
+    // When all containers stop, the others are usually gone before the primary.
+    if (!(await this.#catchUp())) logger.warn({}, UNCONFIRMED);
     const exists = entriesIn(volume.directory, translation.files).includes(translation.files.snapshot);
     // Beside an append-only file, Redis's own snapshot can be of any age.
     const isOld = !exists || (this.#isAppendOnly && this.#rules.length > 0 && !volume.record.isWriteBack);
-    const isDue = this.#appliedRules.length > 0 && (this.#changes > 0 || isOld);
-    if (mode === 'nosave' || (mode === 'default' && !isDue)) return true;
-    return (await this.save(mode === 'save' ? 'save' : 'stop')) === '';
+    if (mode === 'default' && this.#changes === 0 && !isOld) return true;
+    return this.#request(mode === 'save' ? 'save' : 'stop', { isLast: true }).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** Whether a dump depends on other servers, which can be gone for good. */
+  get #isMember(): boolean {
+    return this.#parts.volume.member.stage === 'member';
+  }
+
+  async #catchUp(): Promise<boolean> {
+    return !this.#isMember || this.#host.catchUp(CATCH_UP_MS_MAX);
   }
 
   readonly #checkRules = (): void => {
@@ -248,10 +271,18 @@ export class Saves implements Snapshots {
 
   readonly #inTurn = oneAtATime((run: Run, request?: WriteBackRequest) => this.#execute(run, request));
 
-  #request(kind: Kind, request?: WriteBackRequest): Promise<SavedFiles> {
+  #request(
+    kind: Kind,
+    { request, isLast = false }: { request?: WriteBackRequest; isLast?: boolean } = {},
+  ): Promise<SavedFiles> {
     // A save by rule can lack writes that this one must have.
     this.#abort((run) => run.kind === 'rule');
-    const run = { kind, requestedMs: this.#parts.clock.monotonicMs(), controller: new AbortController() };
+    const run = {
+      kind,
+      isLast,
+      requestedMs: this.#parts.clock.monotonicMs(),
+      controller: new AbortController(),
+    };
     this.#runs.add(run);
     this.#outcomesOf(run).count++;
     return (this.#last = this.#inTurn(run, request));
@@ -267,8 +298,10 @@ export class Saves implements Snapshots {
       signal.throwIfAborted();
       if (['waiting', 'joining'].includes(volume.member.stage))
         throw new KvraftError('INVALID_CONFIG', 'this server does not have the data of its cluster yet');
+      if (!run.isLast && !(await this.#catchUp())) throw new KvraftError('INVALID_CONFIG', NO_QUORUM);
       const { version, summary, warnings } = await saveFiles(volume, {
         host: this.#host,
+        openDump: (format) => this.#host.openDump(format, this.#isMember),
         policy: SAVE_POLICIES[run.kind],
         signal,
         names: {

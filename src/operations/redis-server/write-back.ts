@@ -3,11 +3,17 @@ import { readFileSync, statSync } from 'node:fs';
 import { parseAddress, type ServerAddress } from '../../client/address.ts';
 import { hasCode } from '../../common/errors.ts';
 import { trimWord } from '../../common/input/words.ts';
+import { MemoryAccount } from '../../common/memory-account.ts';
 import type { Reporter } from '../../common/reporter.ts';
 import type { Tls } from '../../common/tls/tls.ts';
+import { serverOf } from '../../replication/raft/types.ts';
 import { lockDirectory } from '../../replication/wal/directory-lock.ts';
+import { readConfig } from '../../server/config/config.ts';
 import type { SavedFiles, WriteBackRequest } from '../../server/protocols/redis/snapshots.ts';
+import { applyWholeLog, describeStopped, withStoppedMember } from '../../server/recovery/stopped-member.ts';
+import { dataSetup } from '../../server/runtime/data-setup.ts';
 import type { ServerIncarnation } from '../../server/runtime/server.ts';
+import { StateDump } from '../../state/backup/dump.ts';
 import { AdminLink } from '../admin/admin-link.ts';
 import { launch } from '../serve/launch.ts';
 import { connectAsOwner } from '../serve/owner-client.ts';
@@ -66,9 +72,11 @@ async function saveOffline(
     // Replaying a long log can take more time than opening a dump allows.
     const client = await connectAsOwner(server, OWN_TIMEOUT_MS);
     await client.status().finally(() => client.close());
+    const host = server.redisHost();
     const saved = await saveFiles(volume, {
       ...request,
-      host: server.redisHost(),
+      host,
+      openDump: (format) => host.openDump(format, false),
       policy: SAVE_POLICIES.offline,
     });
     volume.mark('unchanged');
@@ -76,6 +84,45 @@ async function saveOffline(
   } finally {
     await server.stop();
   }
+}
+
+/**
+ * A member cannot start without the others. Like `kvraft recover`, this applies its whole log, because a leader acknowledges a write
+ * before its followers learn that it is committed. It does so in memory, so the server can still return to its cluster.
+ */
+async function saveStoppedMember(
+  volume: Volume,
+  request: WriteBackRequest & { readonly names: FileNames },
+  { incarnation }: Surroundings,
+): Promise<SavedFiles> {
+  const { serverId } = volume.member;
+  const setup = dataSetup({ ...(await incarnation()), config: readConfig(volume.singleFile), serverId });
+  return withStoppedMember(setup, 'raft', async (server) => {
+    const { store } = server;
+    const { lastIndex, lastTerm, conf } = describeStopped(server);
+    await applyWholeLog(server);
+    const { summary, warnings } = await saveFiles(volume, {
+      ...request,
+      policy: SAVE_POLICIES.offline,
+      host: {
+        disk: () => ({ freeBytes: store.files.freeBytes?.() ?? Infinity, reserveBytes: 0, stateBytes: 0 }),
+        traffic: () => 0,
+      },
+      async openDump(format) {
+        const state = store.holdAppliedState();
+        return new StateDump(state, state.position.stampMs, Date.now(), format, new MemoryAccount());
+      },
+    });
+    // The cluster can still replace the last entries with others of the same versions.
+    volume.updateRecord({ version: null });
+    volume.mark('unchanged');
+    if ([...conf.voters, ...conf.votersOutgoing].every((voter) => serverOf(voter) === serverId))
+      return { summary, warnings };
+    const doubt =
+      `this server's log ends in term ${lastTerm} at index ${lastIndex}, and lacks any writes that the others have accepted while it was down or cut off. ` +
+      'To include those, start all servers, and repeat this command while they run';
+    return { summary, warnings: [...warnings, doubt] };
+  });
 }
 
 /** As root, this would leave files that the server cannot use. */
@@ -89,7 +136,7 @@ function becomeOwnerOf(path: string): void {
 /** Returns a description of the result. */
 export async function writeBack(translation: Translation, surroundings: Surroundings): Promise<string> {
   const volume = new Volume(translation.directory);
-  if (!volume.isLoaded)
+  if (!volume.isLoaded || volume.member.stage === 'joining')
     throw invalid(
       `there is nothing to write back, because kvraft has not completed a start in ${volume.directory}; to choose another directory, add --dir`,
     );
@@ -105,13 +152,18 @@ export async function writeBack(translation: Translation, surroundings: Surround
         `Stop it first. If it uses other files, add --use-data ${choice}`,
     );
   const request = { ...rdb, isAppendOnly, choices };
+  const saveStopped = volume.member.stage === 'member' ? saveStoppedMember : saveOffline;
   const isRunning = await lockDirectory(volume.volume).then(
     () => false,
     (error: unknown) => hasCode(error, 'DATA_LOCKED') || Promise.reject(error),
   );
   const { summary, warnings } = isRunning
     ? await askRunningServer(volume, request, surroundings)
-    : await saveOffline(volume, { ...request, names: { ...recorded, isAppendOnly } }, surroundings);
+    : await saveStopped(volume, { ...request, names: { ...recorded, isAppendOnly } }, surroundings);
   for (const warning of warnings) surroundings.reporter.warn(warning);
+  if (volume.member.met !== undefined)
+    surroundings.reporter.warn(
+      "as a replica, Redis replaces these files with its primary's data: run this command for the server that Redis will start as the primary",
+    );
   return summary;
 }

@@ -15,8 +15,10 @@ export interface DiskFacts {
 }
 
 export interface RedisHost {
-  /** Opens a dump with all acknowledged writes, which the caller has to close. */
-  openDump(format: RdbFormat): Promise<StateDump>;
+  /** Opens a dump, which the caller has to close. It has all acknowledged writes, or if it `isStale`, those that this server has applied. */
+  openDump(format: RdbFormat, isStale: boolean): Promise<StateDump>;
+  /** Resolves with true once this server has applied all acknowledged writes, or with false if it cannot confirm that in time. */
+  catchUp(timeoutMs: number): Promise<boolean>;
   disk(): DiskFacts;
   /** A number that changes whenever a Redis client sends something. */
   traffic(): number;
@@ -33,11 +35,15 @@ interface HostParts {
 }
 
 export const redisHost = ({ service, store, replica, clock }: HostParts): RedisHost => ({
-  openDump: (format) =>
-    new Promise((resolve, reject) =>
-      service.backups.openDump(service.self, format, (dump) =>
-        dump instanceof KvraftError ? reject(dump) : resolve(dump),
-      ),
+  openDump: (format, isStale) =>
+    new Promise((resolve, reject) => {
+      const done = (dump: StateDump | KvraftError): void =>
+        dump instanceof KvraftError ? reject(dump) : resolve(dump);
+      service.backups.openDump(service.self, format, done, isStale);
+    }),
+  catchUp: (timeoutMs) =>
+    new Promise((resolve) =>
+      service.backups.catchUp(clock.monotonicMs() + timeoutMs, (failure) => resolve(failure === null)),
     ),
   disk: () => ({
     freeBytes: store.files.freeBytes?.() ?? Infinity,

@@ -20,6 +20,7 @@ import {
 import { confOf } from '../../replication/replica/apply/log-replay.ts';
 import {
   lastPosition,
+  prepareState,
   unappliedEntries,
   type StoppedMember,
 } from '../../replication/replica/recovery/new-cluster.ts';
@@ -135,6 +136,13 @@ export async function recoverStopped(
     if (!(error instanceof FatalRequestError)) throw error;
     return { ...skipper.report, failure: error.request };
   }
+}
+
+/** Applies the entries beyond the commit index too, but saves none of those. The caller must close the server afterwards. */
+export function applyWholeLog(server: StoppedServer): Promise<void> {
+  const { index, term } = lastPosition(server);
+  const replaying = { machine: server.machine, skipsFrom: Infinity };
+  return prepareState(server, { index: index + 1, term }, replaying, () => undefined);
 }
 
 /** Like `recoverStopped`, with the crash record of the server's data directory. */

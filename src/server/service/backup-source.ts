@@ -59,16 +59,26 @@ export class BackupSource {
   }
 
   /** Like `open`, for an RDB file of the Redis keys. It allows time for the state in memory to be written to disk first. */
-  openDump(principal: Principal, options: DumpOptions, done: (dump: StateDump | KvraftError) => void): void {
+  openDump(
+    principal: Principal,
+    options: DumpOptions,
+    done: (dump: StateDump | KvraftError) => void,
+    isStale = false,
+  ): void {
     const { clock, memory } = this.#parts;
     this.#hold(
       principal,
       DUMP,
-      false,
+      isStale,
       clock.monotonicMs() + limits.pinMsMax,
       ({ state, stampMs }) => new StateDump(state, stampMs, clock.wallMs(), options, memory),
       done,
     );
+  }
+
+  /** Calls back once a stale dump would have every write that was acknowledged before this call. */
+  catchUp(deadlineMs: number, done: (failure: KvraftError | null) => void): void {
+    this.#parts.authorizer.catchUp(deadlineMs, done);
   }
 
   /** Returns the reason if the principal is no longer allowed to read the dump that it has opened. */
