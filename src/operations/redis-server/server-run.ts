@@ -22,6 +22,7 @@ import { applyDatabases, prepareDatabases } from './databases.ts';
 import { load, planLoad, type LoadPlan } from './first-load.ts';
 import { redisSource } from './own-server.ts';
 import { credentialsOf } from './replicas/contact.ts';
+import { CLAIMABLE_MS } from './replicas/decisions.ts';
 import { endpointsAt, successorOf } from './replicas/own-address.ts';
 import { ReplicaSet, type ReplicaSetParts } from './replicas/replica-set.ts';
 import { settingsReportOf } from './replicas/shared-config.ts';
@@ -245,7 +246,9 @@ export async function startRun(parts: RunParts): Promise<Run> {
     const isAutomatic = translation.replication.primary === null && volume.member.stage !== 'waiting';
     saves = new Saves({ volume, translation, server, clock: nodeClock, logger, isAutomatic, onShutdown });
     const canHaveReplicas = !isLocal(settings) && !(settings.isProtected && configured.wasDefaultOpen);
-    if (plan?.file === null && canHaveReplicas) replicas.awaitClaims();
+    const { loaded, foundedAtMs = 0 } = volume.record;
+    const isNew = loaded === null && Date.now() - foundedAtMs < CLAIMABLE_MS;
+    if (volume.member.stage === 'alone' && server.version === 0 && isNew && canHaveReplicas) replicas.awaitClaims();
     if (phase === 'starting') phase = 'serving';
     await server.serveRedis(settings, saves);
     if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);

@@ -5,9 +5,10 @@ import { invalid } from '../../../common/errors.ts';
 import { supports } from '../../../common/releases.ts';
 import type { ServerEndpoints } from '../../../replication/net/server-address.ts';
 import { addressText } from '../../../replication/net/tcp-sockets.ts';
+import type { ServerAt } from '../../../server/members/announcing.ts';
 import type { Contact } from '../../../server/protocols/redis/replication.ts';
 import { whyUnreachable } from './contact.ts';
-import { yieldsTo } from './decisions.ts';
+import { recoversForNewcomer, yieldsTo } from './decisions.ts';
 import type { LocalMember } from './local-member.ts';
 import { parseRequest, type Exchanges, type Invitation } from './messages.ts';
 
@@ -17,8 +18,8 @@ export class Answers {
   readonly #member: LocalMember;
   readonly #isOpen: () => boolean;
   readonly #delay: () => Promise<void> | null;
-  /** The members that have claimed this server, each with its cluster. */
-  readonly #claimants = new Set<string>();
+  /** The members that have claimed this server, by their cluster and id. */
+  readonly #claimants = new Map<string, { readonly clusterId: string; readonly at: readonly ServerAt[] }>();
 
   constructor(member: LocalMember, isOpen: () => boolean, delay: () => Promise<void> | null) {
     this.#delay = delay;
@@ -73,6 +74,10 @@ export class Answers {
     await this.#delay();
     if (member.isOver || !['alone', 'member'].includes(member.record.stage))
       throw invalid('it has not joined a cluster itself');
+    if (recoversForNewcomer(member.standingTowards(null), server.view().voters, member.leaderlessMs)) {
+      void member.recover();
+      throw invalid('it is restarting');
+    }
     logger.applied(`replica ${host}`);
     member.noteHost(withoutMapping(contact.localHost));
     if (member.record.stage === 'alone') {
@@ -90,15 +95,17 @@ export class Answers {
     if (!yieldsTo(standing, invitation)) throw invalid('it belongs to another cluster');
     member.noteHost(withoutMapping(contact.localHost));
     if (standing.stage === 'waiting') {
-      this.#claimants.add(`${invitation.clusterId} ${claimant}`);
+      const { clusterId } = invitation;
+      this.#claimants.set(`${clusterId} ${claimant}`, { clusterId, at: invitation.addresses.filter(({ id }) => id === claimant) });
       member.remember({ invitation });
-      return { claimants: this.#claimants.size };
+      const addresses = [...this.#claimants.values()].flatMap((each) => (each.clusterId === clusterId ? each.at : []));
+      return { claimants: this.#claimants.size, addresses };
     }
     member.parts.logger.warn(
       { clusterId: invitation.clusterId },
       `server ${claimant} has shown that this server belongs to an existing cluster: joining it`,
     );
     member.startOver(true, { invitation, replaces: [...standing.replaces, standing.clusterId] });
-    return { claimants: 0 };
+    return { claimants: 0, addresses: [] };
   }
 }

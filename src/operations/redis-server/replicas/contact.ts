@@ -69,7 +69,7 @@ function explain(cause: string, { user, password, tls }: Credentials): string {
   if (UNREACHABLE.test(cause))
     return `it cannot be reached (${cause}): check that it is running, and that the address and the port are open to this server`;
   if (/ECONNRESET|closed|SSL|TLS|certificate/.test(cause))
-    return `${cause}: check ${tls === null ? 'whether that port needs tls-replication yes' : 'the certificates, and that the port uses TLS'}`;
+    return `${cause}: if this lasts, check ${tls === null ? 'whether that port needs tls-replication yes' : 'the certificates, and that the port uses TLS'}`;
   return cause.replace(/^ERR /, '');
 }
 
@@ -101,7 +101,7 @@ export class Contact {
       return JSON.parse(decodeUtf8(reply as string)) as Exchanges[Name][1];
     } catch (error) {
       const cause = causeOf(error);
-      const retryable = UNREACHABLE.test(cause);
+      const retryable = UNREACHABLE.test(cause) || /ECONNRESET|was closed|is restarting/.test(cause);
       throw new KvraftError('UNREACHABLE', explain(cause, this.#credentials), { cause: error, retryable });
     }
   }

@@ -116,21 +116,23 @@ export class Contacts {
     member.startOver(true, { follows: { host: target.host, port: target.port }, invitation: undefined });
   }
 
+  #learn(addresses: readonly ServerAt[]): void {
+    const others = addresses.filter(({ id }) => id !== this.#member.record.serverId);
+    this.#troubledMs = nodeClock.monotonicMs();
+    this.#learned = [...others, ...this.#learned.filter(({ clients }) => clients.length === 0)];
+    this.#member.parts.server.suggest(this.#learned);
+  }
+
   #stay(target: Target, other: Description): void {
     const member = this.#member;
     const { settings, logger } = member.parts;
     const { serverId } = other.standing;
-    const isOther = ({ id }: ServerAt): boolean => id !== member.record.serverId;
     this.#claimedMs = null;
-    this.#troubledMs = nodeClock.monotonicMs();
-    this.#learned = [
-      ...other.addresses.filter(isOther),
-      ...this.#learned.filter(({ clients }) => clients.length === 0),
-    ];
-    member.parts.server.suggest(this.#learned);
+    this.#learn(other.addresses);
     if (!target.isPrimary) return;
     this.isConfirmed = true;
     member.remember({ met: { address: addressText(target), serverId } });
+    member.hasMetPrimary = other.settings.isPrimary;
     if (!other.settings.isPrimary) return;
     const names = differences(settings, other.settings);
     if (names.length === 0) return logger.applied('replicated settings');
@@ -142,12 +144,13 @@ export class Contacts {
 
   async #claim(target: Target, contact: Contact): Promise<void> {
     const member = this.#member;
-    const { server, logger } = member.parts;
-    const { claimants } = await contact.ask('claim', {
+    const { logger } = member.parts;
+    const { claimants, addresses } = await contact.ask('claim', {
       serverId: member.record.serverId,
       invitation: member.invitation,
     });
     const nowMs = nodeClock.monotonicMs();
+    if (addresses.length > 0) this.#learn(addresses);
     if (this.#claimedMs === null)
       logger.warn(
         {},
@@ -157,12 +160,6 @@ export class Contacts {
     const claim = { claimants, forMs: nowMs - this.#claimedMs };
     if (member.isOver || !recoversAlone(member.standingTowards(target.serverId), claim)) return;
     this.#claimedMs = null;
-    const hadVote = server.view().voters.includes(member.record.serverId);
-    await server.recover();
-    const loss = hadVote ? '' : '; it had no vote, so it can lack the last acknowledged writes';
-    logger.ignoring(
-      'recovery',
-      `this server had the only copy of the data, and has become the only voter${loss}`,
-    );
+    await member.recover();
   }
 }

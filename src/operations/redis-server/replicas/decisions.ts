@@ -2,11 +2,18 @@
 
 /** How long a server that has started without data delays data commands, so that its former replicas can claim it. */
 export const CLAIM_DELAY_MS = 1_500;
+const CLAIM_DELAY_MS_MAX = 5_000;
 export const CONTACT_EVERY_MS = 200;
 /** A cluster that has had keys for longer is probably meant to replace the old one, of which a replica was forgotten. */
 export const CLAIMABLE_MS = 600_000;
 /** A survivor waits this long for the claims of members that have joined while it was down. */
 export const RECOVERY_DELAY_MS = 1_000;
+
+/** One of two voters waits this long for the other before it accepts a new server instead. */
+export const PARTNER_MS_MAX = 5_000;
+
+/** A machine on which the start has taken longer also needs longer to check a replica's password. */
+export const claimDelayMs = (startMs: number): number => Math.min(Math.max(CLAIM_DELAY_MS, startMs), CLAIM_DELAY_MS_MAX);
 
 /** `waiting`: its cluster is only a placeholder. `joining`: it does not have the state of its cluster yet. */
 export type Stage = 'alone' | 'waiting' | 'joining' | 'member';
@@ -72,6 +79,16 @@ export const recoversAlone = ({ members, metServer, hasLeader }: OwnStanding, cl
   members.some((member) => member === metServer) &&
   claim.claimants === 1 &&
   claim.forMs >= RECOVERY_DELAY_MS;
+
+/**
+ * Whether one of two voters gives up the other for a new server. It has every acknowledged write, and `min-replicas-to-write` keeps
+ * each of the two from acknowledging another alone.
+ */
+export const recoversForNewcomer = (
+  { members, serverId }: Pick<OwnStanding, 'members' | 'serverId'>,
+  voters: readonly number[],
+  leaderlessMs: number,
+): boolean => members.length === 2 && voters.length === 2 && voters.includes(serverId) && leaderlessMs >= PARTNER_MS_MAX;
 
 /** Whether a server refuses reads as well as writes, because it can be the empty successor of one that had replicas. */
 export const awaitsReplicas = (

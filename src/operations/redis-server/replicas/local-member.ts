@@ -1,6 +1,7 @@
 /** One run of the server, as the other servers of its cluster see it. */
 import { readFileSync } from 'node:fs';
 import { isLoopback } from '../../../base/loopback.ts';
+import { nodeClock } from '../../../base/node-clock.ts';
 import type { FailureLog } from '../../../common/failure-log.ts';
 import { messageOf } from '../../../common/errors.ts';
 import { isSameEndpoints, type ServerEndpoints } from '../../../replication/net/server-address.ts';
@@ -11,6 +12,7 @@ import type { ServerAt } from '../../../server/members/announcing.ts';
 import type { SettingsReport } from '../../../server/protocols/redis/replication.ts';
 import type { RunningServer } from '../../../server/runtime/server.ts';
 import { openClusterKeys } from '../../../server/security/cluster-secret.ts';
+import { statusesAt } from '../../admin/peer-port.ts';
 import type { Translation } from '../translate.ts';
 import type { Volume } from '../volume.ts';
 import type { Credentials } from './contact.ts';
@@ -40,6 +42,10 @@ export class LocalMember {
   readonly ended = new AbortController();
   /** Set while the server hands its vote to another before it stops. */
   isStopping = false;
+  /** Whether the server at its `replicaof` address has no `replicaof` itself. */
+  hasMetPrimary = false;
+  /** The last time at which it knew a leader, or that of its start. */
+  heardMs = nodeClock.monotonicMs();
   #host: string | null;
   #keys: Promise<ClusterKeys> | undefined;
 
@@ -56,6 +62,10 @@ export class LocalMember {
     return this.ended.signal.aborted;
   }
 
+  get leaderlessMs(): number {
+    return this.parts.server.view().hasLeader ? 0 : nodeClock.monotonicMs() - this.heardMs;
+  }
+
   get keys(): Promise<ClusterKeys> {
     return (this.#keys ??= openClusterKeys(this.parts.config, this.parts.logger));
   }
@@ -67,8 +77,16 @@ export class LocalMember {
   get terms(): Terms {
     const { priority, replicasMin } = this.parts.translation.replication;
     // Until it is a member, a server can start over, which would lose its vote.
-    const copy = priority === 0 || this.isStopping || this.record.stage !== 'member';
+    const copy = priority === 0 || this.isStopping || this.#returnsVote || this.record.stage !== 'member';
     return { place: this.endpoints, copy, replicasMin };
+  }
+
+  /** After a recovery, a replica has the only vote. The primary is the server that the operator protects, so it gets that back. */
+  get #returnsVote(): boolean {
+    const { voters, members, connected } = this.parts.server.view();
+    const { serverId, met } = this.record;
+    const isAlone = voters.length === 1 && voters[0] === serverId && members.length === 2;
+    return isAlone && this.hasMetPrimary && met !== undefined && connected.includes(met.serverId);
   }
 
   get standing(): Standing {
@@ -137,6 +155,25 @@ export class LocalMember {
     const entry = server.view().entries.find(({ id }) => id === serverId);
     if (own === undefined || isEnlisted(entry, terms)) return true;
     return enlist(portAt({ id: serverId, ...endpointsOf(own) }, await this.keys), serverId, terms);
+  }
+
+  /** Whether another server has a leader in this server's cluster, and so has all acknowledged writes. */
+  async isClusterServing(): Promise<boolean> {
+    const { clusterId, addresses } = this.parts.server.view();
+    const keys = await this.keys;
+    const rows = await statusesAt(addresses.map((each) => portAt(each, keys)));
+    return rows.some((row) => row.up && row.clusterId === clusterId && row.leaderId !== null);
+  }
+
+  /** Makes this server the only voter of a new cluster, with all of its data. */
+  async recover(): Promise<void> {
+    const { server, logger } = this.parts;
+    const hadVote = server.view().voters.includes(this.record.serverId);
+    this.heardMs = nodeClock.monotonicMs();
+    await server.recover();
+    const message = 'this server had the only copy of the data that was available, and has become the only voter';
+    if (hadVote) logger.warn({}, message);
+    else logger.ignoring('recovery', `${message}; it had no vote, so it can lack the last acknowledged writes`);
   }
 
   /** Refuses data commands from now on, and starts again without its data, which it `keeps` in an archive. */

@@ -30,7 +30,8 @@ export interface Exchanges {
   join: [request: { readonly endpoints: ServerEndpoints }, response: Invitation];
   claim: [
     request: { readonly serverId: number; readonly invitation: Invitation },
-    response: { readonly claimants: number },
+    /** The addresses are those of the claimants, which may have no other way to find each other. */
+    response: { readonly claimants: number; readonly addresses: readonly ServerAt[] },
   ];
   /** A replica does not join, for a reason that the operator must also see at the primary. */
   refuse: [request: { readonly host: string; readonly reason: string }, response: object];

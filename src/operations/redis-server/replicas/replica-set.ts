@@ -10,7 +10,7 @@ import type { Contact, Replication, SettingsReport } from '../../../server/proto
 import type { ConfiguredUsers } from '../configured-users.ts';
 import { Answers } from './answers.ts';
 import { Contacts } from './contacts.ts';
-import { awaitsReplicas, CLAIM_DELAY_MS, CONTACT_EVERY_MS } from './decisions.ts';
+import { awaitsReplicas, claimDelayMs, CONTACT_EVERY_MS } from './decisions.ts';
 import { portAt } from './enlistment.ts';
 import { LocalMember, type MemberParts } from './local-member.ts';
 import { Seeking } from './seeking.ts';
@@ -48,7 +48,6 @@ export class ReplicaSet implements Replication {
   readonly #seeking: Seeking;
   readonly #contacts: Contacts;
   #hasChangedFiles: boolean;
-  #heardMs = nodeClock.monotonicMs();
   #isEnlisting = false;
 
   constructor(parts: ReplicaSetParts) {
@@ -102,7 +101,7 @@ export class ReplicaSet implements Replication {
 
   /** For a server that has started without data. Call it just before the ports open. */
   awaitClaims(): void {
-    this.delay = pause(CLAIM_DELAY_MS, this.#member.ended)
+    this.delay = pause(claimDelayMs(performance.now()), this.#member.ended)
       .catch(() => undefined)
       .then(() => void (this.delay = null));
   }
@@ -146,6 +145,7 @@ export class ReplicaSet implements Replication {
     if (stage === 'alone') return CHECK_EVERY_MS;
     if (stage === 'waiting' || stage === 'leaving') return CONTACT_EVERY_MS;
     const view = this.#parts.server.view();
+    if (view.hasLeader) this.#member.heardMs = nodeClock.monotonicMs();
     const isMissing = this.#contacts.tick(view);
     try {
       await (stage === 'joining' ? this.#completeJoin(view) : this.#keepEntry(view));
@@ -156,17 +156,15 @@ export class ReplicaSet implements Replication {
     return stage === 'joining' ? JOINING_EVERY_MS : isMissing ? CONTACT_EVERY_MS : CHECK_EVERY_MS;
   }
 
-  #completeJoin({ hasLeader, entries }: MemberView): void {
+  #completeJoin({ entries }: MemberView): void {
     const { volume, logger } = this.#parts;
     const { serverId } = this.#member.record;
-    const nowMs = nodeClock.monotonicMs();
-    if (hasLeader) this.#heardMs = nowMs;
     // The leader records the address after the admission, so the state has all that precedes it.
     if (entries.some(({ id, at }) => id === serverId && at !== null)) {
       const done = { joins: undefined, addresses: undefined, invitation: undefined, follows: undefined };
       volume.updateMember({ ...done, stage: 'member' });
       logger.info({}, `this server has the data of its cluster, and is server ${serverId}`);
-    } else if (nowMs - this.#heardMs > UNHEARD_MS_MAX) this.#member.startOver(true, {});
+    } else if (this.#member.leaderlessMs > UNHEARD_MS_MAX) this.#member.startOver(true, {});
   }
 
   async #keepEntry({ state, clusterId, hasLeader }: MemberView): Promise<void> {
@@ -178,7 +176,9 @@ export class ReplicaSet implements Replication {
         {},
         `this server ${state === 'removed' ? 'has been removed' : 'has missed a recovery'}: joining again`,
       );
-      return member.startOver(state === 'superseded', { invitation: member.invitation });
+      // After a recovery elsewhere, the others also report this server as removed.
+      const keeps = state === 'superseded' || !(await member.isClusterServing());
+      return member.startOver(keeps, { invitation: member.invitation });
     }
     // A load or a recovery has replaced the cluster.
     if (clusterId !== '' && before !== clusterId)
