@@ -74,6 +74,8 @@ import type { OpenPart } from '../../replication/replica/open/open-data-director
 /** Shorter than the time for which a command waits at the peer port. */
 const OWN_CHANGE_MS_MAX = 5_000;
 
+const NOT_JOINED = 'this server has not joined the cluster of its replicaof yet';
+
 /** Users that a server's settings declare, such as its initial ones. */
 export interface UserSource {
   /** Returns a reason to fail the readiness check and refuse clients, or an empty string. */
@@ -286,7 +288,9 @@ export class Server implements OpenServer {
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     this.#passwords = new PasswordThread(nodeClock, logger);
     const service = new Service({
-      whyClosed: () => opening.whyClosed,
+      // The Redis port has its own replies for a server that has not joined.
+      whyClosed: (protocol = 'redis') =>
+        opening.whyClosed || (protocol !== 'redis' && this.isSeekingPrimary ? NOT_JOINED : ''),
       keepsAuthentication: opening.keepsAuthentication,
       ...{ logger, serverId, replica, machine, legacyScope },
       audit: this.#audit,
