@@ -349,7 +349,10 @@ const replication: readonly Row[] = [
   translated(
     'tls-replication',
     'the servers connect to the TLS ports of each other',
-    ({ replication }, value) => (replication.usesTls = isYes(value)),
+    (settings, value, directive) =>
+      /^(yes|no)$/i.test(value)
+        ? (settings.replication.usesTls = isYes(value))
+        : ignoreValue(settings, directive, 'expected yes or no'),
   ),
   translated(
     'tls-client-cert-file',
@@ -361,21 +364,30 @@ const replication: readonly Row[] = [
     'its key',
     ({ replication }, value) => (replication.key = decodeUtf8(value)),
   ),
-  warned('tls-client-key-file-pass', /^$/, 'decrypt the key with `openssl pkey`'),
+  {
+    ...warned(
+      'tls-client-key-file-pass',
+      /^$/,
+      'the server uses its own certificate until you decrypt that key with `openssl pkey`',
+    ),
+    apply: ({ replication }, value) => (replication.isKeyEncrypted = value !== ''),
+  },
   translated(
     'replica-announce-ip slave-announce-ip',
     'the host at which servers and clients reach this one',
     ({ replication }, value) => (replication.announcedHost = value),
   ),
-  translated(
+  numeric(
     'replica-announce-port slave-announce-port',
     'likewise the port',
-    ({ replication }, value) => (replication.announcedPort = integer(value, 0, PORT_MAX)),
+    [0, PORT_MAX],
+    ({ replication }, amount) => (replication.announcedPort = amount),
   ),
-  translated(
+  numeric(
     'replica-priority slave-priority',
     'with 0, the server never [votes](redis-replicas.md#voters) or leads; all other values are equal',
-    ({ replication }, value) => (replication.priority = integer(value, 0)),
+    [0, 2 ** 31 - 1],
+    ({ replication }, amount) => (replication.priority = amount),
   ),
   translated(
     'min-replicas-to-write min-slaves-to-write',

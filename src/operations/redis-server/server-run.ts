@@ -248,7 +248,8 @@ export async function startRun(parts: RunParts): Promise<Run> {
     const canHaveReplicas = !isLocal(settings) && !(settings.isProtected && configured.wasDefaultOpen);
     const { loaded, foundedAtMs = 0 } = volume.record;
     const isNew = loaded === null && Date.now() - foundedAtMs < CLAIMABLE_MS;
-    if (volume.member.stage === 'alone' && server.version === 0 && isNew && canHaveReplicas) replicas.awaitClaims();
+    if (volume.member.stage === 'alone' && server.version === 0 && isNew && canHaveReplicas)
+      replicas.awaitClaims();
     if (phase === 'starting') phase = 'serving';
     await server.serveRedis(settings, saves);
     if (settings.isMemoryOnly) warnOfDisk(volume, server, logger);

@@ -22,6 +22,7 @@ export interface ReplicationSettings {
   /** Replace the server's own certificate and key in its connections to others. */
   cert: string;
   key: string;
+  isKeyEncrypted: boolean;
   announcedHost: string;
   announcedPort: number;
   priority: number;
@@ -91,7 +92,7 @@ export const defaultSettings = (isInImage: boolean): Settings => ({
   socket: { path: '', mode: 0 },
   tls: { port: 0, cert: '', key: '', ca: '', wantsCertificate: true },
   replication: {
-    ...{ primary: null, user: '', password: '', usesTls: false, cert: '', key: '' },
+    ...{ primary: null, user: '', password: '', usesTls: false, cert: '', key: '', isKeyEncrypted: false },
     ...{ announcedHost: '', announcedPort: 0, priority: 100, replicasMin: 0, checksLag: true },
   },
   password: '',

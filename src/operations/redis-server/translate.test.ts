@@ -127,6 +127,15 @@ test('protected mode is off by default only in the image', () => {
   assert.equal(translate(['--protected-mode', 'yes'], directory, true).isProtected, true);
 });
 
+test('replicaof has one or two arguments, and an address of the server itself makes it a primary', () => {
+  const primaryOf = (text: string) => ofFile(text).replication.primary;
+  for (const text of ['replicaof a 1', 'slaveof "a 1"'])
+    assert.deepEqual(primaryOf(text), { host: 'a', port: 1 });
+  assert.equal(primaryOf('replicaof a 6379\nreplica-announce-ip a'), null);
+  assert.notEqual(primaryOf('replicaof a 6380\nreplica-announce-ip a'), null);
+  assert.equal(ofFile('min-replicas-to-write 1\nmin-replicas-max-lag 0').replication.replicasMin, 0);
+});
+
 test('a refusal names the place and the reason, but no password', () => {
   const refusals: [string, RegExp][] = [
     ['\nrequirpass secret', /redis.conf:2: requirpass: unknown directive/],
@@ -134,7 +143,9 @@ test('a refusal names the place and the reason, but no password', () => {
     ['requirepass "secret', /unbalanced quotes/],
     ['requirepass "secret"s', /after a closing quote/],
     ['requirepass "secret\\r"', /control characters/],
-    ['replicaof other 6379', /cannot be a replica/],
+    ['replicaof other', /expected a host and a port/],
+    ['replicaof other 6379\nport 0', /needs port or tls-port/],
+    ['replicaof other 6379\ntls-replication yes', /needs tls-port/],
     ['cluster-enabled yes', /no Redis Cluster/],
     ['loadmodule a.so', /no modules/],
     ['sentinel monitor a b 1 2', /only for a Sentinel/],

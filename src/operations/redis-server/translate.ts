@@ -92,6 +92,7 @@ function completeReplication(settings: Settings): void {
   const { replication, port, tls } = settings;
   const { primary, announcedHost } = replication;
   if (!replication.checksLag) replication.replicasMin = 0;
+  if (replication.isKeyEncrypted) replication.cert = replication.key = '';
   if (primary === null) return;
   const own = endpointsAt(announcedHost, settings);
   // A start script that asks a Sentinel can get the address of this very server.

@@ -11,6 +11,7 @@ import {
   decodeHello,
   encodeChallenge,
   encodeHello,
+  startsHello,
   encodeRefusal,
   encodeWelcome,
   FIRST_VERSION,
@@ -247,4 +248,10 @@ test('the caller verifies the server that responded', () => {
     ),
     'not you',
   );
+});
+
+test('a hello differs from the first bytes of every Redis command', () => {
+  assert.ok(startsHello(encodeHello({ kind: 'admin' })));
+  for (const text of ['*2\r\n$4\r\nKVRP\r\n', 'SET key KVRP\r\n', 'PING\r\n', '*'])
+    assert.ok(!startsHello(Buffer.from(text)), text);
 });

@@ -55,7 +55,7 @@ save 900 1
 const redis = (commands: string): Request[] => commands.split('; ').map((command) => ({ redis: command }));
 
 const requests: readonly Request[] = [
-  run('redis-server --replicaof a.example 6379', 'code'),
+  run('redis-server --replicaof a.example', 'code'),
   run('redis-server --unknown yes', 'code'),
   { write: 'redis.conf', text: CONFIGURATION },
   { start: ['redis.conf', '--maxmemory', '20mb'] },

@@ -96,9 +96,14 @@ export class Answers {
     member.noteHost(withoutMapping(contact.localHost));
     if (standing.stage === 'waiting') {
       const { clusterId } = invitation;
-      this.#claimants.set(`${clusterId} ${claimant}`, { clusterId, at: invitation.addresses.filter(({ id }) => id === claimant) });
+      this.#claimants.set(`${clusterId} ${claimant}`, {
+        clusterId,
+        at: invitation.addresses.filter(({ id }) => id === claimant),
+      });
       member.remember({ invitation });
-      const addresses = [...this.#claimants.values()].flatMap((each) => (each.clusterId === clusterId ? each.at : []));
+      const addresses = [...this.#claimants.values()].flatMap((each) =>
+        each.clusterId === clusterId ? each.at : [],
+      );
       return { claimants: this.#claimants.size, addresses };
     }
     member.parts.logger.warn(

@@ -13,7 +13,8 @@ export const RECOVERY_DELAY_MS = 1_000;
 export const PARTNER_MS_MAX = 5_000;
 
 /** A machine on which the start has taken longer also needs longer to check a replica's password. */
-export const claimDelayMs = (startMs: number): number => Math.min(Math.max(CLAIM_DELAY_MS, startMs), CLAIM_DELAY_MS_MAX);
+export const claimDelayMs = (startMs: number): number =>
+  Math.min(Math.max(CLAIM_DELAY_MS, startMs), CLAIM_DELAY_MS_MAX);
 
 /** `waiting`: its cluster is only a placeholder. `joining`: it does not have the state of its cluster yet. */
 export type Stage = 'alone' | 'waiting' | 'joining' | 'member';
@@ -88,7 +89,8 @@ export const recoversForNewcomer = (
   { members, serverId }: Pick<OwnStanding, 'members' | 'serverId'>,
   voters: readonly number[],
   leaderlessMs: number,
-): boolean => members.length === 2 && voters.length === 2 && voters.includes(serverId) && leaderlessMs >= PARTNER_MS_MAX;
+): boolean =>
+  members.length === 2 && voters.length === 2 && voters.includes(serverId) && leaderlessMs >= PARTNER_MS_MAX;
 
 /** Whether a server refuses reads as well as writes, because it can be the empty successor of one that had replicas. */
 export const awaitsReplicas = (

@@ -171,9 +171,11 @@ export class LocalMember {
     const hadVote = server.view().voters.includes(this.record.serverId);
     this.heardMs = nodeClock.monotonicMs();
     await server.recover();
-    const message = 'this server had the only copy of the data that was available, and has become the only voter';
+    const message =
+      'this server had the only copy of the data that was available, and has become the only voter';
     if (hadVote) logger.warn({}, message);
-    else logger.ignoring('recovery', `${message}; it had no vote, so it can lack the last acknowledged writes`);
+    else
+      logger.ignoring('recovery', `${message}; it had no vote, so it can lack the last acknowledged writes`);
   }
 
   /** Refuses data commands from now on, and starts again without its data, which it `keeps` in an archive. */

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseRequest } from './messages.ts';
+
+const endpoints = { host: 'a', logPort: 1, clients: ['redis:1'] };
+const invitation = {
+  clusterId: 'c',
+  replaces: ['b'],
+  secret: 's',
+  token: 't',
+  addresses: [{ id: 1, ...endpoints }],
+};
+const requests = [
+  { ask: 'describe' },
+  { ask: 'join', endpoints },
+  { ask: 'claim', serverId: 1, invitation },
+  { ask: 'refuse', host: 'a', reason: 'b' },
+];
+
+/** Every copy of a value in which one part is null or has another type. */
+function* damaged(value: unknown): Generator {
+  yield* [null, true, typeof value === 'string' ? 1.5 : '/'];
+  if (typeof value !== 'object' || value === null) return;
+  for (const [name, part] of Object.entries(value))
+    for (const other of damaged(part)) yield Object.assign(structuredClone(value), { [name]: other });
+}
+
+test('a request can have further fields, but a damaged part refuses it', () => {
+  for (const request of requests) {
+    assert.equal(parseRequest(JSON.stringify({ ...request, later: 1 })).ask, request.ask);
+    for (const text of ['{', ...Array.from(damaged(request), (each) => JSON.stringify(each))])
+      assert.throws(() => parseRequest(text), { code: 'INVALID_ARGUMENT' }, text);
+  }
+});
