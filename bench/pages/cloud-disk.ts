@@ -36,9 +36,9 @@ const cloudRates: readonly Comparison[] = [
   { ...valkey, label: 'BullMQ jobs processed', row: 'cloud-bullmq', key: 'processedPerSecond' },
 ];
 
-/** The README shows SET beside both kinds of Valkey, and the slower half of a queue. */
+/** The README shows SET beside the Valkey that most teams run, and the slower half of a queue. */
 export const cloudSummary = cloudRates.filter(
-  ({ peer, key }) => peer !== 'kvrocks' && key !== 'addedPerSecond',
+  ({ peer, key }) => peer === valkey.peer && key !== 'addedPerSecond',
 );
 
 const ordinary = { ...valkey, row: 'cloud-ordinary' };

@@ -124,8 +124,7 @@ test('the README shows both disks and both kinds of Valkey, and says that one di
     'The cloud disk is simulated',
     '| SET | 100 | Valkey with `WAITAOF`: 200 | 0.50 |',
     '| SET | 1,000 | Valkey: 2,000 | 0.50 |',
-    '| SET | 1,000 | Valkey with `WAITAOF`: 500 | 2.00 |',
-    '| Median SET, ms | 2.0 | Valkey: 4.0 | 1.00 |',
+    '| CPU of all servers, % of a core |',
     'about 750 BullMQ jobs',
   );
 });

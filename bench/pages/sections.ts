@@ -25,7 +25,7 @@ export function readmeSection({ local, cloud }: Runs): string {
   const lines = [
     ...group(local, 'Local disk, per second', localRates(local)),
     ...(cloud ? group(cloud, 'Cloud disk, per second', cloudSummary) : []),
-    ...(cloud ? group(cloud, 'Cloud disk, at 1,000 requests/s', ordinaryCosts) : []),
+    ...(cloud ? group(cloud, 'Cloud disk, at 1,000 requests/s', ordinaryCosts.slice(-1)) : []),
   ];
   const simulation = cloud
     ? 'The cloud disk is simulated: 2 ms are added to every sync. kvraft is slower where the ratio of a rate is below 1, or that of a time is above 1.'
