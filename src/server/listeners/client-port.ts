@@ -1,4 +1,3 @@
-import type { Socket } from 'node:net';
 import type { PortOptions } from '../../base/listening-port.ts';
 import type { ClientConnection, ConnectionStream } from './client-connection.ts';
 import type { Peer } from '../service/access/peer.ts';
@@ -30,9 +29,6 @@ export interface ClientPort {
   close(closed: () => void): void;
 }
 
-/** Gets the first input of a connection. Returns true if it belongs to another protocol, which then owns the socket. */
-export type Divert = (socket: Socket, first: Buffer) => boolean;
-
 export interface ClientPortOptions extends Pick<PortOptions, 'ipv6Only' | 'path' | 'backlog'> {
   /** 0 selects any free port. */
   readonly port: number;
@@ -49,6 +45,4 @@ export interface ClientPortOptions extends Pick<PortOptions, 'ipv6Only' | 'path'
    * methods apply.
    */
   readonly http1?: Http1Options;
-  /** Not for a port on the client threads. `close` does not wait for the sockets of such a port. */
-  readonly divert?: Divert;
 }

@@ -8,6 +8,7 @@ import type { ClientPort, ClientPortOptions, ClientStream, StreamHandler } from 
 import { GuardedStream } from './guarded-stream.ts';
 import type { Listener } from './listener.ts';
 import { SocketPort } from './socket-port.ts';
+import type { Divert } from './socket-stream.ts';
 import type { ClientThreads } from './threads/client-threads.ts';
 import type { TlsAcceptor } from './tls-acceptor.ts';
 
@@ -21,6 +22,8 @@ export interface ListenerOptions extends ClientPortOptions {
   readonly tls?: TlsAcceptor | null;
   /** The client threads that hold the sockets, or null if this thread holds them. */
   readonly threads?: ClientThreads | null;
+  /** Only without `threads`. */
+  readonly divert?: Divert;
   /** Determines the user of a client that has not logged in, whatever its certificate says. */
   readonly identity?: Pick<Peer, 'certificate' | 'isLegacyPort'>;
   /** Returns false if the connection must be closed at once, whatever its protocol. */

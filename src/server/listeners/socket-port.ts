@@ -11,7 +11,7 @@ import type { Logger } from '../../base/logger.ts';
 import { acceptedConnection } from '../../base/node-clock.ts';
 import type { Accept, ClientPort, ClientPortOptions } from './client-port.ts';
 import { Http1Server } from './http1/http1-server.ts';
-import { SocketStream } from './socket-stream.ts';
+import { SocketStream, type Divert } from './socket-stream.ts';
 import type { TlsAcceptor } from './tls-acceptor.ts';
 
 export interface SocketPortOptions extends ClientPortOptions {
@@ -19,6 +19,8 @@ export interface SocketPortOptions extends ClientPortOptions {
   readonly logger: Logger;
   /** Null if clients do not use TLS. */
   readonly tls: Pick<TlsAcceptor, 'createServer'> | null;
+  /** `close` does not wait for the sockets of a port that has this. */
+  readonly divert?: Divert;
   /** True if other threads of this process listen on the same port. */
   readonly reusesPort?: boolean;
   /** Functions that return the sockets of an already open port, to use instead of binding new ones. */

@@ -5,7 +5,7 @@ import { descriptorOf, setTlsReading, withDirectReads, writeDirectly } from '../
 import { RingQueue } from '../../base/ring-queue.ts';
 import { writeBytesOf } from '../../common/tls/tls-buffers.ts';
 import type { Peer } from '../service/access/peer.ts';
-import type { ClientStream, Divert, StreamHandler } from './client-port.ts';
+import type { ClientStream, StreamHandler } from './client-port.ts';
 import type { Http1Server } from './http1/http1-server.ts';
 
 /** How long an ended connection waits for the client to close its side. */
@@ -16,6 +16,14 @@ const closingMsMax = 5_000;
  * buffered, so larger writes would hide a client's progress.
  */
 const CHUNK_BYTES = 256 * 1_024;
+
+/** Gets the first input of a connection. Returns true if it belongs to another protocol, which then owns the socket. */
+export type Divert = (socket: Socket, first: Buffer) => boolean;
+
+/** Sends a last message on a socket that a `Divert` has taken. */
+export function refuseSocket(socket: Socket, message: string): void {
+  socket.setTimeout(closingMsMax, () => socket.destroy()).end(message);
+}
 
 /** Adapts a socket to `ClientStream`. */
 export class SocketStream implements ClientStream {

@@ -1,10 +1,11 @@
 /** What `redis-server` needs from its server to keep it in a cluster (docs/adr/0083-replicaof-joins-a-cluster.md). */
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
+import { serverOf } from '../../replication/raft/types.ts';
+import type { Directory, ServerAt } from '../peers/directory.ts';
 import type { KnownAddress } from '../status/member-status.ts';
+import type { ServerParts } from '../status/parts.ts';
 
-export interface ServerAt extends ServerEndpoints {
-  readonly id: number;
-}
+export type { ServerAt };
 
 /** The part of the status that is cheap enough to read several times a second. */
 export interface MemberView {
@@ -28,4 +29,19 @@ export interface Announcing {
   announce(endpoints: ServerEndpoints): void;
   /** Replaces the addresses that the server tries in addition to those that it knows. */
   suggest(addresses: readonly ServerAt[]): void;
+}
+
+type ViewParts = Pick<ServerParts, 'replica' | 'transport'> & { readonly directory: Directory };
+
+export function memberViewOf(parts: ViewParts, clusterId: string, state: MemberView['state']): MemberView {
+  const { replica, transport, directory } = parts;
+  const { voters, learners } = replica.engine.status();
+  const members = [...new Set([...voters, ...learners])];
+  return {
+    ...{ clusterId, formerClusterIds: replica.formerClusterIds, voters, members, state },
+    hasLeader: replica.leaderServer() !== null,
+    connected: members.filter((id) => transport.connected(id)),
+    entries: directory.isReplicated ? directory.addresses : [],
+    addresses: directory.candidates.filter(({ id }) => id !== serverOf(replica.node.id)),
+  };
 }

@@ -10,7 +10,9 @@ import { monitorNode } from '../config/monitors.ts';
 import { endpointsOf, hasOnlyRedisPort, serverAt, type NamedServer } from '../config/configured-address.ts';
 import type { KnownAddress } from '../status/member-status.ts';
 
-type Suggested = ServerEndpoints & { readonly id: number };
+export interface ServerAt extends ServerEndpoints {
+  readonly id: number;
+}
 
 export interface DirectoryOptions {
   readonly config: ClusterConfig;
@@ -27,7 +29,7 @@ export interface DirectoryOptions {
 export class Directory {
   readonly #options: DirectoryOptions;
   #servers: readonly NamedServer[];
-  #suggested: readonly Suggested[] = [];
+  #suggested: readonly ServerAt[] = [];
   #isOutdated = false;
   readonly #watchers: (() => void)[] = [];
 
@@ -73,8 +75,15 @@ export class Directory {
     return peersOf(config, keys, addresses);
   }
 
+  /** Every address at which a server is known to be, or has been. */
+  get candidates(): ServerAt[] {
+    return [...(this.#options.addressBook?.addresses ?? [])].flatMap(([id, all]) =>
+      all.map(({ host, logPort, clients }) => ({ id, host, logPort, clients })),
+    );
+  }
+
   /** Replaces the further addresses that `peers` has. */
-  suggest(addresses: readonly Suggested[]): void {
+  suggest(addresses: readonly ServerAt[]): void {
     if (isDeepStrictEqual(addresses, this.#suggested)) return;
     this.#suggested = addresses;
     this.#options.addressBook?.onChange();

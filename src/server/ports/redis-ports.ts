@@ -4,9 +4,10 @@ import { isLoopback } from '../../base/loopback.ts';
 import { KvraftError, messageOf } from '../../common/errors.ts';
 import type { AccessView } from '../../state/access/access.ts';
 import type { RedisSurvey } from '../admin/adoption-requests.ts';
-import type { ClientPortOptions, Divert } from '../listeners/client-port.ts';
+import type { ClientPortOptions } from '../listeners/client-port.ts';
 import type { Listener } from '../listeners/listener.ts';
 import { backlogOf } from '../listeners/socket-port.ts';
+import { refuseSocket, type Divert } from '../listeners/socket-stream.ts';
 import { TlsAcceptor } from '../listeners/tls-acceptor.ts';
 import { needsNoPassword } from '../protocols/redis/acl/logins.ts';
 import type { Fields } from '../protocols/redis/cluster-view.ts';
@@ -53,7 +54,7 @@ function surveyOf(settings: RedisSettings, access: AccessView): RedisSurvey {
 export interface RedisParts {
   readonly snapshots: Snapshots;
   /** Takes the connections of the other servers. */
-  readonly divert: Divert;
+  readonly adopt: Divert;
 }
 
 export class RedisPorts implements Listener {
@@ -112,6 +113,14 @@ export class RedisPorts implements Listener {
     void Promise.all(isDraining && connected.size > 0 ? [] : stops).then(done);
   }
 
+  /** A member opens its ports for the other servers before it has the users. A login would then fail as if its password were wrong. */
+  readonly #divert: Divert = (socket, first) => {
+    if (this.#parts.adopt(socket, first)) return true;
+    const { isClosed } = this.#context.service.gate;
+    if (isClosed) refuseSocket(socket, '-LOADING kvraft is receiving the data of its cluster\r\n');
+    return isClosed;
+  };
+
   async #bind(address: string, port: number, tls: TlsAcceptor | null): Promise<void> {
     const name = address.replace(/^-/, '');
     try {
@@ -134,7 +143,7 @@ export class RedisPorts implements Listener {
   async #open(address: ClientPortOptions, tls: TlsAcceptor | null): Promise<void> {
     const { service, clock, logger, admission } = this.#context;
     const { acl, isProtected, replication } = this.#settings;
-    const { snapshots, divert } = this.#parts;
+    const { snapshots } = this.#parts;
     const cluster = { ...redisCluster({ protocol: 'redis', port: address.port }, this.#context), acl };
     const refuseRemote = (peer: Peer): Buffer | null =>
       isLoopback(peer.address) || !needsNoPassword(acl, service.gate.access) ? null : PROTECTED;
@@ -143,7 +152,7 @@ export class RedisPorts implements Listener {
         ...address,
         ...this.#settings.tcp,
         tls,
-        divert,
+        divert: this.#divert,
         service,
         clock,
         logger,

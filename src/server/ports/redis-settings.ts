@@ -1,5 +1,4 @@
 /** What a `redis.conf` asks of a running server. `operations/redis-server/` translates the file. */
-import type { Socket } from 'node:net';
 import type { QuotaLimits } from '../../api/access-change.ts';
 import { REDIS_PREFIX } from '../../api/redis/request.ts';
 import { nodeClock } from '../../base/node-clock.ts';
@@ -16,7 +15,6 @@ import type { SlowLogSettings } from '../service/kv-service.ts';
 import type { Service } from '../service/service.ts';
 
 const CHANGE_MS_MAX = 60_000;
-const REFUSED_MS_MAX = 1_000;
 
 export interface RedisSettings {
   /** As in the directive: `*` and `::*` stand for all addresses of a family, and an address after `-` need not exist. */
@@ -50,12 +48,6 @@ export interface RedisSettings {
   readonly tuning: ReadonlyMap<string, string>;
   readonly process: Fields;
   readonly replication: Replication;
-}
-
-/** For a client of a member that does not have the users of its cluster yet. */
-export function refuseWhileLoading(socket: Socket): void {
-  socket.setTimeout(REFUSED_MS_MAX, () => socket.destroy());
-  socket.end('-LOADING kvraft is receiving the data of its cluster\r\n');
 }
 
 export function applyLocalSettings({ tuning, slowLog }: RedisSettings, service: Service): void {

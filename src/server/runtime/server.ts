@@ -29,8 +29,8 @@ import type { ListenerConfig } from '../config/listeners.ts';
 import { membersOf, type ServerDescription } from '../status/description.ts';
 import { assert } from '../../base/assert.ts';
 import type { ServerEndpoints } from '../../replication/net/server-address.ts';
-import type { Divert } from '../listeners/client-port.ts';
-import type { Announcing, MemberView, ServerAt } from '../members/announcing.ts';
+import type { Divert } from '../listeners/socket-stream.ts';
+import { memberViewOf, type Announcing, type MemberView, type ServerAt } from '../members/announcing.ts';
 import { REMOVED } from '../members/membership-check.ts';
 import type { Replication } from '../protocols/redis/replication.ts';
 import { Directory } from '../peers/directory.ts';
@@ -288,9 +288,7 @@ export class Server implements OpenServer {
     this.#audit = config.audit && new AuditLog(config.audit, nodeClock, logger);
     this.#passwords = new PasswordThread(nodeClock, logger);
     const service = new Service({
-      // The Redis port has its own replies for a server that has not joined.
-      whyClosed: (protocol = 'redis') =>
-        opening.whyClosed || (protocol !== 'redis' && this.isSeekingPrimary ? NOT_JOINED : ''),
+      whyClosed: (protocol) => this.#whyClosedTo(protocol),
       keepsAuthentication: opening.keepsAuthentication,
       ...{ logger, serverId, replica, machine, legacyScope },
       audit: this.#audit,
@@ -395,6 +393,11 @@ export class Server implements OpenServer {
       this.#opening.updateRecord();
       if (keys.takeWithdrawal()) this.#reconnect();
     });
+  }
+
+  /** The Redis port has its own replies for a server that has not joined. */
+  #whyClosedTo(protocol = 'redis'): string {
+    return this.#opening.whyClosed || (protocol !== 'redis' && this.isSeekingPrimary ? NOT_JOINED : '');
   }
 
   get isInUse(): boolean {
@@ -594,34 +597,17 @@ export class Server implements OpenServer {
   }
 
   async serveRedis(settings: RedisSettings, snapshots: Snapshots): Promise<void> {
-    const { applyLocalSettings, refuseWhileLoading } = await import('../ports/redis-settings.ts');
+    const { applyLocalSettings } = await import('../ports/redis-settings.ts');
     applyLocalSettings(settings, this.#service);
     this.#snapshots = snapshots;
     this.#replication = settings.replication;
-    const divert: Divert = (socket, first) => {
-      if (this.#isAnnounced && this.#transport.adopt(socket, first)) return true;
-      // A login would fail as if its password were wrong.
-      if (this.#opening.whyClosed !== '') refuseWhileLoading(socket);
-      return this.#opening.whyClosed !== '';
-    };
-    await this.#listeners.addRedis(settings, { snapshots, divert });
+    const adopt: Divert = (socket, first) => this.#isAnnounced && this.#transport.adopt(socket, first);
+    await this.#listeners.addRedis(settings, { snapshots, adopt });
   }
 
   view(): MemberView {
-    const { replica, identity } = this.#open;
-    const { voters, learners } = replica.engine.status();
-    const members = [...new Set([...voters, ...learners])];
-    const others = [...(addressBookOf(this.#open)?.addresses ?? [])].filter(([id]) => id !== this.#own.id);
-    return {
-      ...{ clusterId: identity.clusterId, formerClusterIds: replica.formerClusterIds, voters, members },
-      hasLeader: this.hearsLeader,
-      connected: members.filter((id) => this.#transport.connected(id)),
-      entries: this.#directory.isReplicated ? this.#directory.addresses : [],
-      addresses: others.flatMap(([id, all]) =>
-        all.map(({ host, logPort, clients }) => ({ id, host, logPort, clients })),
-      ),
-      state: this.#isSuperseded ? 'superseded' : this.#waiting === REMOVED ? 'removed' : 'current',
-    };
+    const state = this.#isSuperseded ? 'superseded' : this.#waiting === REMOVED ? 'removed' : 'current';
+    return memberViewOf({ ...this.#parts, directory: this.#directory }, this.clusterId, state);
   }
 
   announce(endpoints: ServerEndpoints): void {

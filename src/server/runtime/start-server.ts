@@ -33,6 +33,34 @@ async function firstIncarnation(setup: OpenSetup): Promise<NewIncarnation | unde
   return (await askToJoin({ serverId, host: ownConfig(setup).hostname }, otherServers(setup))) ?? undefined;
 }
 
+/** A server that remains valid when it is opened again. `own` has the methods whose effect must outlast that. */
+const delegate = (
+  current: () => OpenServer,
+  own: Pick<RunningServer, 'serveRedis' | 'recover' | 'announce' | 'stop'>,
+): RunningServer => ({
+  ...own,
+  status: () => current().status(),
+  founding: () => current().founding(),
+  accept: (stream) => current().accept(stream),
+  configureRedis: (settings) => current().configureRedis(settings),
+  redisHost: () => current().redisHost(),
+  view: () => current().view(),
+  suggest: (addresses) => current().suggest(addresses),
+  memory: current().memory,
+  get version() {
+    return current().version;
+  },
+  get access() {
+    return current().access;
+  },
+  get release() {
+    return current().release;
+  },
+  get heldBytes() {
+    return current().heldBytes;
+  },
+});
+
 /**
  * Starts one server of a cluster in this thread. Resolves once it listens; it may not know a leader yet. A Raft server that hears no
  * leader asks the others about itself: a new one then joins them, and a removed one reports that.
@@ -143,30 +171,10 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
 
   const stopWatching = config.engine === 'raft' ? watchMembership(() => server, onState) : null;
   const stopSearching = record?.isFoundedOnce === true ? searchForCluster(seekerOf(record)) : null;
-  const running: RunningServer = {
-    status: () => server.status(),
-    founding: () => server.founding(),
-    accept: (stream) => server.accept(stream),
+  const running = delegate(() => server, {
     serveRedis: (...parts) => server.serveRedis(...(redis = parts)),
-    configureRedis: (settings) => server.configureRedis(settings),
-    redisHost: () => server.redisHost(),
     recover: () => recover('keep'),
-    view: () => server.view(),
     announce: (endpoints) => server.announce((setup.announced = endpoints)),
-    suggest: (addresses) => server.suggest(addresses),
-    get version() {
-      return server.version;
-    },
-    get access() {
-      return server.access;
-    },
-    get release() {
-      return server.release;
-    },
-    memory: config.memory,
-    get heldBytes() {
-      return server.heldBytes;
-    },
     async stop() {
       isRunning = false;
       stopWatching?.();
@@ -175,7 +183,7 @@ export async function startServer(given: ServerSetup): Promise<RunningServer> {
       await reopening;
       await server.stop();
     },
-  };
+  });
   const stopUsers = applyUserSources(running, given.users ?? [], logger);
   return running;
 }

@@ -101,9 +101,7 @@ export class ReplicaSet implements Replication {
 
   /** For a server that has started without data. Call it just before the ports open. */
   awaitClaims(): void {
-    this.delay = pause(claimDelayMs(performance.now()), this.#member.ended)
-      .catch(() => undefined)
-      .then(() => void (this.delay = null));
+    this.delay = pause(claimDelayMs(performance.now()), { ref: false }).then(() => void (this.delay = null));
   }
 
   /** `configure` gives the cluster this server's users and settings. It is null if they are applied already. */

@@ -9,7 +9,7 @@ import type { Translation } from '../translate.ts';
 export function settingsReportOf(translation: Translation, users: ConfiguredUsers): SettingsReport {
   const values = {
     'the users and passwords': Array.from(users.initial, ([name, user]) => lineOf(name, user)).sort(),
-    'rename-command': [...translation.renamed].sort(),
+    'rename-command': Array.from(translation.renamed, (names) => names.join(' ')).sort(),
     maxmemory: [translation.maxmemory.bytes, translation.maxmemory.evict],
     databases: translation.databases,
     timeout: translation.idleSecondsMax,
