@@ -53,8 +53,10 @@ export async function askToJoin(
   const [port, { members, places = [] }] = await memberWithLeader(
     addresses.map((each) => portAt(each, keys)),
   );
+  // An id that is bound to an earlier data directory cannot be used again.
+  const isUnbound = (id: number): boolean => !members.some((member) => serverOf(member) === id);
   const pending = places.find(
-    ({ at, to }) => at === null && to !== undefined && isSameEndpoints(to, terms.place),
+    ({ id, at, to }) => at === null && to !== undefined && isSameEndpoints(to, terms.place) && isUnbound(id),
   );
   const serverId = pending?.id ?? Math.max(...members.map(serverOf), ...places.map(({ id }) => id)) + 1;
   const isAdded = await enlist(port, serverId, terms, true).catch(async (error: unknown) => {
