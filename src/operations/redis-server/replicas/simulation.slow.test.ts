@@ -1,10 +1,14 @@
 import { test } from 'node:test';
 import { byTier } from '#test/support/full.js';
-import { checkSeeds, findBug } from '#test/support/verification/replicas/checks.js';
+import { checkSeed, checkSeeds, findBug } from '#test/support/verification/replicas/checks.js';
 import { RECOVERY_DELAY_MS } from './decisions.ts';
 
 test('containers that come and go lose no write outside the window, and form one cluster', () =>
   checkSeeds(byTier(500, 3_000, 10_000)));
+
+test('seeds that once failed pass', () => {
+  for (const seed of [2_227, 9_366]) checkSeed(seed);
+});
 
 test('a planted bug is found: a claimed server deletes its data', () => {
   findBug({ archives: false }, /deleted the only copy/, 200);

@@ -10,6 +10,8 @@ export interface ServerEntry {
   readonly at: string | null;
   readonly to?: string;
   readonly copy: boolean;
+  /** The only volume that can use this id. */
+  readonly directory?: object;
 }
 
 /** What a log leads to. */

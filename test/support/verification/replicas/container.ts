@@ -19,7 +19,7 @@ export interface Rules extends Pick<typeof decisions, 'stepFor' | 'yieldsTo' | '
 
 export const RULES: Rules = {
   ...decisions,
-  claimDelayMs: decisions.CLAIM_DELAY_MS,
+  claimDelayMs: decisions.claimDelayMs(0),
   ...{ honorsReplicasMin: true, archives: true, relaysAddresses: true },
 };
 
@@ -119,8 +119,16 @@ export class Container {
     const isJoining = this.#stored.stage !== 'member';
     return {
       at: this.#announcesName ? this.name : this.ip,
-      copy: this.#isCopy || this.#stopsByMs !== null || isJoining,
+      copy: this.#isCopy || this.#stopsByMs !== null || isJoining || this.#returnsVote,
+      directory: this.#stored,
     };
+  }
+
+  get #returnsVote(): boolean {
+    const { met, node } = this.#stored;
+    const { voters, members } = node.log.state;
+    const isAlone = voters.length === 1 && voters[0] === node.id && members.length === 2;
+    return isAlone && this.#current.isConfirmed && node.peers.some(({ id }) => id === met);
   }
 
   get #standing(): Standing {
@@ -168,6 +176,13 @@ export class Container {
     );
   }
 
+  /** Whether its handshake accepts the other server. Two that have had the same address can have been given the same id. */
+  admits(other: Container): boolean {
+    const { id, clusterId } = other.node;
+    const { directory = other.volume } = this.node.committed.state.servers.get(id) ?? {};
+    return clusterId === this.node.clusterId && id !== this.node.id && directory === other.volume;
+  }
+
   connect(other: Container): void {
     this.peers.push(other);
     this.node.peers.push(other.node);
@@ -187,10 +202,12 @@ export class Container {
       },
     };
     this.#restart();
-    if (!isFounding) return;
-    this.volume.foundedMs = this.#current.opensMs;
-    if (!hasRedisFiles) this.#current.delayEndsMs = this.#current.opensMs + world.rules.claimDelayMs;
-    world.onFounded(this);
+    const { opensMs } = this.#current;
+    if (isFounding) this.volume.foundedMs = opensMs;
+    const { stage, isUnused, ageMs } = this.#standing;
+    if (stage === 'alone' && isUnused && (ageMs ?? 0) < decisions.CLAIMABLE_MS)
+      this.#current.delayEndsMs = opensMs + world.rules.claimDelayMs;
+    if (isFounding) world.onFounded(this);
   }
 
   kill(): void {
@@ -226,6 +243,7 @@ export class Container {
     const run = this.#current;
     if (this.#stopsByMs !== null && (nowMs >= this.#stopsByMs || !this.#handsOverVote())) return this.kill();
     node.step(prng);
+    if (node.leader !== null) run.leaderHeardMs = nowMs;
     run.leadership = node.isLeader && stage === 'member' ? (run.leadership ?? new Leadership(node)) : null;
     run.leadership?.step(
       nowMs,
@@ -282,6 +300,7 @@ export class Container {
       primary !== undefined &&
       primary.#current.delayEndsMs <= world.nowMs &&
       world.rules.stepFor(this.#standingTowards(null), primary.#standing) === 'join';
+    if (isInvited && primary.#recoversForNewcomer()) return primary.#recover();
     if (isInvited) [primary.#stored.stage, volume.met] = ['member', primary.node.id];
     const invitation = isInvited ? primary.#invitation : volume.invitation;
     if (invitation === null) return;
@@ -308,8 +327,7 @@ export class Container {
 
   #completeJoin(): void {
     const { nowMs } = this.#world;
-    const { id, leader, committed } = this.node;
-    if (leader !== null) this.#current.leaderHeardMs = nowMs;
+    const { id, committed } = this.node;
     if (committed.state.servers.get(id)?.at != null)
       Object.assign(this.#stored, { stage: 'member', invitation: null, addresses: [] });
     else if (nowMs - this.#current.leaderHeardMs > UNHEARD_MS_MAX)
@@ -360,11 +378,23 @@ export class Container {
     const [{ node }, run] = [this, this.#current];
     const claimants = other.#accept(this);
     if (claimants === null) return;
-    const addresses = claimants.flatMap((each) => (each.clusterId === node.clusterId ? each.addresses : []));
+    const addresses = claimants.flatMap((each) =>
+      each.clusterId === node.clusterId ? each.addresses.slice(0, 1) : [],
+    );
     if (world.rules.relaysAddresses && addresses.length > 0) run.learned = addresses;
     run.claimedMs ??= world.nowMs;
     const claim = { claimants: claimants.length, forMs: world.nowMs - run.claimedMs };
-    if (!world.rules.recoversAlone(this.#standingTowards(serverId), claim)) return;
+    if (world.rules.recoversAlone(this.#standingTowards(serverId), claim)) this.#recover();
+  }
+
+  #recoversForNewcomer(): boolean {
+    const { leader, log } = this.node;
+    const leaderlessMs = leader === null ? this.#world.nowMs - this.#current.leaderHeardMs : 0;
+    return decisions.recoversForNewcomer(this.#standingTowards(null), log.state.voters, leaderlessMs);
+  }
+
+  #recover(): void {
+    const [world, { node }] = [this.#world, this];
     const { servers, formerClusterIds } = node.log.state;
     const expected = [...servers].map(
       ([id, { at, to = '', copy }]) => [id, { at: null, to: at ?? to, copy }] as const,

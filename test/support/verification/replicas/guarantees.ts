@@ -33,6 +33,8 @@ export class Guarantees {
   readonly #acknowledged: Entry[] = [];
   readonly #archives: Entry[] = [];
   #rival: Rival | null = null;
+  /** The log with which the last recovery began. */
+  #recovered: Entry | null = null;
   /** The only member that is left of two, until it has recovered. */
   #survivor: Container | null = null;
 
@@ -73,9 +75,11 @@ export class Guarantees {
     const ids = String(members.map(({ node }) => node.id).sort());
     const agrees = ({ volume, node }: Container): boolean =>
       volume?.stage === 'member' && String([...node.log.state.members].sort()) === ids;
-    return lost.name === PRIMARY && members[0] === lost && members.length === 2 && members.every(agrees)
-      ? members[1]
-      : undefined;
+    const [first, survivor] = members;
+    if (first !== lost || survivor === undefined || members.length > 2 || !members.every(agrees))
+      return undefined;
+    const hasVote = lost.node.log.state.voters.length === 2 && survivor.node.log.state.voters.length === 2;
+    return lost.name === PRIMARY || (survivor.name === PRIMARY && hasVote) ? survivor : undefined;
   }
 
   /** Call this before the volume is lost. `remaining` are the other containers that will run in the end. */
@@ -107,6 +111,7 @@ export class Guarantees {
     const isUnaware = (latest?.state.members ?? []).some((id) => !former.log.state.members.includes(id));
     if (isUnaware) this.exemption ??= 'a survivor has missed the growth of its cluster';
     this.#clusterId = container.node.clusterId;
+    this.#recovered = former.log;
     this.#survivor = null;
   }
 
@@ -137,7 +142,9 @@ export class Guarantees {
 
   onAcknowledged({ clusterId }: RaftNode, write: Entry, nowMs: number): void {
     this.#acknowledged.push(write);
-    if (this.exemption !== null) return;
+    // The client of the other member can get its reply after the survivor has recovered.
+    const isRecovered = this.#recovered !== null && contains(this.#recovered, write);
+    if (this.exemption !== null || isRecovered) return;
     if (clusterId !== this.#clusterId) return this.#checkWindow(clusterId, write, nowMs);
     this.acknowledgedCount++;
     if (this.#latest !== null && contains(this.#latest, write)) return;

@@ -6,6 +6,7 @@ import { changed, type RaftNode, type ServerEntry } from './abstract-raft.ts';
 export interface Terms {
   readonly at: string;
   readonly copy: boolean;
+  readonly directory: object;
 }
 
 const setEntry = (leader: RaftNode, id: number, entry: ServerEntry): unknown =>
@@ -16,8 +17,8 @@ const setEntry = (leader: RaftNode, id: number, entry: ServerEntry): unknown =>
 
 /** Returns the id of a new server once the cluster expects it. */
 export function enlist(leader: RaftNode, { at: to, copy }: Terms): number | null {
-  const { servers, members, lastServerId } = leader.committed.state;
-  const [id] = [...servers].find(([each, entry]) => entry.to === to && !members.includes(each)) ?? [];
+  const { servers, lastServerId } = leader.committed.state;
+  const [id] = [...servers].find(([, entry]) => entry.to === to && entry.directory === undefined) ?? [];
   if (id === undefined && leader.isSettled) setEntry(leader, lastServerId + 1, { at: null, to, copy });
   return id ?? null;
 }
@@ -39,10 +40,13 @@ export class Leadership {
     if (!node.isSettled) return;
     for (const [id, terms] of present) {
       const entry = state.servers.get(id);
+      if (entry === undefined && !state.members.includes(id)) continue;
       if (state.members.includes(id)) {
         if (entry?.at !== terms.at || entry.copy !== terms.copy) return void setEntry(node, id, terms);
-      } else if (entry !== undefined)
+      } else if (entry?.directory === terms.directory)
         return void node.append(changed(state, [{ type: 'add-learner', member: id }]));
+      else
+        return void setEntry(node, id, { at: null, ...entry, copy: terms.copy, directory: terms.directory });
     }
     const decision = decideVotes(members, node.id, replicasMin);
     if (decision?.kind === 'change') node.append(changed(state, decision.steps));

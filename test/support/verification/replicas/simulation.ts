@@ -226,7 +226,7 @@ class World implements Surroundings {
     for (const container of open) [container.peers, container.node.peers] = [[], []];
     for (const [at, a] of open.entries())
       for (const b of open.slice(0, at))
-        if (a.node.clusterId === b.node.clusterId && this.#canReach(a, b) && (a.dials(b) || b.dials(a))) {
+        if (a.admits(b) && b.admits(a) && this.#canReach(a, b) && (a.dials(b) || b.dials(a))) {
           a.connect(b);
           b.connect(a);
         }
