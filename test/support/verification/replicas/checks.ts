@@ -19,7 +19,10 @@ export function checkSeeds(count: number): void {
     windows += windowCount;
   }
   assert.ok(covered >= 0.75 * count, `the guarantees cover only ${covered} of ${count} runs`);
-  assert.ok(writes >= 50 * count && windows > 0, `only ${writes} writes, and ${windows} in the window`);
+  assert.ok(
+    writes >= 50 * count && windows >= Math.floor(count / 100),
+    `only ${writes} writes, and ${windows} in the window`,
+  );
 }
 
 /** Returns the first seed that shows the bug as `failure`, after checking that it passes without the bug. */
