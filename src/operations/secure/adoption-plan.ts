@@ -56,7 +56,7 @@ function checkSurvey({ servers, isAnonymous }: Survey, { legacyAddress, withoutS
   }
 }
 
-const AS_ONE_SERVER = 'go on with the primary alone: see docs/redis-replicas.md#go-on-with-one-server';
+const AS_ONE_SERVER = 'continue with the primary alone: see docs/redis-replicas.md#continue-with-one-server';
 
 /** The servers that `replicaof` has joined are installed one at a time, so each must stay where the others reach it. */
 function checkReplicas(servers: readonly ServerSurvey[], given: readonly string[]): void {

@@ -415,7 +415,7 @@ for (const count of [2, 3])
     await untilMembers(members[0]!, count === 3 ? 3 : 1, count === 3 ? 0 : 1);
     const options = `${configOf(members[1]!.service)} ${ports.text}`;
     const { stderr } = await adopter.try(`adopt ${HOSTS[0]} 127.0.0.8 127.0.0.9 ${options}`);
-    assert.match(stderr, /reach server 1 at 127\.0\.0\.2.*#go-on-with-one-server/);
+    assert.match(stderr, /reach server 1 at 127\.0\.0\.2.*#continue-with-one-server/);
 
     await adopter.run(`adopt ${HOSTS.join(' ')} ${options}`);
     const logins = members.map(({ service: { port } }, id) => ({
