@@ -108,7 +108,7 @@ function checkInfo(text: string): void {
   const info = parseInfo(text);
   if (isReplica(info) || replicasOf(info).length > 0)
     throw refused(
-      'this Redis takes part in replication, which would end: detach its replicas, or import it instead (docs/redis-migration.md)',
+      'this Redis takes part in replication, which would end: replace all its servers together (docs/redis-replicas.md), detach its replicas, or import it instead (docs/redis-migration.md)',
     );
   if (info.fields.get('loading') === '1')
     throw refused('Redis is still loading its data: wait until it serves');

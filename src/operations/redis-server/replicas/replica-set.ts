@@ -21,6 +21,7 @@ const JOINING_EVERY_MS = 50;
 const SETTINGS_EVERY_MS = 1_000;
 /** By then, the cluster has forgotten a server that it expected, or its leader has never recorded it. */
 const UNHEARD_MS_MAX = 30_000;
+const OUTAGE_MS = 10_000;
 const HANDING_OVER = { delayMs: 50, timeoutMs: 3_000 } as const;
 
 const UNCONFIRMED =
@@ -49,6 +50,7 @@ export class ReplicaSet implements Replication {
   readonly #contacts: Contacts;
   #hasChangedFiles: boolean;
   #isEnlisting = false;
+  #isOutageLogged = false;
 
   constructor(parts: ReplicaSetParts) {
     const { server, configured, translation } = parts;
@@ -185,6 +187,7 @@ export class ReplicaSet implements Replication {
       this.#hasChangedFiles = false;
       volume.recordSync({ files: (await volume.compare(translation.files)).files, version: null });
     }
+    this.#reportOutage();
     if (!hasLeader || this.#isEnlisting) return;
     // An attempt can take seconds, which must not delay a claim. The next tick repeats one that has failed.
     this.#isEnlisting = true;
@@ -192,6 +195,23 @@ export class ReplicaSet implements Replication {
       .enlist()
       .catch((error: unknown) => logger.debug({}, `cannot update this server's entry: ${messageOf(error)}`))
       .finally(() => (this.#isEnlisting = false));
+  }
+
+  /** Scaling down to one server is routine with Redis, so its operator does not expect this. */
+  #reportOutage(): void {
+    const { server, logger } = this.#parts;
+    const isLong = this.#member.leaderlessMs > OUTAGE_MS;
+    if (isLong && !this.#isOutageLogged) {
+      const { voters, connected } = server.view();
+      const { serverId } = this.#member.record;
+      const missing = voters.filter((id) => id !== serverId && !connected.includes(id));
+      if (2 * missing.length < voters.length) return;
+      logger.error(
+        { missing },
+        `the cluster cannot serve without a majority of its voters: start the missing ones, or if they are gone for good, run kvraft recover ${serverId} in this server's container or directory`,
+      );
+    }
+    this.#isOutageLogged = isLong;
   }
 
   /** Returns true when there is nothing more to apply in this run. */
