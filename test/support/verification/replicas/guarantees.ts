@@ -123,7 +123,7 @@ export class Guarantees {
       throw new Violation(`${name} has deleted the only copy of an acknowledged write`);
   }
 
-  /** `reachesPrimary` tells whether a container can contact the first server now. */
+  /** `reachesPrimary` returns whether a container can contact the first server now. */
   observe(nowMs: number, reachesPrimary: (container: Container) => boolean): void {
     const rival = this.#rival;
     if (rival === null) return;
