@@ -217,6 +217,11 @@ export class Docker {
 
   /** Starts a container with the arguments of `docker run`. */
   async run(...args: string[]): Promise<Container> {
+    return (await this.create(...args))();
+  }
+
+  /** Does the slow part of `run`, and returns the function that starts the container. */
+  async create(...args: string[]): Promise<() => Container> {
     const { options, subject: image, command } = parse(args);
     const id = randomBytes(6).toString('hex');
     const { name = id, hostname = id } = options;
@@ -254,10 +259,12 @@ export class Docker {
     };
     writeFileSync(join(bundle, 'config.json'), JSON.stringify(specification));
     const forwarder = await this.#publish(address, options.publish ?? [], config);
-    const container = new Container({ id, address, files, bundle, config, forwarder });
-    this.#named.set(name, container);
-    this.#all.push(container);
-    return container;
+    return () => {
+      const container = new Container({ id, address, files, bundle, config, forwarder });
+      this.#named.set(name, container);
+      this.#all.push(container);
+      return container;
+    };
   }
 
   /** Does what `docker stop` does, and expects a clean exit. */
